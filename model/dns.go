@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,10 +28,34 @@ func ValidateDNSDomain(domain string, f *Faults) {
 	}
 }
 
-// DNSWarnings say why guests may not resolve the names of the network's DNSDomain.
+var (
+	// switchWords are what people write to turn a field on or off.
+	switchWords = []string{"true", "false", "yes", "no", "on", "off", "none", "auto", "enabled", "disabled"}
+	// commonTopLevelDomains have names that most guests need, as for packages and images.
+	commonTopLevelDomains = []string{"com", "net", "org", "io", "dev"}
+	// systemdResolver is the only server in the resolv.conf of many hosts, from which people copy it.
+	systemdResolver = netip.MustParseAddr("127.0.0.53")
+)
+
+// isNoDNSServer leaves out the other loopback addresses, at which guests may run a resolver of their own.
+func isNoDNSServer(ip netip.Addr) bool {
+	return ip.IsUnspecified() || ip.IsMulticast() || ip == systemdResolver
+}
+
+// DNSWarnings say why guests may not resolve names, be they in the network's DNSDomain or not.
 func (n *Network) DNSWarnings() (out []string) {
-	if domain := strings.ToLower(n.DNSDomain); domain == "local" || strings.HasSuffix(domain, ".local") {
+	switch domain := strings.ToLower(n.DNSDomain); {
+	case strings.HasSuffix("."+domain, ".local"):
 		out = append(out, "dnsDomain ends in local, for which many guests use multicast DNS instead of their DNS servers: choose another, such as internal")
+	case strings.HasSuffix("."+domain, ".localhost"):
+		out = append(out, "dnsDomain ends in localhost, which guests resolve to themselves: choose another, such as internal")
+	case slices.Contains(switchWords, domain):
+		out = append(out, fmt.Sprintf(`dnsDomain %s is read as a domain, and gives names such as vm1.%[1]s: write "" for none, or a domain such as internal`, domain))
+	case slices.Contains(commonTopLevelDomains, domain):
+		out = append(out, fmt.Sprintf("dnsDomain %s hides the internet's names, such as example.%[1]s, from the VMs: choose another, such as internal", domain))
+	}
+	if i := slices.IndexFunc(n.DNSes, isNoDNSServer); i >= 0 {
+		out = append(out, fmt.Sprintf("the DNS server %s is no other machine, so guests resolve no names with it: name one that the VMs can reach", n.DNSes[i]))
 	}
 	if n.DNSDomain != "" && (!n.ServesDHCP() || n.ExternalIPv4) && len(n.DNSes) == 0 {
 		out = append(out, "dnsDomain needs the DNS servers that the guests use, because kvnet answers only queries to those: list them")

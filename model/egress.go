@@ -132,6 +132,8 @@ func (n *Network) exceptionWarning(p netip.Prefix) string {
 	around := func(q netip.Prefix) bool { return q.Bits() <= p.Bits() && p.Overlaps(q) }
 	mayHavePods := !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast()
 	switch {
+	case p.Addr().IsUnspecified() && p.IsSingleIP():
+		return fmt.Sprintf("allows nothing: write %s/0 for all addresses", p.Addr())
 	case slices.Contains(n.BlockedPrefixes, p):
 		return "is in blockedPrefixes too, and stays open: remove it from one list"
 	case !n.IsNodeEgress() && !slices.ContainsFunc(n.BlockedPrefixes, around):

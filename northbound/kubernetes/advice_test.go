@@ -87,3 +87,23 @@ func TestAServiceWarnsOfGroupsThatAdmitNoneOfItsClients(t *testing.T) {
 		}
 	}
 }
+
+func TestTeamsHearOfValuesThatCannotWork(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindRouter, "edge", "{networks: [app]}"),
+		instanceYAML("web-1", "app", "02:00:00:00:00:01", true, webLabel))
+	for _, c := range []struct {
+		kind       team.Kind
+		spec, want string
+	}{
+		{team.KindNetwork, "{cidr: 10.10.0.0/24, dnsServers: [127.0.0.53]}", "is no other machine"},
+		{team.KindNetwork, "{cidr: 10.10.0.0/24, dnsDomain: none}", "is read as a domain"},
+		{team.KindNetwork, `{cidr: 10.10.0.0/24, dnsDomain: "", dnsServers: [10.10.0.1]}`, "which resolves no names"},
+		{team.KindSecurityGroup, "{vmSelector: {}, egress: [{cidr: 0.0.0.0/32}]}", "egress[0].cidr 0.0.0.0/32 matches no host"},
+	} {
+		l.apply("blue", teamYAML(c.kind, "app", c.spec))
+		if status := l.status(c.kind, "blue/app"); !strings.Contains(status, c.want) {
+			t.Errorf("%s: %s, want %q", c.spec, status, c.want)
+		}
+	}
+}

@@ -102,10 +102,7 @@ func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
 
 // clusterIngressWarnings says why the rules with cluster admit nobody to a port of a network with clusterIngress.
 func clusterIngressWarnings(db state.Snapshot, p *model.Port) []string {
-	hasRule := slices.ContainsFunc(p.SecurityGroups, func(id string) bool {
-		g := db.SecurityGroup(id)
-		return g != nil && slices.ContainsFunc(g.Lists(), func(l model.AccessList) bool { return l.Cluster })
-	})
+	hasRule := slices.ContainsFunc(p.SecurityGroups, func(id string) bool { return hasClusterRule(db.SecurityGroup(id)) })
 	if !hasRule || db.PortStatus(p) == nil || db.PortStatus(p).Interface == "" {
 		return nil
 	}

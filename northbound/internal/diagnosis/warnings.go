@@ -19,7 +19,7 @@ func Warnings(db state.Snapshot, o model.Object) []string { return messages(atWr
 
 func atWrite(db state.Snapshot, o model.Object) []*model.Problem {
 	once := warn(displaced(db, o), duplicates(db, o), portConflicts(db, o), holdDownWarnings(db, o), idleExternalFieldsBehind(db, o),
-		idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
+		idleValues(db, o), idleIPv6Rules(db, o), lint.Slips(o, db.Network), lint.MissingReferences(o, existsIn(db)))
 	return bounded(append(warnings(db, o), once...))
 }
 
@@ -34,7 +34,7 @@ func warnings(db state.Snapshot, o model.Object) (out []*model.Problem) {
 	switch x := o.(type) {
 	case *model.Network:
 		out = slices.Concat(out, warn(lint.MTU(x)), warnOf(model.RefOf(x), "segmentId", segmentWarnings(db, x)...), warn(uplinkWarnings(db, withAge(db, x)), floatingPoolOverlaps(db, x)))
-		out = append(out, warn(idleExternalFields(db, x))...)
+		out = append(out, warn(idleExternalFields(db, x), gatewayAsDNSServer(db, x))...)
 		if x.ClusterIngress {
 			out = append(out, ifGroupsOff(db, "clusterIngress has no effect")...)
 		}

@@ -46,10 +46,10 @@ func Object(o model.Object, network func(id string) *model.Network, exists func(
 // Slips warns of values that are valid, but allow more or do less than their author is likely to mean. They are
 // reported when an object is written, and not afterwards.
 func Slips(o model.Object, network func(id string) *model.Network) []string {
-	out := append(TemplateSlips(o), misplacedIPv6(o)...)
+	out := slices.Concat(TemplateSlips(o), misplacedIPv6(o), emptyPrefixes(o))
 	switch x := o.(type) {
 	case *model.SecurityGroup:
-		out = append(out, ruleSlips(x)...)
+		out = slices.Concat(out, ruleSlips(x), peerSlips(x))
 	case *model.Router:
 		out = append(out, routerSlips(x, network)...)
 	case *model.Network:

@@ -16,6 +16,9 @@ func loadBalancerSlips(lb *model.LoadBalancer) (out []string) {
 	if slices.Contains(lb.Members, lb.VIP) {
 		out = append(out, fmt.Sprintf("members: %s is the vip itself: list the addresses of the VMs", lb.VIP))
 	}
+	if open, narrow := widestAndInside(lb.SourceRanges); narrow.IsValid() {
+		out = append(out, fmt.Sprintf("sourceRanges %s restricts nothing beside %s, which admits every client: remove one of them", narrow, open))
+	}
 	if i := slices.IndexFunc(lb.SourceRanges, isNoHost); i >= 0 {
 		out = append(out, fmt.Sprintf("sourceRanges %s admits no client: write %s/0 for all addresses", lb.SourceRanges[i], lb.SourceRanges[i].Addr()))
 	}
@@ -24,3 +27,16 @@ func loadBalancerSlips(lb *model.LoadBalancer) (out []string) {
 
 // isNoHost reports whether a prefix has only the unspecified address.
 func isNoHost(p netip.Prefix) bool { return p.IsSingleIP() && p.Addr().IsUnspecified() }
+
+// widestAndInside returns a prefix of length 0 and a longer one of its family, or invalid prefixes.
+func widestAndInside(prefixes []netip.Prefix) (widest, inside netip.Prefix) {
+	for _, p := range prefixes {
+		if p.Bits() != 0 {
+			continue
+		}
+		if i := slices.IndexFunc(prefixes, func(q netip.Prefix) bool { return q.Bits() > 0 && q.Overlaps(p) }); i >= 0 {
+			return p, prefixes[i]
+		}
+	}
+	return netip.Prefix{}, netip.Prefix{}
+}

@@ -32,6 +32,7 @@ func PortUseOf(protocol string) PortUse {
 
 const (
 	maxPort     = 65535
+	protoUDP    = 17
 	protoICMPv6 = 58
 )
 
@@ -62,8 +63,29 @@ func ruleSlips(g *model.SecurityGroup) (out []string) {
 			warn("%s is 0, which allows all ports: write a port, or leave the range out if that is meant", field)
 		case use == Ports && r.PortRangeMin != nil && low == 0 && high < maxPort:
 			warn("portRangeMin is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", high)
+		case use == TypeAndCode && isPortRangeForICMP(low, high):
+			warn("portRangeMax is the ICMP code, and type %d has no code %d: leave it out, or both fields for all types", low, high)
 		case use == NoPorts && (low != 0 || high != 0):
 			warn("%s has no effect: protocol %d has no ports, so the rule allows all of its packets", field, number)
+		}
+	}
+	return out
+}
+
+// isPortRangeForICMP reports whether a type and a code are written like ports: "8 to 8" for pings, or "0 to 255" for all.
+func isPortRangeForICMP(icmpType, code int32) bool {
+	const echoRequest, echoRequest6, lastCode = 8, 128, 255
+	return code == lastCode || code == icmpType && (icmpType == echoRequest || icmpType == echoRequest6)
+}
+
+// peerSlips warns of a rule that has its peers in securityGroupId, and thus allows all.
+func peerSlips(g *model.SecurityGroup) (out []string) {
+	for i := range g.Rules {
+		r := &g.Rules[i]
+		list, noEffect := r.List()
+		if noEffect == "" && r.SecurityGroupID != "" && r.SecurityGroupID != g.ID && list.Group == "" && !r.RemoteIPPrefix.IsValid() {
+			out = append(out, fmt.Sprintf("rules[%d].securityGroupId %s has no effect, and the rule allows every address: write remoteGroupId for the VMs of that group, or else %s here",
+				i, model.Shown(r.SecurityGroupID), model.Shown(g.ID)))
 		}
 	}
 	return out

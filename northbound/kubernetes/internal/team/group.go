@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 )
 
 func (s *SecurityGroupSpec) directions() iter.Seq2[string, []Rule] {
@@ -55,6 +56,9 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	for direction, written := range spec.directions() {
 		for i, w := range written {
 			rule, rule6 := w.withoutPeer(direction, model.IPv4), w.withoutPeer(direction, model.IPv6)
+			if x := w.withoutPeer(direction, model.FamilyOf(w.CIDR.Addr())); lint.HasNoPeer(&x) {
+				r.warn("%s", lint.NoHost(fmt.Sprintf("%s[%d].cidr", direction, i), w.CIDR))
+			}
 			var peer Ref
 			found := true
 			switch {
