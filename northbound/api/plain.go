@@ -2,10 +2,14 @@ package api
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/go-playground/validator/v10"
+	"go4.org/netipx"
 
 	"kvnet/model"
 )
@@ -20,6 +24,9 @@ func plainSentence(path string, fe validator.FieldError) string {
 	case "required":
 		return path + " is required: add the field"
 	case tagAddress, tagHost, tagAuto:
+		if fe.Tag() == tagAuto && strings.EqualFold(value, "dhcp") {
+			return fmt.Sprintf("%s %q is not an IP address: write auto for one from the network's ipPool", path, value)
+		}
 		if addressErr != nil {
 			return fmt.Sprintf("%s %q is not an IP address: %s", path, value, addressHint(value))
 		}
@@ -27,7 +34,7 @@ func plainSentence(path string, fe validator.FieldError) string {
 		if addressErr == nil && fe.StructField() != "CIDR" {
 			return fmt.Sprintf("%s %s has no prefix length: %s", path, value, lengthHint(address))
 		}
-		return fmt.Sprintf("%s %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", path, value)
+		return fmt.Sprintf("%s %q is not an IP prefix: %s", path, value, prefixHint(value))
 	case tagMAC, tagMACAuto:
 		if _, err := model.ParseMAC(value); err != nil {
 			return fmt.Sprintf("%s %q is not a MAC address: write six pairs of hexadecimal digits, such as 02:00:00:00:00:01", path, value)
@@ -48,7 +55,54 @@ func lengthHint(a netip.Addr) string {
 	return "write " + single
 }
 
+const oneItemEach = "write one at a time, as separate items of a list"
+
+// prefixHint says what to write instead of another notation for addresses.
+func prefixHint(value string) string {
+	if slices.Contains([]string{"any", "all", "default", "*", "0/0"}, strings.ToLower(value)) {
+		return `write 0.0.0.0/0 for all IPv4 addresses, or "::/0" for IPv6`
+	}
+	if p := withNetmask(value); p.IsValid() {
+		return "write " + p.String()
+	}
+	if r, err := netipx.ParseIPRange(strings.ReplaceAll(value, " ", "")); err == nil {
+		return "write the prefixes of that range, " + cutValue(fmt.Sprint(r.Prefixes()))
+	}
+	if isList(value) {
+		return oneItemEach
+	}
+	return "write an address and a length, such as 10.1.0.0/24"
+}
+
+// withNetmask reads 10.1.0.0/255.255.255.0, also with a space. The prefix is invalid for any other text.
+func withNetmask(value string) netip.Prefix {
+	address, mask, _ := strings.Cut(strings.Replace(value, " ", "/", 1), "/")
+	ip, _ := netip.ParseAddr(address) // an invalid address makes an invalid prefix
+	bits, size := net.IPMask(net.ParseIP(mask).To4()).Size()
+	if size == 0 || bits == 0 { // 0.0.0.0 may be a wildcard mask, which means the opposite
+		return netip.Prefix{}
+	}
+	return netip.PrefixFrom(ip, bits)
+}
+
+// isList reports whether a text has several addresses or prefixes.
+func isList(value string) bool {
+	items := strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+	return len(items) > 1 && !slices.ContainsFunc(items, func(item string) bool {
+		address, _, _ := strings.Cut(item, "/")
+		return net.ParseIP(address) == nil
+	})
+}
+
+var hostName = regexp.MustCompile(`^[a-zA-Z0-9][-a-zA-Z0-9]*(\.[-a-zA-Z0-9]+)*\.[a-zA-Z]{2,}$`)
+
 func addressHint(value string) string {
+	if isList(value) {
+		return oneItemEach
+	}
+	if hostName.MatchString(value) {
+		return "kvnet does not resolve names here, so write the host's address"
+	}
 	if p, err := netip.ParsePrefix(value); err == nil {
 		return fmt.Sprintf("write %s without the length", p.Addr())
 	}

@@ -74,7 +74,7 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 			return &document.Error{Line: member.Line, Message: "there is no field " + path, Question: fields.Hint(fields.Of(v.Type()), member.Name)}
 		case value.Absent() && path == "segmentId" && n.Get("type").Absent() && !n.Get("physicalNetwork").Absent():
 			return document.Errorf(member.Line, "segmentId has no value, which would put the network on the untagged wire: %s", giveVLAN)
-		case member.Name == "sessionAffinity" && isFalse(value):
+		case member.Name == "sessionAffinity" && (isFalse(value) || strings.EqualFold(value.Text, "None")): // as in a Service
 		case value.Absent():
 			if err := r.absent(member, f, v.Field(f.Index).Kind() == reflect.Slice, path); err != nil {
 				return err
@@ -84,6 +84,8 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 				r.doubt = emptyRestriction(member.Line, path)
 			} else if f.Restricts && value.Kind == document.List && len(value.Items) == 0 {
 				r.warn("%s is an empty list, which restricts nothing", path)
+			} else if isRule && member.Name == "cluster" && isFalse(value) && admitsAllAddresses(n) {
+				r.warn("%s is false, and the rule names no other peer, so it admits every address: remove the rule to admit nobody, or else this field", path)
 			}
 			if err := r.value(value, v.Field(f.Index), f, path); err != nil {
 				return err
@@ -134,6 +136,12 @@ func restrictsRule(rule *document.Node, name string) bool {
 	return true
 }
 
+// admitsAllAddresses reports whether a rule is for ingress, and has neither a prefix nor a group as its peer.
+func admitsAllAddresses(rule *document.Node) bool {
+	direction := rule.Get("direction")
+	return !direction.Absent() && strings.EqualFold(direction.Text, "ingress") && rule.Get("remoteIpPrefix").Absent() && rule.Get("remoteGroupId").Absent()
+}
+
 // noAddress is the meaning of a port without ipAddress.
 const noAddress = "the VM gets no address from kvnet and may use any free one"
 
@@ -167,8 +175,13 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 	if r.size += len(n.Text) + len(`{},`); r.size > maxObjectSize {
 		return document.Errorf(n.Line, "the object exceeds the limit of %d bytes", maxObjectSize)
 	}
-	if v.Type() == reflect.TypeFor[api.RouterExternals]() {
+	switch v.Type() {
+	case reflect.TypeFor[api.RouterExternals]():
 		n = externalList(n)
+	case reflect.TypeFor[api.IPPool](), reflect.TypeFor[api.FloatingPool]():
+		n = rangeObject(n, addressRange)
+	case reflect.TypeFor[api.MACRange]():
+		n = rangeObject(n, macRange)
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -198,7 +211,7 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 	case reflect.Int32:
 		i, ok := f.number(n.Text)
 		if !ok {
-			return mismatch("a whole number" + unitHints[f.Unit])
+			return document.Errorf(n.Line, "%s needs a whole number%s, not %s%s", path, unitHints[f.Unit], n, portRangeHint(f, n.Text))
 		} else if i < math.MinInt32 || i > math.MaxInt32 {
 			return mismatch("a whole number that fits in 32 bits")
 		}
@@ -250,7 +263,7 @@ func (f field) normalize(text string) string {
 	if i := slices.IndexFunc(keywords, func(k string) bool { return strings.EqualFold(k, trimmed) }); i >= 0 {
 		return keywords[i]
 	}
-	if f.Name == "domainName" || f.Name == "searchDomains" {
+	if slices.Contains([]string{"dnsDomain", "domainName", "searchDomains"}, f.Name) {
 		return cmp.Or(strings.TrimSuffix(trimmed, "."), text)
 	}
 	switch f.Format {

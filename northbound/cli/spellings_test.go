@@ -25,15 +25,22 @@ func TestUsualSpellingsMeanTheSame(t *testing.T) {
 		balancerText + "sessionAffinity: %s":                                        {"5400", "5400s", "90m", "1h30m"},
 		changed(balancerText, "port: 80", "port: 80, interval: %s, timeout: %[1]s"): {"5", "5s", "5000ms"},
 		networkText + "dhcpOptions: {domainName: %s, searchDomains: [%[1]s]}":       {"example.org", "example.org."},
-		portText + "allowedAddresses: [%s]":                                         host,
-		balancerText + "sourceRanges: [%s]":                                         host,
-		networkText + "hostRoutes: [{destination: %s}]":                             host,
-		physicalText + "blockedPrefixes: [%s]":                                      host6,
-		groupText + "  remoteIpPrefix: %s":                                          host6,
-		ruleTemplate:                                                                {"protocol: 112", "protocol: vrrp", "protocol: VRRP"},
-		portText + "%s":                                                             {"", "ipAddress6: auto"},
-		networkText + "cidr6: auto\n%s":                                             {"", "gatewayIp6: auto"},
-		"{name: r, external: {network: n, %s}, peerRouter: {%[1]s}}":                {"", "ip6: Auto"},
+		networkText + "dnsDomain: %s":                                               {"example.org", "example.org."},
+		balancerText + "%s":                                                         {"", "sessionAffinity: None"},
+		"{name: n, cidr: 10.9.0.0/24, ipPool: %s}":                                  {"{start: 10.9.0.16, end: 10.9.0.31}", "10.9.0.16-10.9.0.31", "10.9.0.16 - 10.9.0.31", "10.9.0.16/28"},
+		physicalText + "floatingPool: %s":                                           {"{start: 198.18.0.0, end: 198.18.0.255}", "198.18.0.0/24"},
+		physicalText + "grantedMacs: [%s]": {
+			"{start: '02:aa:00:00:00:01', end: '02:aa:00:00:00:01'}", "'02:aa:00:00:00:01'", "02-AA-00-00-00-01", "'02:aa:00:00:00:01-02:aa:00:00:00:01'",
+		},
+		portText + "allowedAddresses: [%s]":                          host,
+		balancerText + "sourceRanges: [%s]":                          host,
+		networkText + "hostRoutes: [{destination: %s}]":              host,
+		physicalText + "blockedPrefixes: [%s]":                       host6,
+		groupText + "  remoteIpPrefix: %s":                           host6,
+		ruleTemplate:                                                 {"protocol: 112", "protocol: vrrp", "protocol: VRRP"},
+		portText + "%s":                                              {"", "ipAddress6: auto"},
+		networkText + "cidr6: auto\n%s":                              {"", "gatewayIp6: auto"},
+		"{name: r, external: {network: n, %s}, peerRouter: {%[1]s}}": {"", "ip6: Auto"},
 		routerTemplate: {
 			"peerRouter: {ip6: 'fe80::1', mac: 02:00:00:00:00:09}", "peerRouter: {ip6: 'FE80::1', mac: '020000000009'}",
 		},
@@ -57,6 +64,16 @@ func TestARefusalSaysWhatToWrite(t *testing.T) {
 		{rateTemplate, "9Tbit", "fits in 32 bits"},
 		{balancerText + "sessionAffinity: %s", "500ms", "a whole number of seconds"},
 		{physicalText + "blockedPrefixes: [%s]", "10.0.0.0", "has no prefix length"},
+		{physicalText + "blockedPrefixes: [%s]", "any", "write 0.0.0.0/0 for all"},
+		{physicalText + "blockedPrefixes: [%s]", "10.0.0.0/255.240.0.0", "write 10.0.0.0/12"},
+		{physicalText + "blockedPrefixes: [%s]", "10.0.0.0 255.0.0.0", "write 10.0.0.0/8"},
+		{physicalText + "blockedPrefixes: [%s]", "10.0.0.0-10.0.0.5", "[10.0.0.0/30 10.0.0.4/31]"},
+		{physicalText + "blockedPrefixes: ['%s']", "10.0.0.0/8,192.168.0.0/16", "separate items"},
+		{physicalText + "dnses: ['%s']", "1.1.1.1, 8.8.8.8", "separate items"},
+		{physicalText + "dhcpOptions: {ntpServers: [%s]}", "0.pool.ntp.org", "does not resolve names"},
+		{physicalText + "floatingPool: %s", "198.18.0.5/24", "write fields such as start"},
+		{changed(portText, "auto", "%s"), "dhcp", "write auto"},
+		{ruleTemplate, "protocol: TCP, portRangeMin: 80-90", "write portRangeMin: 80 and portRangeMax: 90"},
 		{portText + "ipAddress6: '%s'", "[2001:db8:1::a]", "write 2001:db8:1::a without the brackets"},
 		{balancerText + "members: ['%s']", "10.10.0.7:80", "write 10.10.0.7 without the port"},
 		{physicalText + "%s: x", "dnsServers", "did you mean dnses? (nothing was changed)"},
@@ -117,6 +134,16 @@ func TestAnIPv6AddressInAFieldForIPv4IsNeverSilent(t *testing.T) {
 		}
 		if !strings.Contains(said, field) {
 			t.Errorf("%s: %s", field, said)
+		}
+	}
+}
+
+func TestARuleWhoseOnlyPeerIsTurnedOffGetsAWarning(t *testing.T) {
+	for fields, want := range map[string]bool{
+		"cluster: false": true, "cluster: true": false, "cluster: false, remoteIpPrefix: 10.0.0.0/8": false, "cluster: false, remoteGroupId: g": false,
+	} {
+		if _, warnings, err := planned(fmt.Sprintf(ruleTemplate, fields)); err != nil || strings.Contains(warnings, "admits every address") != want {
+			t.Errorf("%s: %q, %v", fields, warnings, err)
 		}
 	}
 }
