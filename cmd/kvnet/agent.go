@@ -123,7 +123,7 @@ func (c *agentFlags) load(f *pflag.FlagSet) error {
 		return usage.Errorf("--capture-port: 0 is not a port from 1 to 65535")
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil && c.MetricsListen != "-" {
-		return usage.Errorf("--metrics-listen: %q is not an address of the form HOST:PORT", c.MetricsListen)
+		return usage.Errorf("--metrics-listen: %q is not an address of the form HOST:PORT: %s", c.MetricsListen, listenHint("metrics-listen", c.MetricsListen))
 	}
 	return nil
 }

@@ -118,13 +118,12 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 		{"rest-listen", c.RESTListen}, {"openflow-listen", c.OpenFlowListen}, {"metrics-listen", c.MetricsListen},
 		{"gossip-listen", c.GossipListen}, {"store-listen", c.StoreListen}, {"openflow-tls-listen", c.OpenFlowTLSListen},
 	} {
-		off := a.addr == "" && a.flag == "openflow-tls-listen" ||
-			a.addr == "-" && (a.flag == "metrics-listen" || a.flag == "openflow-listen")
+		off := a.addr == "" && a.flag == "openflow-tls-listen" || a.addr == "-" && canBeDisabled(a.flag)
 		if off {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(a.addr); err != nil {
-			return usage.Errorf("--%s: %q is not an address of the form HOST:PORT: %w", a.flag, a.addr, err)
+			return usage.Errorf("--%s: %q is not an address of the form HOST:PORT: %s", a.flag, a.addr, listenHint(a.flag, a.addr))
 		}
 	}
 	if err := gossip.CheckName(c.Name); err != nil {

@@ -49,7 +49,7 @@ func (c *serverFlags) checkAgents(f *pflag.FlagSet) error {
 	}
 	for _, l := range []struct{ flag, address string }{{"agent-listen", a.Listen}, {"agent-openflow-listen", a.OpenFlowListen}} {
 		if _, _, err := net.SplitHostPort(l.address); err != nil {
-			return fmt.Errorf("--%s: %q is not an address of the form HOST:PORT", l.flag, l.address)
+			return fmt.Errorf("--%s: %q is not an address of the form HOST:PORT: %s", l.flag, l.address, listenHint(l.flag, l.address))
 		}
 	}
 	namespace, name, _ := strings.Cut(c.agentAccount, "/")

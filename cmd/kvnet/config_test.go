@@ -85,6 +85,9 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 		want string
 	}{
 		{"an address needs a port", []string{"--rest-listen", "127.0.0.1"}, "--rest-listen"},
+		{"a port needs an address", []string{"--rest-listen", "8181"}, "write 127.0.0.1:8181 for this machine only"},
+		{"an address is no URL", []string{"--rest-listen", "http://127.0.0.1:8181/"}, "write 127.0.0.1:8181 without the scheme"},
+		{"a dash disables a listener", []string{"--metrics-listen", "off"}, `write "-" to disable it`},
 		{"a preset is known", []string{"--gossip-preset", "wan"}, `"wan" is neither lan nor rack`},
 		{"zones are left", []string{"--snat-zone-base", "65535"}, "--snat-zone-base"},
 		{"a zone base is a number of 16 bits", []string{"--snat-zone-base", "65536"}, "snat-zone-base"},
@@ -131,5 +134,12 @@ func TestConntrackHelpersAreOnUnlessTurnedOff(t *testing.T) {
 		if c, err := loaded(t, flag); err != nil || c.NoHelpers != off {
 			t.Errorf("%s: NoHelpers is %t, %v", flag, c.NoHelpers, err)
 		}
+	}
+}
+
+func TestTheLogLevelWarningIsWarn(t *testing.T) {
+	log, err := newLogger(&strings.Builder{}, "WARNING")
+	if err != nil || log.Enabled(t.Context(), slog.LevelInfo) || !log.Enabled(t.Context(), slog.LevelWarn) {
+		t.Errorf("the level is another, or refused: %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
@@ -44,8 +45,8 @@ or by a key in the --config file. Flags override the environment, which override
 				log.Warn("--snat-zone-base leaves no zone in the SNAT range; existing routers keep their zones, new routers get lower ones",
 					"base", c.SNATZoneBase, "first", first, "last", model.ZoneSNATMax)
 			}
-			for _, f := range c.CheckNodeRoles() {
-				log.Warn("a node role may select more nodes than is meant", "found", f.Found, "remedy", f.Cure)
+			for _, f := range c.CheckSettings() {
+				log.Warn("a setting may not do what is meant", "found", f.Found, "remedy", f.Cure)
 			}
 			limitMemory(memlimit.FromCgroup, log)
 			paceCollector()
@@ -60,6 +61,9 @@ or by a key in the --config file. Flags override the environment, which override
 
 func newLogger(w io.Writer, level string) (*slog.Logger, error) {
 	var l slog.Level
+	if strings.EqualFold(level, "warning") { // as syslog and Kubernetes call it
+		level = "warn"
+	}
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("--log-level: %q is not one of debug, info, warn, error", level)
 	}

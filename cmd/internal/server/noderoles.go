@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"kvnet/northbound/api"
@@ -23,9 +24,48 @@ func (c *Config) CheckNodeRoles() (out []api.Finding) {
 		default:
 			continue
 		}
-		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "settings", Subject: "server " + c.Name,
-			Found: fmt.Sprintf("--node-roles[%d] %s", i, found),
-			Cure:  "name its nodes or a nodeSelector; if all nodes are meant, leave nodes out, and give a gateway runVMs: true"})
+		out = append(out, c.settingWarning(fmt.Sprintf("--node-roles[%d] %s", i, found),
+			"name its nodes or a nodeSelector; if all nodes are meant, leave nodes out, and give a gateway runVMs: true"))
 	}
 	return out
+}
+
+// checkReplacedUplinks warns of an uplink that a later role replaces on all of its nodes. To replace it on some is an exception, and meant.
+func (c *Config) checkReplacedUplinks() (out []api.Finding) {
+	for i, r := range c.NodeRoles {
+		for _, network := range slices.Sorted(maps.Keys(r.Uplinks)) {
+			if other, name := replacement(r, network, c.NodeRoles[i+1:]); other != "" {
+				out = append(out, c.settingWarning(
+					fmt.Sprintf("the uplink %s to physical network %s has no effect: a later entry gives the same nodes %s to %s", r.Uplinks[network], network, name, other),
+					"give each physical network one interface of its own, in the chart's uplinks and gateways or in --node-roles; "+
+						"use VLANs for several networks on one interface, and a bond for several interfaces"))
+			}
+		}
+	}
+	return out
+}
+
+// replacement returns the uplink that takes the network or the interface of one of r's uplinks on all of r's nodes, if any.
+func replacement(r kubernetes.NodeRole, network string, later kubernetes.NodeRoles) (otherNetwork, otherInterface string) {
+	for _, l := range later {
+		for _, other := range slices.Sorted(maps.Keys(l.Uplinks)) {
+			sameNetwork := other == network
+			sameInterface := l.Uplinks[other] == r.Uplinks[network]
+			if sameNetwork != sameInterface && covers(l, r) {
+				return other, l.Uplinks[other]
+			}
+		}
+	}
+	return "", ""
+}
+
+// covers reports whether outer selects every node that inner can select.
+func covers(outer, inner kubernetes.NodeRole) bool {
+	for label, value := range outer.NodeSelector {
+		if has, ok := inner.NodeSelector[label]; !ok || has != value {
+			return false
+		}
+	}
+	isLeftOut := func(node string) bool { return !slices.Contains(outer.Nodes, node) }
+	return len(outer.Nodes) == 0 || len(inner.Nodes) > 0 && !slices.ContainsFunc(inner.Nodes, isLeftOut)
 }
