@@ -21,6 +21,9 @@
 {{- if and .source (ne (contains ":" .source) (contains ":" .address)) }}
 {{- fail (printf "bgp.peers[%d].source is not of the same family as address" $i) }}
 {{- end }}
+{{- if regexMatch `(^|\.)(0[0-9]|25[6-9]|2[6-9][0-9]|[3-9][0-9][0-9])[0-9]*(\.|/|$)|/(129|1[3-9][0-9]|[2-9][0-9][0-9])$` (.source | default "") }}
+{{- fail (printf "bgp.peers[%d].source %s is not an address or a prefix" $i .source) }}
+{{- end }}
 {{- if and (hasKey $byAddress .address) (not (deepEqual (get $byAddress .address) (omit . "network"))) }}
 {{- fail (printf "bgp.peers[%d].address is that of an earlier entry: they may differ only in network" $i) }}
 {{- end }}

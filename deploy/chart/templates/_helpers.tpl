@@ -20,8 +20,13 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* Takes a repository, and a tag or a digest. */}}
+{{- define "kvnet.imageReference" -}}
+{{ first . }}{{ hasPrefix "sha256:" (last .) | ternary "@" ":" }}{{ last . }}
+{{- end }}
+
 {{- define "kvnet.image" -}}
-image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+image: {{ include "kvnet.imageReference" (list .Values.image.repository .Values.image.tag) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 

@@ -14,7 +14,8 @@ OnDelete. So under Helm 4 the template keeps its image, and a DaemonSet with out
 {{/* Empty unless kvnet's image has a digest, and the switch's is another image without a tag of its own. */}}
 {{- define "kvnet.unpinnedSwitches" -}}
 {{- $other := ne (dig "image" "repository" "" .Values.openvswitch) .Values.image.repository }}
-{{- if and $other (contains "@" .Values.image.tag) (not (dig "image" "tag" "" .Values.openvswitch)) }}true{{ end }}
+{{- $ownTag := or (dig "image" "tag" "" .Values.openvswitch) (regexMatch ":[^/]+$" (dig "image" "repository" "" .Values.openvswitch)) }}
+{{- if and $other (contains "@" .Values.image.tag) (not $ownTag) }}true{{ end }}
 {{- end }}
 
 {{- define "kvnet.switchImage" -}}
@@ -24,7 +25,11 @@ OnDelete. So under Helm 4 the template keeps its image, and a DaemonSet with out
 {{- if include "kvnet.unpinnedSwitches" . }}
 {{- $inherited = splitList "@" $inherited | first }}
 {{- end }}
-{{- $image := printf "%s:%s" ($repository | default (printf "%s-openvswitch" .Values.image.repository)) ($tag | default $inherited) }}
+{{- $image := include "kvnet.imageReference" (list ($repository | default (printf "%s-openvswitch" .Values.image.repository)) ($tag | default $inherited)) }}
+{{- if and (not $tag) (regexMatch ":[^/]+$" $repository) }}
+{{- /* The repository has a tag or a digest already. */}}
+{{- $image = $repository }}
+{{- end }}
 {{- with include "kvnet.awaitedSwitches" . | fromJson }}
 {{- $live := (first .spec.template.spec.containers).image }}
 {{- if and (not $tag) (or (not $repository) (hasPrefix (printf "%s:" $repository) $live)) }}
