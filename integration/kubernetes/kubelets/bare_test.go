@@ -86,7 +86,12 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
 	t.Run("a gateway loses power", c.testPowerLoss)
 	t.Run("mistakes", func(t *testing.T) {
-		c.Until(t, "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --dry-run=server --set nodeEgressSelector.a=typo", "selects no node")
+		const dryRun = "helm upgrade kvnet deploy/chart -n kvnet --reuse-values --dry-run=server"
+		if notes := c.Run(t, dryRun); strings.Contains(notes, "\nWARNING") {
+			t.Errorf("the README's values get a warning:\n%s", notes[strings.Index(notes, "NOTES:")+1:])
+		}
+		c.Until(t, dryRun+" --set nodeEgressSelector.a=typo,ports.gossip=8181,ports.capture=9000,metrics.traffic=true",
+			"selects no node", "are both 8181", "ports.capture has no effect", "metrics.traffic has no effect")
 		c.Run(t, "kubectl delete kpnet node-egress")
 		c.Until(t, "kubectl get kpnet node-egress -o 'jsonpath={.spec.namespaceSelector}'", "kvnet.io/node-egress")
 		c.Run(t, "kubectl label namespace blue kvnet.io/node-egress=true")
