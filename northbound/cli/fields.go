@@ -80,11 +80,12 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 				return err
 			}
 		default:
-			if f.Restricts && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" && r.doubt == nil {
+			switch {
+			case f.Restricts && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" && r.doubt == nil:
 				r.doubt = emptyRestriction(member.Line, path)
-			} else if f.Restricts && value.Kind == document.List && len(value.Items) == 0 {
+			case f.Restricts && value.Kind == document.List && len(value.Items) == 0:
 				r.warn("%s is an empty list, which restricts nothing", path)
-			} else if isRule && member.Name == "cluster" && isFalse(value) && admitsAllAddresses(n) {
+			case isRule && member.Name == "cluster" && isFalse(value) && admitsAllAddresses(n):
 				r.warn("%s is false, and the rule names no other peer, so it admits every address: remove the rule to admit nobody, or else this field", path)
 			}
 			if err := r.value(value, v.Field(f.Index), f, path); err != nil {
