@@ -148,3 +148,6 @@ type transient struct{ error }
 
 // Unwrap returns the reason.
 func (t transient) Unwrap() error { return t.error }
+
+// postponed is a valid change that needs a new pod. Its event is no warning.
+type postponed struct{ error }

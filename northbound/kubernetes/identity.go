@@ -106,7 +106,7 @@ func (m *mirror) addressesOf(r *portRequest) addressing {
 	edited := vm.running && asked.ip != nth(vm.started[r.network], r.index).ip
 	if ip, err := netip.ParseAddr(asked.ip); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {
 		out.ip = current.IP.String()
-		r.note("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, current.IP)
+		r.notes = append(r.notes, postponed{fmt.Errorf("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, current.IP)})
 		if m.db.Snapshot().PortByAddress(current.NetworkID, ip) != nil {
 			r.note("ipAddress %s is in use by another VM: unless that changes, the interface has no port after the next start", ip)
 		}

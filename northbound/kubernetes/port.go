@@ -110,7 +110,9 @@ func (m *mirror) request(o *object, i vmInterface, old *model.Port) (*portReques
 	former := m.formerInterface(o, old)
 	if a, formerErr := m.attach(o, former, old); formerErr == nil && a.network == old.NetworkID {
 		r.vmInterface, r.attachment = former, a
-		r.notes = []error{err, transient{fmt.Errorf("networkName %s takes effect when the VM migrates or restarts; until then it stays in network %s", i.definition(), a.network)}}
+		r.notes = []error{err, transient{postponed{
+			fmt.Errorf("networkName %s takes effect when the VM migrates or restarts; until then it stays in network %s", i.definition(), a.network),
+		}}}
 		return r, nil
 	}
 	return r, err

@@ -1,5 +1,11 @@
 package kubernetes
 
+import (
+	"errors"
+
+	"kvnet/northbound/kubernetes/internal/kubeevent"
+)
+
 // maxReasons is how many reasons of one reconciliation become events of one object.
 const maxReasons = 10
 
@@ -28,4 +34,11 @@ func refusals(err error) (out []*refusal) {
 		return refusals(x.Unwrap())
 	}
 	return out
+}
+
+// event returns the event about a refusal.
+func (r *refusal) event() kubeevent.Event {
+	e := r.object.event(refusalReason(r), sentence(r.err))
+	e.Normal = e.Normal || errors.As(r.err, new(postponed))
+	return e
 }

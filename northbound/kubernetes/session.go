@@ -504,7 +504,7 @@ func (s *session) say(x subject, err error) {
 				early = true
 				s.queueOf(x).AddAfter(x, wait)
 			}
-		} else if s.events.Add(r.object.event(refusalReason(r), key.text)) {
+		} else if s.events.Add(r.event()) {
 			due = now.Add(repetition)
 		}
 		noted[key] = due
