@@ -22,11 +22,11 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
-		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"dns"}, {"vlan"}, {"migrate"}, {"backup"},
+		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"import"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
-	// integration/commands follows the first of these, and package kubelets the next five. restore_test.go makes Velero's writes.
-	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "add-team", "logs", "velero")
+	// integration/commands follows the first of these, and package kubelets the next six. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.
@@ -61,21 +61,31 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 			defer r.deleteAll(ctx, t)
 			r.must(t, ctx, "kubectl delete events --all -A") // of the last task's deletions
 			r.run(ctx, t, fmt.Sprintf("ln -s %q/../../deploy .; echo ssh-ed25519 AAAA >id_ed25519.pub", here))
-			if slices.Contains(pages, "dns") {
-				r.run(ctx, t, "kubectl create -f - <<<'"+nodeEgress+"'")
-			}
 			r.run(ctx, t, "kubectl apply -f deploy/examples/first-vm.yaml")
 			for _, page := range pages {
 				r.follow(ctx, t, page)
+				r.prepareSite(ctx, t, page)
 			}
 			r.expectNoWarnings(ctx, t)
 		})
 	}
 }
 
-// nodeEgress stands for the ProviderNetwork of the README's installation. No node of the lab has an agent that provides it.
-const nodeEgress = `{apiVersion: kvnet.io/v1alpha1, kind: ProviderNetwork, metadata: {name: node-egress}, spec: {
-  physicalNetwork: kvnet-egress, cidr: 169.254.64.0/24, external: true, namespaceSelector: {}}}`
+// prepareSite does what a page leaves to the reader's physical network, after kvnet has its objects.
+func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
+	var err error
+	switch page {
+	case "second-interface":
+		err = r.SetUnderlayMTU(ctx, 9000)
+	case "ipv6":
+		nextHop := r.must(t, ctx, "kubectl get krouter edge -o 'jsonpath={.status.upstreamRoutes[0].nextHop}'")
+		r.run(ctx, t, "ip netns exec $external sysctl -w net.ipv6.conf.all.disable_ipv6=0")
+		err = r.Host(lab.External).NS.Batch(ctx, "address add 2001:db8::1/64 dev eth0 nodad\nroute add 2001:db8:100::/64 via "+nextHop+"\n")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 // throughANode is the section of ssh.md that needs kube-proxy. TestTheREADMEOnBareNodes follows it.
 var throughANode = regexp.MustCompile(`(?s)## Through a node.*?\n## `)

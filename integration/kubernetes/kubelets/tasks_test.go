@@ -14,12 +14,13 @@ import (
 	"kvnet/integration/netns"
 )
 
-// testTasks follows the pages of docs/tasks that need kubelets or kube-proxy, each with a new first VM in the namespace default.
+// testTasks follows the pages of docs/tasks that need agents, kubelets or kube-proxy, each with a new first VM in the namespace default.
 func (c *bareCluster) testTasks(t *testing.T) {
 	c.Run(t, "kubectl apply -f deploy/examples/first-vm.yaml")
 	t.Cleanup(func() { c.Run(t, "kubectl delete -f deploy/examples/first-vm.yaml") })
 	t.Run("ordinary-service", c.testOrdinaryServiceTask)
 	t.Run("ssh", c.testSSHTask)
+	t.Run("dns", c.testDNSTask)
 	t.Run("add-team", c.testAddTeamTask)
 	t.Run("logs", func(t *testing.T) { openPage(t, c.Cluster, "logs", "node1", c.Nodes[0]).finish(t) })
 }
@@ -38,6 +39,15 @@ func (c *bareCluster) testOrdinaryServiceTask(t *testing.T) {
 	expectNoWarnings(t, c.Cluster)
 	// The pod network of this cluster enforces no NetworkPolicy.
 	c.Run(t, page.prelude+"kubectl apply --dry-run=server --validate=strict -f only-monitoring.yaml; kubectl delete -f metrics.yaml")
+}
+
+func (c *bareCluster) testDNSTask(t *testing.T) {
+	c.StartVM(t, "default", "vm1", c.Nodes[0])
+	t.Cleanup(func() {
+		c.Run(t, `kubectl delete -f deploy/examples/second-vm.yaml; kubectl patch kpnet node-egress --type merge -p '{"spec":{"dnsServers":null}}'`)
+	})
+	openPage(t, c.Cluster, "dns").finish(t)
+	expectNoWarnings(t, c.Cluster)
 }
 
 // testAddTeamTask also applies the first VM as a member of the team, as the page says that one can.
