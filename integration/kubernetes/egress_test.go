@@ -1,9 +1,11 @@
 package kubernetes
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/internal/testenv"
 )
@@ -23,9 +25,13 @@ func TestNoDeletionOpensTheNodeEgress(t *testing.T) {
 	}
 	waitRemoved := func() {
 		t.Helper()
-		testenv.Until(t, "the network is removed", func() bool {
+		// kvnet deletes nothing in the first minute of a CRD.
+		testenv.Within(t, 3*time.Minute, "the network is removed", func() error {
 			_, body, err := w.kvnet.Do(w.ctx, http.MethodGet, networking+"/network", nil)
-			return err == nil && !strings.Contains(string(body), "node-egress")
+			if strings.Contains(string(body), "node-egress") {
+				return errors.New("it is still there")
+			}
+			return err
 		})
 	}
 
