@@ -36,7 +36,7 @@ func captureCommand() *cobra.Command {
 		Use:   "capture VM -w FILE [--tcp PORT | --udp PORT | --icmp]",
 		Short: "Capture the packets of a VM as pcap",
 		Long: `Capture what a VM sends and receives, as pcap. It needs an admin, and an agent with --capture
-on the VM's node. VM is a name, or the MAC or address of one of its ports.
+on the VM's node. VM is a name, NAME.INTERFACE, or the MAC or address of one of its ports.
 
 The capture has all that the VM sends, also what kvnet then drops. It lacks what kvnet drops
 on the way to the VM. It ends at a limit, with Ctrl-C, or when the VM migrates or stops.

@@ -24,6 +24,9 @@ func (s Session) Capture(ctx context.Context, q api.CaptureQuery, file string) e
 	}
 	// Unlike a backup, a capture is of use while it grows, and if it breaks off.
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, syscall.EROFS) { // as in a server's pod
+		return fmt.Errorf("capture: %w; through kubectl exec, write -w - > FILE", err)
+	}
 	if err != nil {
 		return fmt.Errorf("capture: %w", err)
 	}

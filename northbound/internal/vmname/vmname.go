@@ -13,8 +13,17 @@ import (
 	"kvnet/northbound/internal/defaults"
 )
 
-// Ports returns the port with a MAC, or those of the VMs that are called NAME or NAMESPACE/NAME.
+// Ports returns the port with a MAC, or those of the VMs that are called NAME or NAMESPACE/NAME. If no VM has that
+// name, .INTERFACE after it selects one interface of a VM in Kubernetes, as in the name of its Port.
 func Ports(db state.Snapshot, name string) []*model.Port {
+	ports := portsOf(db, name)
+	if dot := strings.LastIndexByte(name, '.'); len(ports) == 0 && dot > 0 && dot < len(name)-1 {
+		return slices.DeleteFunc(portsOf(db, name[:dot]), func(p *model.Port) bool { return p.Origin.Part != name[dot+1:] })
+	}
+	return ports
+}
+
+func portsOf(db state.Snapshot, name string) []*model.Port {
 	if mac, err := net.ParseMAC(name); err == nil && len(mac) == len(model.MAC{}) {
 		if p := db.Port(model.MAC(mac)); p != nil {
 			return []*model.Port{p}
