@@ -37,6 +37,14 @@ spec:
     - jsonPath: .status.subnets[0].usedPercent
       name: Used%
       type: integer
+    - jsonPath: .status.floatingPool.start
+      name: Floating-Start
+      priority: 1
+      type: string
+    - jsonPath: .status.floatingPool.end
+      name: Floating-End
+      priority: 1
+      type: string
     - jsonPath: .status.mtu
       name: MTU
       priority: 1
