@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -76,7 +77,10 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 	var err error
 	switch page {
 	case "second-interface":
-		err = r.SetUnderlayMTU(ctx, 9000)
+		for _, node := range r.Workers {
+			fabric, port := r.SegmentPort(node, lab.SegmentTunnels)
+			err = errors.Join(err, fabric.IP(ctx, "link", "set", port, "mtu", "9000"), r.Node(node).NS.IP(ctx, "link", "set", "eth0", "mtu", "9000"))
+		}
 	case "ipv6":
 		nextHop := r.must(t, ctx, "kubectl get krouter edge -o 'jsonpath={.status.upstreamRoutes[0].nextHop}'")
 		r.run(ctx, t, "ip netns exec $external sysctl -w net.ipv6.conf.all.disable_ipv6=0")

@@ -2,10 +2,7 @@ package lab
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strconv"
 
 	"kvnet/integration/netns"
 )
@@ -35,18 +32,6 @@ func (b *Bare) AddSegment(ctx context.Context, segment, intf string, nodes ...st
 // AddSegmentHost connects a new host to a segment.
 func (b *Bare) AddSegmentHost(ctx context.Context, segment string, c HostConfig) (*Host, error) {
 	return b.addOutside(ctx, segment, c)
-}
-
-// SetUnderlayMTU sets the MTU of all links that carry tunnels.
-func (b *Bare) SetUnderlayMTU(ctx context.Context, mtu int) error {
-	size := strconv.Itoa(mtu)
-	for _, name := range slices.Concat(b.Gateways, b.Workers) {
-		fabric, port := b.SegmentPort(name, SegmentTunnels)
-		if err := errors.Join(fabric.IP(ctx, "link", "set", port, "mtu", size), b.Node(name).NS.IP(ctx, "link", "set", "eth0", "mtu", size)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // SegmentPort returns the interface that receives every frame that a node sends to a segment.
