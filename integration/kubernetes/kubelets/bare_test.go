@@ -78,9 +78,9 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	c.Run(t, "kubectl wait -A kvnet-team --all --for condition=Ready --timeout 3m")
 	expectNoWarnings(t, c.Cluster)
 
+	t.Run("tasks", c.testTasks) // first, because the others leave faults that kvnet check reports
 	t.Run("VMs reach the outside and nothing else", c.testIsolation)
 	t.Run("a VM is reached by its own team only", c.testTeams)
-	t.Run("tasks", c.testTasks)
 	t.Run("ordinary Services", c.testOrdinaryServices)
 	t.Run("upgrades restart no switch", c.testUpgrades)
 	t.Run("a switch's pod is replaced", c.testSwitchRestart)
