@@ -48,15 +48,23 @@ func (s Site) FloatingMAC(db state.View, f *model.FloatingIP, p *model.Port) mod
 // before f, if it is another address; nil: there is none. Answers don't tell which of the two
 // a client has asked (row L-23 of docs/reference/deviations.md).
 func FirstFloatingIP(db state.View, f *model.FloatingIP) *model.FloatingIP {
-	for o := range db.FloatingIPsByFixed(f.FixedIP.String()) { // by id
-		if o.ID >= f.ID {
-			break
-		}
-		if o.RouterName == f.RouterName && o.FloatingIP.Is4() && o.FloatingIP != f.FloatingIP && FloatingIPStands(db, o) {
-			return o
+	first := f
+	for o := range db.FloatingIPsByFixed(f.FixedIP.String()) {
+		if f.CompetesWith(o) && o.FloatingIP.Is4() && ranksBefore(db, o, first) && FloatingIPStands(db, o) {
+			first = o
 		}
 	}
-	return nil
+	if first == f {
+		return nil
+	}
+	return first
+}
+
+func ranksBefore(db state.View, a, b *model.FloatingIP) bool {
+	if db.Policy().RanksFloatingIPsByAge() {
+		return a.Before(b)
+	}
+	return a.ID < b.ID
 }
 
 // FloatingIPStands reports whether there is somebody for whom a floating IP stands.

@@ -46,6 +46,11 @@ func (f *FloatingIP) Before(o *FloatingIP) bool {
 	return cmp.Or(cmp.Compare(f.Created, o.Created), cmp.Compare(f.ID, o.ID)) < 0
 }
 
+// CompetesWith reports whether f and o are two external addresses of one fixed address.
+func (f *FloatingIP) CompetesWith(o *FloatingIP) bool {
+	return o.ID != f.ID && o.RouterName == f.RouterName && o.FixedIP == f.FixedIP && o.FloatingIP != f.FloatingIP
+}
+
 // SharesWith reports whether f may have the same address as another object. Only one router's objects may, so
 // tenants never share an address.
 func (f *FloatingIP) SharesWith(other Object) bool {

@@ -18,6 +18,9 @@ type Policy struct {
 	TunnelPortsPending bool `json:"tunnelPortsPending,omitempty" rules:"-"`
 	// NodeEgressUsed says that a network has been on NodeEgress, and so may have had restrictions.
 	NodeEgressUsed bool `json:"nodeEgressUsed,omitempty" rules:"-"`
+	// FloatingIPsByAge says that the oldest floating IP of a fixed address comes first. v0.5.0 and earlier releases chose
+	// by id, which goes on while the two orders differ for a stored pair, so that an upgrade moves no traffic.
+	FloatingIPsByAge bool `json:"floatingIpsByAge,omitempty"`
 }
 
 // TunnelPorts are the UDP ports of tunnels; 0: none is known.
@@ -65,3 +68,6 @@ func (p *Policy) Guarded() bool { return p != nil && p.Guard }
 
 // UsesHelpers reports whether conntrack follows FTP and TFTP to their data connections.
 func (p *Policy) UsesHelpers() bool { return p != nil && !p.NoHelpers }
+
+// RanksFloatingIPsByAge reports whether age, and not the id, decides between two floating IPs of one fixed address.
+func (p *Policy) RanksFloatingIPsByAge() bool { return p != nil && p.FloatingIPsByAge }

@@ -18,6 +18,9 @@ func (d *Decider) concernsPolicy(p *model.Policy, c model.Change) bool {
 	if p == nil {
 		return false
 	}
+	if c.Kind == model.KindFloatingIP {
+		return !p.FloatingIPsByAge
+	}
 	choosing := p.TunnelPortsPending && !d.c.UnmanagedBridges
 	if n, ok := c.New.(*model.Network); ok {
 		return choosing && n.Type.IsTunnel() || !p.NodeEgressUsed && n.IsNodeEgress()

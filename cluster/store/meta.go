@@ -51,7 +51,8 @@ func (s *Store) makeMeta(ctx context.Context, now time.Time) error {
 	p.requireAbsent(metaKey, func(*mvccpb.KeyValue) error { return existsError{} })
 	p.put(metaKey, value)
 	// A store without a policy is older than security groups.
-	if err := p.object(Write{New: &model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, TunnelPortsPending: true}}); err != nil {
+	policy := &model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, TunnelPortsPending: true, FloatingIPsByAge: true}
+	if err := p.object(Write{New: policy}); err != nil {
 		return err
 	}
 	if _, err = s.commit(ctx, p, leaderWrite); errors.Is(err, ErrExists) {

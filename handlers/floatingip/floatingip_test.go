@@ -10,6 +10,7 @@ import (
 	"kvnet/handlers/floatingip"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/model/decide"
 )
 
 const (
@@ -133,6 +134,30 @@ func TestF6AnAddressStandsForABalancerOrAVM(t *testing.T) {
 	l.Want("the second of two", "fip/f2", "waits for VM f to release floating IP f1 (172.16.0.151), because a fixed IP can have only one")
 	l.Delete(model.KindFloatingIP, "f1")
 	l.Has("it is the only one now", "172.16.0.152")
+}
+
+func TestTheOlderFloatingIPKeepsAVM(t *testing.T) {
+	l := newLab(t)
+	l.Put(decide.Policy(l.DB.Snapshot(), "", nil))
+	l.Put(floating("old", "172.16.0.151", "f", "192.168.10.31"))
+	l.Put(floating("new", "172.16.0.152", "f", "192.168.10.31"))
+	l.Put(decide.Policy(l.DB.Snapshot(), "", nil))
+	l.Has("the older", "172.16.0.151")
+	l.Want("the newer", "fip/new", "waits for VM f to release floating IP old (172.16.0.151), because a fixed IP can have only one")
+}
+
+func TestFloatingIPsOfAnEarlierReleaseKeepTheirWinner(t *testing.T) {
+	l := newLab(t)
+	decidePolicy := func() { l.Put(decide.Policy(l.DB.Snapshot(), "", nil)) }
+	l.Put(floating("old", "172.16.0.151", "f", "192.168.10.31"))
+	l.Put(floating("new", "172.16.0.152", "f", "192.168.10.31"))
+	decidePolicy()
+	l.Want("after the upgrade", "fip/old", "waits for VM f to release floating IP new (172.16.0.152), because a fixed IP can have only one")
+
+	l.Delete(model.KindFloatingIP, "old")
+	decidePolicy()
+	l.Put(floating("a", "172.16.0.153", "f", "192.168.10.31"))
+	l.Want("once the pair is gone", "fip/a", "waits for VM f to release floating IP new (172.16.0.152), because a fixed IP can have only one")
 }
 
 func TestFloatingIPsOfOthersHaveNoRulesHere(t *testing.T) {

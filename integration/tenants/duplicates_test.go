@@ -1,9 +1,14 @@
 package tenants
 
 import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/netip"
 	"strconv"
 
 	"kvnet/integration/lab"
+	"kvnet/integration/server"
 )
 
 // The younger objects here are blue's. Their names sort before red's, so that only age can favour red.
@@ -82,4 +87,41 @@ func duplicateAddress(s *site, l layout) {
 	s.expectReach(neighbour, older)
 	s.expectReach(routed, older)
 	s.expectSNAT(older, red.router)
+}
+
+func secondFloatingIP(s *site, l layout) {
+	red := s.addTenant("red", l)
+	vm := s.addVM("red", red.first, w1, 11)
+	older, _ := s.addFloatingIP("red", red.router, vm.name, vm.ip)
+	newer, warnings := s.addFloatingIP("blue", red.router, vm.name, vm.ip)
+	s.expectWarning("a second floating IP of a VM", warnings, older.String())
+	s.settle()
+
+	s.expectConnection(s.ext, older, vm, s.ext.ip)
+	s.expectConnection(vm, s.ext.ip, s.ext, older)
+	s.expectNoConnection(s.ext, newer)
+}
+
+func newerBalancerWaits(s *site, b *balancer) {
+	client := s.addVM("client", b.clients, w1, 11)
+	member := s.addMember(b, w2, 21)
+	rival := s.addMember(b, w2, 22)
+	s.setMembers(b, member)
+	floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+	expectMember := func(want *host) {
+		s.t.Helper()
+		s.settle()
+		s.memberOf(s.hold(client, 0, b.at(tcpPort)), want)
+		s.memberOf(s.hold(s.ext, 0, netip.AddrPortFrom(floating, tcpPort)), want)
+	}
+
+	name := s.newName("a") // sorts before the older one's
+	newer := maps.Clone(b.body)
+	maps.Copy(newer, object{"name": name, "members": []netip.Addr{rival.ip}})
+	older := fmt.Sprint(b.body["name"])
+	s.expectWarning("the newer load balancer", s.create("loadbalancer", name, newer), older)
+	expectMember(member)
+
+	s.write(http.MethodDelete, server.ObjectPath("loadbalancer", older), nil)
+	expectMember(rival)
 }

@@ -20,6 +20,7 @@ func TestTenants(t *testing.T) {
 		{"a router MAC changes hands without a leak", routerMACChangesHands, long, []layout{vxlanOnBrInt}},
 		{"a segment id changes hands without a leak", segmentChangesHands, long, []layout{vxlanOnBrInt, vlan}},
 		{"a duplicate address does not harm the older port", duplicateAddress, long, []layout{vxlan, vlan}},
+		{"a second floating IP does not take a VM from the older", secondFloatingIP, short, []layout{vxlanOnBrInt}},
 
 		{"a guest cannot pose as its neighbour", spoofedNeighbour, short, []layout{vlan, flat, vxlan, vxlanOnBrInt}},
 		{"a clone in another VLAN is cut off", cloneInAnotherVLAN, short, []layout{vlan}},

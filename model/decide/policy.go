@@ -17,6 +17,7 @@ func Policy(db state.Snapshot, asked model.SecurityGroupMode, guard *bool) *mode
 		next.TunnelPorts = old.TunnelPorts
 		next.TunnelPortsPending = old.TunnelPortsPending
 		next.NodeEgressUsed = old.NodeEgressUsed
+		next.FloatingIPsByAge = old.FloatingIPsByAge
 	} else {
 		for range db.Ports() {
 			next.Inherited = true
@@ -36,5 +37,21 @@ func Policy(db state.Snapshot, asked model.SecurityGroupMode, guard *bool) *mode
 		next.TunnelPorts, next.TunnelPortsPending = chooseTunnelPorts(db)
 	}
 	next.NodeEgressUsed = next.NodeEgressUsed || hasNetwork(db, (*model.Network).IsNodeEgress)
+	next.FloatingIPsByAge = next.FloatingIPsByAge || !hasYoungerFloatingIPFirst(db)
 	return next
+}
+
+// hasYoungerFloatingIPFirst reports whether, of two floating IPs of one fixed address, the younger has the lower id.
+func hasYoungerFloatingIPFirst(db state.Snapshot) bool {
+	for f := range db.FloatingIPs() {
+		if !f.FixedIP.IsValid() {
+			continue
+		}
+		for o := range db.FloatingIPsByFixed(f.FixedIP.String()) {
+			if f.CompetesWith(o) && f.ID < o.ID && o.Before(f) {
+				return true
+			}
+		}
+	}
+	return false
 }

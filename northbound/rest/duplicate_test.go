@@ -54,9 +54,10 @@ func TestTwoFloatingIPsOfOneAddressAreBothNamed(t *testing.T) {
 		write{"POST", "/port", vmBody("vm12", 12), ""},
 		write{"POST", "/floating-ip", floating("m", 5, 11), ""},
 		write{"PUT", "/floating-ip/m", floating("m", 5, 11), ""},
-		write{"POST", "/floating-ip", floating("z", 6, 11), "has floating IP m (172.16.0.5), whose id comes first"},
+		write{"POST", "/floating-ip", floating("z", 6, 11), "has floating IP m (172.16.0.5), which is older"},
 		write{"PUT", "/floating-ip/z", floating("z", 6, 12), ""},
-		write{"POST", "/floating-ip", floating("a", 7, 11), "floating IP m (172.16.0.5) has no effect now"},
+		write{"POST", "/floating-ip", floating("a", 7, 11), "has floating IP m (172.16.0.5), which is older"},
+		write{"PUT", "/floating-ip/m", floating("m", 5, 12), "floating IP z (172.16.0.6) has no effect now"},
 	)
 }
 

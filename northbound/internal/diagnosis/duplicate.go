@@ -11,7 +11,7 @@ import (
 	"kvnet/model/state"
 )
 
-// duplicates warns of the values that a written object has in common with another, where age does not settle the conflict.
+// duplicates warns of the values that a written object has in common with another.
 func duplicates(db state.Snapshot, o model.Object) []string {
 	switch x := o.(type) {
 	case *model.FloatingIP:
@@ -24,19 +24,24 @@ func duplicates(db state.Snapshot, o model.Object) []string {
 	return nil
 }
 
-// sharedFixedIP says which of two floating IPs of one VM address works. The rules choose by id, so a new one can displace an old one.
+// sharedFixedIP says which of two floating IPs of one VM address works.
 func sharedFixedIP(db state.Snapshot, f *model.FloatingIP) []string {
 	if !f.FloatingIP.Is4() || db.PortOfFloatingIP(f) == nil {
 		return nil
 	}
+	f = withAge(db, f)
+	rank := "first by id"
+	if db.Policy().RanksFloatingIPsByAge() {
+		rank = "older"
+	}
 	if first := handlers.FirstFloatingIP(db.View, f); first != nil {
-		return []string{fmt.Sprintf("the floating IP has no effect: fixedIp %s can have only one, and has %s (%s), whose id comes first",
-			f.FixedIP, model.NameFor(f, first), first.FloatingIP)}
+		return []string{fmt.Sprintf("the floating IP has no effect: fixedIp %s can have only one, and has %s (%s), which is %s",
+			f.FixedIP, model.NameFor(f, first), first.FloatingIP, rank)}
 	}
 	for other := range db.FloatingIPsByFixed(f.FixedIP.String()) {
-		if other.ID > f.ID && other.RouterName == f.RouterName && other.FloatingIP != f.FloatingIP && db.PortOfFloatingIP(other) != nil {
-			return []string{fmt.Sprintf("%s (%s) has no effect now: fixedIp %s can have only one floating IP, and the id of this one comes first",
-				model.NameFor(f, other), other.FloatingIP, f.FixedIP)}
+		if f.CompetesWith(other) && db.PortOfFloatingIP(other) != nil {
+			return []string{fmt.Sprintf("%s (%s) has no effect now: fixedIp %s can have only one floating IP, and this one is %s",
+				model.NameFor(f, other), other.FloatingIP, f.FixedIP, rank)}
 		}
 	}
 	return nil
