@@ -56,10 +56,17 @@ func (l *Limit) Of(size uint32) uint32 {
 // Usage is the state of a zone or of a whole table.
 type Usage struct{ Entries, Limit uint32 }
 
-// Datapaths returns names such as system@ovs-system.
+// Datapaths returns those that have a bridge, by names such as system@ovs-system. dpctl/dump-dps would list them too,
+// but makes a switch without the kernel module log a warning each time.
 func (s Switch) Datapaths(ctx context.Context) ([]string, error) {
-	output, err := s.call(ctx, "dpctl/dump-dps")
-	return strings.Fields(output), err
+	output, err := s.call(ctx, "dpif/dump-dps")
+	var datapaths []string
+	for bridge := range strings.FieldsSeq(output) { // TYPE@BRIDGE
+		kind, _, _ := strings.Cut(bridge, "@")
+		datapaths = append(datapaths, kind+"@ovs-"+kind)
+	}
+	slices.Sort(datapaths)
+	return slices.Compact(datapaths), err
 }
 
 // InKernel reports whether a datapath is the kernel's.
