@@ -20,6 +20,7 @@ func hypervisorYAML(network string, n int, macs string) string {
 func (l *teamLab) wantMACs(namespace, want, event string) {
 	l.t.Helper()
 	wantEqual(l.t, "the allowed MACs in "+namespace, handlers.AllowedMACs(l.db.Snapshot().View, l.port(namespace, "hyper")), want)
+	wantEqual(l.t, "those of its Port", team.VMPort(l.db.Snapshot().View, l.port(namespace, "hyper")).AllowedMACs, want)
 	if events := l.events(); !strings.Contains(events, event) {
 		l.t.Errorf("the events are %s, want %q", events, event)
 	}

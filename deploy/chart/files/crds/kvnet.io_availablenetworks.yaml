@@ -37,14 +37,6 @@ spec:
     - jsonPath: .status.subnets[0].usedPercent
       name: Used%
       type: integer
-    - jsonPath: .status.floatingPool.start
-      name: Floating-Start
-      priority: 1
-      type: string
-    - jsonPath: .status.floatingPool.end
-      name: Floating-End
-      priority: 1
-      type: string
     - jsonPath: .status.mtu
       name: MTU
       priority: 1
@@ -53,6 +45,14 @@ spec:
       name: Age
       priority: 1
       type: date
+    - jsonPath: .status.floatingPool.start
+      name: Floating-Start
+      priority: 1
+      type: string
+    - jsonPath: .status.floatingPool.end
+      name: Floating-End
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

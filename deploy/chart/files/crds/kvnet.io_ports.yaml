@@ -86,6 +86,13 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              allowedMacs:
+                description: The MACs of machines inside the VM that kvnet has accepted.
+                items:
+                  maxLength: 17
+                  type: string
+                maxItems: 32
+                type: array
               declinedAddresses:
                 description: The addresses that the VM has declined by DHCP, because
                   another machine in the network uses them.

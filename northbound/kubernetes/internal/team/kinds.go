@@ -154,10 +154,10 @@ type Port struct {
 // +kubebuilder:printcolumn:name="Pool-Start",type=string,JSONPath=`.status.subnets[0].pool.start`
 // +kubebuilder:printcolumn:name="Pool-End",type=string,JSONPath=`.status.subnets[0].pool.end`
 // +kubebuilder:printcolumn:name="Used%",type=integer,JSONPath=`.status.subnets[0].usedPercent`
-// +kubebuilder:printcolumn:name="Floating-Start",type=string,JSONPath=`.status.floatingPool.start`,priority=1
-// +kubebuilder:printcolumn:name="Floating-End",type=string,JSONPath=`.status.floatingPool.end`,priority=1
 // +kubebuilder:printcolumn:name=MTU,type=integer,JSONPath=`.status.mtu`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`,priority=1
+// +kubebuilder:printcolumn:name="Floating-Start",type=string,JSONPath=`.status.floatingPool.start`,priority=1
+// +kubebuilder:printcolumn:name="Floating-End",type=string,JSONPath=`.status.floatingPool.end`,priority=1
 type AvailableNetwork struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata"`

@@ -74,6 +74,11 @@ type PortStatus struct {
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=17
 	MAC model.MAC `json:"mac,omitzero"`
+	// The MACs of machines inside the VM that kvnet has accepted.
+	// +kubebuilder:validation:MaxItems=32
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=17
+	AllowedMACs []model.MAC `json:"allowedMacs,omitempty"`
 	// The node that runs the VM.
 	// +kubebuilder:validation:MaxLength=253
 	Node string `json:"node,omitempty"`
@@ -89,7 +94,7 @@ const maxShown = 64
 // VMPort returns what the store knows of a VM's interface. State and Node are left to the caller.
 func VMPort(db state.View, p *model.Port) PortStatus {
 	namespace := p.Origin.Namespace
-	s := PortStatus{VM: p.VMName, Interface: p.Origin.Part, MAC: p.MAC, Network: networkName(namespace, p.NetworkID)}
+	s := PortStatus{VM: p.VMName, Interface: p.Origin.Part, MAC: p.MAC, AllowedMACs: p.AllowedMACs, Network: networkName(namespace, p.NetworkID)}
 	if p.IP.IsValid() {
 		s.Addresses = []netip.Addr{p.IP}
 		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)
