@@ -213,7 +213,7 @@ func (r *reporter) evaluate(t *reported) (o *object, patch any) {
 		case ready == nil && o.service != nil:
 			r.remind(o, reasonUnreachableVM, t, r.unreachableVMs(db, o))
 		case ready != nil && (ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect):
-			r.remind(o, reasonWaiting, t, ready.Message)
+			r.remind(o, ready.Reason, t, ready.Message)
 		case ready != nil:
 			clear(t.due)
 		}

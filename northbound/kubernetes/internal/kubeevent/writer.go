@@ -164,7 +164,7 @@ func (w *Writer) take(tenant string) (*tenantEvents, Event) {
 	return t, n
 }
 
-// eventName follows from the text, so another leader does not repeat the event.
+// eventName follows from the text, so another leader adds no second event.
 func eventName(o Event) string {
 	sum := fnv.New64a()
 	if o.Normal { // the warning that may follow needs another name
@@ -197,8 +197,23 @@ func (w *Writer) write(ctx context.Context, o Event) error {
 	}}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := w.client.Resource(schema.GroupVersionResource{Version: "v1", Resource: "events"}).Namespace(namespace).Create(ctx, event, metav1.CreateOptions{})
-	if apierrors.IsAlreadyExists(err) || apierrors.HasStatusCause(err, NamespaceTerminating) {
+	events := w.client.Resource(schema.GroupVersionResource{Version: "v1", Resource: "events"}).Namespace(namespace)
+	_, err := events.Create(ctx, event, metav1.CreateOptions{})
+	switch {
+	case apierrors.IsAlreadyExists(err):
+		return renew(ctx, events, event.GetName(), now)
+	case apierrors.HasStatusCause(err, NamespaceTerminating):
+		return nil
+	}
+	return err
+}
+
+// renew gives an event the present time, so that a fault that lasts or recurs does not look old.
+// kubectl describe shows firstTimestamp for an event whose count is 1.
+func renew(ctx context.Context, events dynamic.ResourceInterface, name, now string) error {
+	patch := fmt.Appendf(nil, `{"firstTimestamp":%q,"lastTimestamp":%[1]q}`, now)
+	_, err := events.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	if apierrors.IsForbidden(err) { // the role of an earlier release allows only create
 		return nil
 	}
 	return err

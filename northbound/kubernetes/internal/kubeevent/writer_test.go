@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -80,6 +81,46 @@ func TestEventsAreLimitedForEachObjectAndNamespace(t *testing.T) {
 		synctest.Wait()
 		if add("quiet", 0); client.counted("many") != MaxQueued || len(w.objects) != 1 || len(w.tenants) != 1 {
 			t.Errorf("%d events, and budgets of %d objects and %d namespaces", client.counted("many"), len(w.objects), len(w.tenants))
+		}
+	})
+}
+
+// existingClient has every event already, and records the patches.
+type existingClient struct {
+	dynamic.NamespaceableResourceInterface
+
+	patches  []string
+	patchErr error
+}
+
+func (c *existingClient) Resource(schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
+	return c
+}
+
+func (c *existingClient) Namespace(string) dynamic.ResourceInterface { return c }
+
+func (c *existingClient) Create(_ context.Context, u *unstructured.Unstructured, _ metav1.CreateOptions,
+	_ ...string) (*unstructured.Unstructured, error) {
+	return nil, apierrors.NewAlreadyExists(schema.GroupResource{}, u.GetName())
+}
+
+func (c *existingClient) Patch(_ context.Context, name string, _ types.PatchType, patch []byte, _ metav1.PatchOptions,
+	_ ...string) (*unstructured.Unstructured, error) {
+	c.patches = append(c.patches, name+" "+string(patch))
+	return nil, c.patchErr
+}
+
+func TestAnEventThatRecursGetsThePresentTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		event := Event{Namespace: "blue", Name: "vm", UID: "1", Text: "x"}
+		want := fmt.Sprintf(`%s {"firstTimestamp":%q,"lastTimestamp":%[2]q}`, eventName(event), time.Now().UTC().Format(time.RFC3339))
+		for role, patchErr := range map[string]error{"present": nil, "former": apierrors.NewForbidden(schema.GroupResource{}, "", nil)} {
+			client := &existingClient{patchErr: patchErr}
+			w := &Writer{client: client}
+			err := w.write(t.Context(), event)
+			if err != nil || !slices.Equal(client.patches, []string{want}) {
+				t.Errorf("with the %s role: patches %q, want %q: %v", role, client.patches, want, err)
+			}
 		}
 	})
 }
