@@ -30,7 +30,7 @@ func (c *checker) edit(ref model.Ref) string {
 	}
 	line := "kubectl edit " + resource + " " + quote.Operand(origin.Name)
 	switch {
-	case ref.Kind == model.KindNode:
+	case ref.Kind == model.KindNode && c.usesChart():
 		return "set the chart's gateways and uplinks, or the annotations that override them with " + line
 	case origin.Namespace != "":
 		return line + " -n " + origin.Namespace
@@ -48,10 +48,23 @@ func (c *checker) hasKubernetesNodes() bool {
 	return false
 }
 
+// usesChart reports whether the chart has installed kvnet. The other manifests run no agents.
+func (c *checker) usesChart() bool {
+	for n := range c.DB.Nodes() {
+		if host := c.DB.Host(n.Hostname); n.Origin.Name != "" && host != nil && host.Agent.Version != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // addGateway says how to get a gateway. which is "a" or "another".
 func (c *checker) addGateway(which string) string {
-	if c.hasKubernetesNodes() {
+	switch {
+	case c.usesChart():
 		return "select " + which + " node in the chart's gateways, or with nodeEgress and nodeEgressSelector"
+	case c.hasKubernetesNodes():
+		return "give " + which + " Node the annotations gateway-config and physnet-config (docs/reference/kubernetes-onos.md#nodes)"
 	}
 	return "give " + which + " worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY"
 }
@@ -66,7 +79,7 @@ func poolField(n *model.Network) string {
 
 // setServers says how to give all servers a boolean flag with the value true.
 func (c *checker) setServers(flag string) string {
-	if c.hasKubernetesNodes() {
+	if c.usesChart() {
 		return "set the chart value servers.settings." + flag + "=true"
 	}
 	return "start all servers with --" + flag + "=true"

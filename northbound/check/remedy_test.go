@@ -17,6 +17,14 @@ func checkerWith(t *testing.T, objects ...model.Object) *checker {
 	return &checker{Sources: Sources{DB: db.Snapshot()}}
 }
 
+func checkerWithHost(t *testing.T, n *model.Node, agent model.AgentReport) *checker {
+	t.Helper()
+	db := state.New()
+	must(t, db.Replace(1, []model.Object{n}))
+	db.HostsObserved([]state.Observation{{Hostname: n.Hostname, Host: &model.Host{Hostname: n.Hostname, Agent: agent}}})
+	return &checker{Sources: Sources{DB: db.Snapshot()}}
+}
+
 func from(kind, namespace, name string) model.Written {
 	return model.Written{Origin: model.Origin{Kind: kind, UID: name, Namespace: namespace, Name: name}}
 }
@@ -28,14 +36,32 @@ func TestARemedyUsesTheMeansOfTheOwner(t *testing.T) {
 		"kubectl edit providernetwork.kvnet.io outside": &model.Network{ID: "kvnet.io/outside", Written: from("ProviderNetwork.kvnet.io", "", "outside")},
 		"kubectl edit service web -n blue":              &model.LoadBalancer{Name: "blue/web", Written: from(defaults.ServiceOrigin, "blue", "web")},
 		"kubectl edit virtualmachine db -n blue":        &model.Port{MAC: model.MAC{2, 1}, Written: from("VirtualMachine", "blue", "db")},
-		"that override them with kubectl edit node w1":  &model.Node{Hostname: "w1", Written: from("Node", "", "w1")},
+		"kubectl edit node w1":                          &model.Node{Hostname: "w1", Written: from("Node", "", "w1")},
 	} {
 		c := checkerWith(t, o)
-		if got := c.edit(model.RefOf(o)); !strings.HasSuffix(got, want) {
+		if got := c.edit(model.RefOf(o)); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
-		if got := c.addGateway("a"); strings.Contains(got, "chart") != (o.Kind() == model.KindNode) {
-			t.Errorf("with %s: %q", model.RefOf(o), got)
+	}
+}
+
+func TestOnlyTheChartsUsersAreSentToItsValues(t *testing.T) {
+	for name, tc := range map[string]struct {
+		written               model.Written
+		agentVersion, gateway string
+	}{
+		"packages":    {model.Written{}, "v1", "enableGateway"},
+		"deploy/base": {from("Node", "", "w1"), "", "gateway-config"},
+		"chart":       {from("Node", "", "w1"), "v1", "the chart's gateways"},
+	} {
+		c := checkerWithHost(t, &model.Node{Hostname: "w1", Written: tc.written}, model.AgentReport{Version: tc.agentVersion})
+		if got := c.addGateway("a"); !strings.Contains(got, tc.gateway) {
+			t.Errorf("%s: %q, want %q", name, got, tc.gateway)
+		}
+		for _, got := range []string{c.addGateway("a"), c.edit(nodeRef("w1")), c.setServers("guard")} {
+			if strings.Contains(got, "chart") != (name == "chart") {
+				t.Errorf("%s: %q", name, got)
+			}
 		}
 	}
 }
@@ -70,10 +96,7 @@ func TestCommandsAndSettingsAreThoseOfTheInstallation(t *testing.T) {
 		"chart beside the host's switch": {kubernetes, "",
 			"on w1: ", inPod + "kvnet-agent pod of w1", "set the chart value servers.settings.guard=true", "the chart value agents.settings.x"},
 	} {
-		db := state.New()
-		must(t, db.Replace(1, []model.Object{tc.node}))
-		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{SwitchVersion: tc.switchVersion}}}})
-		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c := checkerWithHost(t, tc.node, model.AgentReport{Version: "v1", SwitchVersion: tc.switchVersion})
 		for got, want := range map[string]string{
 			c.inspectHost("w1"):                  tc.vswitch,
 			c.onAgent("w1", "kvnet agent check"): tc.agent,

@@ -11,6 +11,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -149,6 +150,15 @@ func (o *object) path() string {
 
 // String names the object for people.
 func (o *object) String() string { return o.kind.name + " " + o.path() }
+
+// editCommand returns the kubectl command that opens the object.
+func (o *object) editCommand() string {
+	line := "kubectl edit " + o.kind.resource.GroupResource().String() + " " + quote.Operand(o.Name)
+	if o.Namespace == "" {
+		return line
+	}
+	return line + " -n " + o.Namespace
+}
 
 // compare sorts objects that want the same: the oldest has the right to it.
 func compare(a, b *object) int {

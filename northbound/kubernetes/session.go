@@ -71,6 +71,8 @@ type failure struct {
 	text string
 	// refusals has the reason of each object.
 	refusals map[types.UID]string
+	// edit is the command that opens the first of them.
+	edit string
 }
 
 func newSession(c Config, client dynamic.Interface, meta metadata.Interface) *session {
@@ -416,14 +418,14 @@ func (s *session) refused() (out []Refused) {
 	for _, k := range kinds {
 		for _, x := range s.objects[k].List() {
 			if o := x.(*object); o.complaint() != "" {
-				out = append(out, Refused{Object: o.String(), Reason: o.complaint(), Warning: o.err == nil})
+				out = append(out, Refused{Object: o.String(), Reason: o.complaint(), Warning: o.err == nil, Edit: o.editCommand()})
 			}
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for x, why := range s.said {
-		out = append(out, Refused{Object: x.String(), Reason: why.text})
+		out = append(out, Refused{Object: x.String(), Reason: why.text, Edit: why.edit})
 	}
 	slices.SortFunc(out, func(a, b Refused) int {
 		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Reason, b.Reason))
@@ -457,8 +459,7 @@ func (s *session) refusalOf(db state.View, o *object) (why string) {
 // settling is how long a transient reason must last to become an event.
 const settling = 3 * time.Second
 
-// repetition is how often an event is written again while its reason lasts. The API server ignores the
-// repeats until the event has expired.
+// repetition is how often an event is written again while its reason lasts.
 const repetition = 10 * time.Minute
 
 // noteKey identifies an event.
@@ -487,7 +488,7 @@ func (s *session) say(x subject, err error) {
 	s.mu.Lock()
 	before := s.noted[x] // only this worker has the subject
 	s.mu.Unlock()
-	f := failure{sentence(err), map[types.UID]string{}}
+	f := failure{text: sentence(err), refusals: map[types.UID]string{}}
 	noted, reasons, early, now := map[noteKey]time.Time{}, map[types.UID]int{}, false, time.Now()
 	for _, r := range refusals(err) {
 		if reasons[r.object.UID]++; reasons[r.object.UID] > maxReasons {
@@ -495,6 +496,7 @@ func (s *session) say(x subject, err error) {
 		}
 		key := noteKey{r.object.UID, sentence(r.err)}
 		f.refusals[key.uid] = key.text
+		f.edit = cmp.Or(f.edit, r.object.editCommand())
 		due, known := before[key]
 		if !known && errors.As(r.err, new(transient)) {
 			due = now.Add(min(settling, s.patience))

@@ -86,6 +86,8 @@ type Refused struct {
 	Object, Reason string
 	// Warning says that Reason does not keep the object from taking effect.
 	Warning bool
+	// Edit is the kubectl command that opens the object. It is empty if no object is at fault.
+	Edit string
 }
 
 // Report tells how the watch gets on.

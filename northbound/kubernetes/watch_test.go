@@ -238,7 +238,7 @@ func TestReportAndEventsSayWhatCannotBeHadAndWhy(t *testing.T) {
 	s.apply("kind: VirtualRouter\nmetadata: {name: b}\nspec: {name: b}")
 	w := watching(t, s.kubeconfig())
 	until(t, "a", hasRouter("a", true))
-	want := []Refused{{Object: "VirtualRouter b", Reason: "spec: mac is required in KubevirtRouter"}}
+	want := []Refused{{Object: "VirtualRouter b", Reason: "spec: mac is required in KubevirtRouter", Edit: "kubectl edit virtualrouters.kubevirt.io b"}}
 	if r := w.Report(); !slices.Equal(r.Refused, want) || r.Server != s.http.URL {
 		t.Errorf("%+v, want %+v", r, want)
 	}

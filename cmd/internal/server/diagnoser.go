@@ -78,7 +78,11 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 			Cure: "check the API server with kubectl get --raw /readyz, and the servers' --kubeconfig or the api-config"})
 	}
 	for _, r := range k.Refused {
-		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: "correct the object with kubectl edit"})
+		remedy := "fix the cause; kvnet retries by itself"
+		if r.Edit != "" {
+			remedy = "correct the object, or what the message says it needs: " + r.Edit
+		}
+		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: remedy})
 	}
 	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
 		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM}

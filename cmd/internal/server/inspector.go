@@ -51,7 +51,7 @@ func (i inspector) Kubernetes() (rest.KubernetesReport, error) {
 	k := l.kubernetes.Report()
 	out := rest.KubernetesReport{Server: k.Server, Connected: k.Connected, Reason: k.Reason}
 	for _, r := range k.Refused {
-		out.Refused = append(out.Refused, rest.RefusedView(r))
+		out.Refused = append(out.Refused, rest.RefusedView{Object: r.Object, Reason: r.Reason, Warning: r.Warning})
 	}
 	return out, nil
 }
