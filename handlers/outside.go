@@ -46,7 +46,7 @@ func (s Site) FloatingMAC(db state.View, f *model.FloatingIP, p *model.Port) mod
 
 // FirstFloatingIP returns the floating IP of the same router and fixed address that comes
 // before f, if it is another address; nil: there is none. Answers don't tell which of the two
-// a client has asked (row L-23 of docs/reference/deviations.md).
+// a client has asked (row L-23 of docs/develop/deviations.md).
 func FirstFloatingIP(db state.View, f *model.FloatingIP) *model.FloatingIP {
 	first := f
 	for o := range db.FloatingIPsByFixed(f.FixedIP.String()) {

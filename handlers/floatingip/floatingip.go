@@ -99,7 +99,7 @@ func (b binding) upstream() flow.Rule {
 
 // downstream is Fip-D: what comes from outside for the floating IP goes on to the VM, by
 // the rule that leads there from everywhere. It may come to any MAC: the upstream router may
-// not have heard yet that the address has moved (row F-2 of docs/reference/deviations.md).
+// not have heard yet that the address has moved (row F-2 of docs/develop/deviations.md).
 func (b binding) downstream() flow.Rule {
 	m := flow.Match{EthType: flow.EthTypeIPv4, InPort: flow.NamedPort(b.Patch), IPDst: flow.Host(b.floating.FloatingIP)}
 	r := b.entry(flow.PriorityFloatingDownstream, m, b.ExternalTag, []flow.Action{

@@ -66,7 +66,7 @@ func (f config) speaksFor() flow.Registers { return flow.Register(handlers.RegBa
 
 // resumed are Lb-R2 to Lb-R4: a member speaks from a port that the balancer serves, in a
 // connection that nobody here knows. It is one of its own, or one that the balancer had on another
-// gateway. Then it becomes known from the member's side (row L-20 of docs/reference/deviations.md).
+// gateway. Then it becomes known from the member's side (row L-20 of docs/develop/deviations.md).
 func (f front) resumed(db state.View) []flow.Rule {
 	rules := []flow.Rule{f.rule(flow.TableGwResumed, flow.PriorityLB, flow.Match{Registers: f.speaksFor(), IPProto: flow.ProtoTCP, TCPFlags: opening},
 		flow.CT{Commit: true, Zone: f.zone}, flow.Resubmit{Table: flow.TableGwEntry})}

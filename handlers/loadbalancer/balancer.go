@@ -55,7 +55,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 
 // asking is Lb-Q: a group that hands a packet of a connection that nobody here knows to all who
 // may have it. Who has it answers, and the answer makes it known (row L-20 of
-// docs/reference/deviations.md).
+// docs/develop/deviations.md).
 func (f front) asking(db state.View) flow.Group {
 	g := flow.Group{Switch: f.gateway.Integration, ID: model.AskingGroup(f.group), Type: flow.GroupAll}
 	for _, ip := range knownMembers(db, f.name) {
@@ -132,7 +132,7 @@ func (f front) notChosen() []flow.Rule {
 }
 
 // vipResponders answer for the VIP with the router's MAC in the balancer's network (row
-// L-2 of docs/reference/deviations.md): the gateway, or in a tunnel network the workers with its VMs.
+// L-2 of docs/develop/deviations.md): the gateway, or in a tunnel network the workers with its VMs.
 func (f front) vipResponders(db state.View) (rules []flow.Rule) {
 	if handlers.TunnelOf(db, f.network) == (handlers.Tunnel{}) {
 		arrivals, _ := f.gateway.IngressMatches(db, f.network, f.tag) // the members say what is missing

@@ -13,7 +13,7 @@ import (
 )
 
 // floating are the rules of a floating IP that is bound to a balancer's VIP: all of
-// them, or none while something is missing (row L-18 of docs/reference/deviations.md).
+// them, or none while something is missing (row L-18 of docs/develop/deviations.md).
 func floating(db state.View, lb string, fip *model.FloatingIP) (flow.Set, []*model.Problem) {
 	r := db.Router(fip.RouterName)
 	if r == nil {

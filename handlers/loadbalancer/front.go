@@ -160,7 +160,7 @@ var insides = state.NewFamilyFact(func(db state.View, router string) (in inside)
 
 // fromNetworks are the rules for packets to the router that match m, from each of its
 // networks. They lose their tag, and come from the router then. A tag can be removed only by a
-// rule that matches it (row S-3 of docs/reference/deviations.md): each VLAN has a rule, and that for all
+// rule that matches it (row S-3 of docs/develop/deviations.md): each VLAN has a rule, and that for all
 // other networks is for untagged packets.
 func (f front) fromNetworks(db state.View, priority uint16, m flow.Match, actions ...flow.Action) (rules []flow.Rule) {
 	m.EthDst = f.mac

@@ -74,7 +74,7 @@ func viewOf(db state.View, lb string, member netip.Addr) state.View {
 }
 
 // formerMember gives a VM that is a member no more the rules of one as long as it runs, because
-// its connections go on (row L-20 of docs/reference/deviations.md). It waits for nothing.
+// its connections go on (row L-20 of docs/develop/deviations.md). It waits for nothing.
 func formerMember(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	var set flow.Set
 	if f := frontOf(db, lb); len(f.missing) == 0 && f.name != "" && !isMember.Of(db, memberKey{lb, ip}) {

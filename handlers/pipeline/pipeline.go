@@ -14,7 +14,7 @@ const name = "pipeline"
 
 // New makes the handler of the base rules of the bridges of each node. They don't depend on the
 // node's state, so they stay when it becomes INCOMPLETE and when a server starts (row P-1 of
-// docs/reference/deviations.md).
+// docs/develop/deviations.md).
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(node)}}
 }

@@ -19,7 +19,7 @@ func New() handlers.Handler {
 }
 
 // router computes the rules of one router. They stay when the MAC is known, so that a
-// changed MAC is noticed (row A-4 of docs/reference/deviations.md). Only as long as it is unknown,
+// changed MAC is noticed (row A-4 of docs/develop/deviations.md). Only as long as it is unknown,
 // the peer's questions come as well: whoever asks is there (row A-b).
 func router(db state.View, r *model.Router, give handlers.Give) {
 	site := handlers.SiteOf(db, r.Name)

@@ -40,7 +40,7 @@ func (s shared) entry(priority uint16, m flow.Match, actions ...flow.Action) flo
 // router, and does not leave.
 //
 // A packet keeps its source port if that is free: then each gateway translates a connection in
-// the same way, and it outlives the one that it was opened by (row S-15 of docs/reference/deviations.md).
+// the same way, and it outlives the one that it was opened by (row S-15 of docs/develop/deviations.md).
 func (s shared) upstream(db state.View, internal []string) []flow.Rule {
 	return s.fromVMs(db, internal, flow.PriorityStatefulSNAT, flow.Match{EthType: flow.EthTypeIPv4}, append([]flow.Action{s.translate()}, s.leave()...)...)
 }
@@ -93,7 +93,7 @@ func (s shared) downstream() flow.Rule {
 }
 
 // internalDrops keep packets for addresses behind the router from leaving with
-// the SNAT address (row S-5 of docs/reference/deviations.md): those of its internal
+// the SNAT address (row S-5 of docs/develop/deviations.md): those of its internal
 // networks, and those of the networks' balancers that lie outside of them.
 func (s shared) internalDrops(db state.View, internal []string) (rules []flow.Rule, waiting []*model.Problem) {
 	var inside []netip.Prefix

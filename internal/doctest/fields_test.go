@@ -38,19 +38,28 @@ func (d definitions) typeName(s schema) string {
 	switch {
 	case s.Items != nil:
 		return "list of " + d.typeName(*s.Items)
+	case isRange(s):
+		return "range with `start` and `end`"
 	case len(s.Enum) > 0:
 		return code(strings.Join(s.Enum, "`, `"))
 	}
 	return cmp.Or(s.Type, "string")
 }
 
+func isRange(s schema) bool {
+	return slices.Equal(slices.Sorted(maps.Keys(s.Properties)), []string{"end", "start"})
+}
+
 type field struct{ path, typeName, meaning string }
 
-// fields lists the fields below a schema. Kubernetes' own structures, and those that are only read, get one entry.
+// fields lists the fields below a schema. Ranges, Kubernetes' own structures, and those that are only read, get one entry.
 func (d definitions) fields(prefix string, s schema) (out []field) {
 	s = d.resolve(s)
 	if s.Items != nil {
 		return d.fields(prefix, *s.Items)
+	}
+	if isRange(s) {
+		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 		child := s.Properties[name]
@@ -133,6 +142,17 @@ const restIntro = `# Fields of REST and files
 that REST requires. The second column has the name in the spec of the [teams' kind](kubernetes-fields.md).
 `
 
+// inheritedNote names the fields of a ProviderNetwork that the table of Network has described already.
+func inheritedNote(spec, ofNetwork []field) string {
+	var names []string
+	for _, f := range spec {
+		if slices.Contains(ofNetwork, f) && !strings.Contains(f.path, ".") {
+			names = append(names, code(f.path))
+		}
+	}
+	return "It has the status of a [Network](#network), and these of its fields: " + strings.Join(names, ", ") + ". The others are:\n\n"
+}
+
 func TestGeneratedFields(t *testing.T) {
 	d := definitions{}
 	for _, name := range []string{"openapi/kubevirtnetworking.json", "openapi/kubevirtnode.json"} {
@@ -143,20 +163,36 @@ func TestGeneratedFields(t *testing.T) {
 
 	teamNames := map[[2]string][]string{} // by definition and REST name
 	page := generatedNote + teamIntro
+	var networkFields []field
 	for _, k := range teamKinds {
 		name, root := k.read(t)
-		page += "\n## " + name + "\n\n| Field | In REST | Type | Meaning |\n|---|---|---|---|\n"
-		for _, f := range d.fields("", root.Properties["spec"]) {
+		spec := d.fields("", root.Properties["spec"])
+		status := d.fields("status.", root.Properties["status"])
+		page += "\n## " + name + "\n\n"
+		var inherited []field
+		switch name {
+		case "Network":
+			networkFields = slices.Concat(spec, status)
+		case "ProviderNetwork":
+			inherited = networkFields
+			page += inheritedNote(spec, inherited)
+		}
+		page += "| Field | In REST | Type | Meaning |\n|---|---|---|---|\n"
+		for _, f := range spec {
 			rest := k.restName(f.path)
 			if rest != "" && !slices.ContainsFunc(d.fields("", d[k.definition]), func(r field) bool { return r.path == rest }) {
 				t.Errorf("%s has no field %s: give %s of %s its REST name in teamKinds", k.definition, rest, f.path, name)
 			}
 			key := [2]string{k.definition, rest}
 			teamNames[key] = append(teamNames[key], code(f.path))
-			page += tableRow(code(f.path), code(rest), f.typeName, f.meaning)
+			if !slices.Contains(inherited, f) {
+				page += tableRow(code(f.path), code(rest), f.typeName, f.meaning)
+			}
 		}
-		for _, f := range d.fields("status.", root.Properties["status"]) {
-			page += tableRow(code(f.path), "", f.typeName, f.meaning)
+		for _, f := range status {
+			if !slices.Contains(inherited, f) {
+				page += tableRow(code(f.path), "", f.typeName, f.meaning)
+			}
 		}
 	}
 	checkGenerated(t, "docs/reference/kubernetes-fields.md", page)

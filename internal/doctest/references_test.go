@@ -112,8 +112,8 @@ func TestReferencesInCodeResolve(t *testing.T) {
 	var (
 		page       = regexp.MustCompile(`docs/[\w/-]+\.md(#[\w-]+)?`)
 		section    = regexp.MustCompile(`"([A-Z][^"\n]+)" (?:in|of) (?:kvnet's )?(docs/[\w/-]+\.md)`)
-		row        = regexp.MustCompile(`\brows? ([A-Z]-\w+) of docs/reference/deviations`)
-		deviations = prose(t, "docs/reference/deviations.md")
+		row        = regexp.MustCompile(`\brows? ([A-Z]-\w+) of docs/develop/deviations`)
+		deviations = prose(t, "docs/develop/deviations.md")
 	)
 	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -137,7 +137,7 @@ func TestReferencesInCodeResolve(t *testing.T) {
 		}
 		for _, m := range row.FindAllStringSubmatch(text, -1) {
 			if !regexp.MustCompile(`(?m)^\| ([^|]*, )?` + m[1] + `(,| \|)`).MatchString(deviations) {
-				t.Errorf("%s: docs/reference/deviations.md has no row %s", name, m[1])
+				t.Errorf("%s: docs/develop/deviations.md has no row %s", name, m[1])
 			}
 		}
 		return nil

@@ -13,7 +13,7 @@ import (
 )
 
 // OnGateway tells the machines and switches of a FLAT or VLAN network that the router's MAC is at its gateway (row S-18 of
-// docs/reference/deviations.md). The MAC is the same on every gateway, so without it they would keep sending to the former one.
+// docs/develop/deviations.md). The MAC is the same on every gateway, so without it they would keep sending to the former one.
 func OnGateway(db state.View, site handlers.Site, n *model.Network, ip netip.Addr, tag uint16) *flow.Announcement {
 	return &flow.Announcement{
 		Address: ip, Scope: n.ID, Ports: site.PortsTo(db, n),
