@@ -46,6 +46,19 @@ test('every view says that nothing is stored', async () => {
   }
 });
 
+test('an object says once what its rules wait for', async () => {
+  await create('network', network('early', 900, '10.9.0'));
+  await create('router', router('early', 90, ['early']));
+  await status.go('#/router/early');
+  await eventually(async () => {
+    const { waiting } = await read('/kvnet/v1/flows');
+    assert.ok(waiting.filter((w) => w.for === 'a gateway node to run router early').length > 1);
+    assert.equal(await status.region('Warnings').getByText('a gateway node to run router early').count(), 1);
+  });
+  await remove('router', 'early');
+  await remove('network', 'early');
+});
+
 test('the overview follows the cluster as it is set up', async () => {
   await status.go('#/');
   await createShop();

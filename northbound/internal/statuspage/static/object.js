@@ -68,10 +68,12 @@ function actionsOf(kind, key, object) {
 }
 
 function troubleCard({ problems = [], warnings = [], waiting = [] }) {
+  // Several owners of rules often wait for the same thing.
+  const waits = [...Map.groupBy(waiting, (w) => w.for)];
   const items = [
     ...problems.map((text) => ['problem', text, 'problem']),
     ...warnings.map((text) => ['warning', text]),
-    ...waiting.map((w) => ['waiting for', h('span', { title: `OpenFlow rules of ${w.owner}` }, w.for)]),
+    ...waits.map(([what, list]) => ['waiting for', h('span', { title: `OpenFlow rules of ${list.map((w) => w.owner).join(', ')}` }, what)]),
   ];
   const item = ([label, text, tone = 'warning']) => h('article.finding', {}, badge(tone, label), h('p', {}, text));
   return items.length > 0 && h('section.card', { 'aria-label': 'Warnings' }, shortened('warnings', items, item));
