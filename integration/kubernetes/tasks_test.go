@@ -26,12 +26,12 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"import"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
-	// integration/commands follows the first of these, and package kubelets the next six. restore_test.go makes Velero's writes.
-	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "velero")
+	// integration/commands follows the first of these, and package kubelets the next seven. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "upgrading", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
-	// No test executes these pages. integration/faults and package kubelets have their own copies of the upgrade and of the move to the chart.
-	followed = append(followed, "upgrading", "without-helm", "alerts")
+	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
+	followed = append(followed, "without-helm", "alerts")
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)

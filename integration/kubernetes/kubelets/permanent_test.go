@@ -81,6 +81,7 @@ func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
 	c := testcluster.Start(t, "node1", "node2", "node3")
 	installLastRelease(t, c)
 	c.Run(t, "kubectl apply -f "+providerFile+" -f deploy/examples/team.yaml")
+	c.Run(t, "kubectl delete service/web ksg/web") // they would select none of these VMs
 	old := newCloudVM(t, c, "web-1", "node1")
 	old.migrate(t, "node2")
 
@@ -88,6 +89,7 @@ func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
 	testcluster.Ping(t, old.NS, testcluster.ExternalIP)
 	old.restart(t, "node3")
 	old.migrate(t, "node1")
+	c.Run(t, "kubectl delete events --all -A") // of the earlier release
 	backup := filepath.Join(t.TempDir(), "kvnet.backup")
 	c.Run(t, testcluster.Kvnet+"cluster backup - >"+backup) // which lacks the next VM
 	recent := newCloudVM(t, c, "web-2", "node1")
@@ -102,6 +104,7 @@ func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
 		old.restart(t, "node2")
 		recent.restart(t, "node1")
 		c.Until(t, addresses, before)
+		expectNoWarnings(t, c)
 	}
 }
 
