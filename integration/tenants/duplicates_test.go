@@ -107,12 +107,17 @@ func newerBalancerWaits(s *site, b *balancer) {
 	member := s.addMember(b, w2, 21)
 	rival := s.addMember(b, w2, 22)
 	s.setMembers(b, member)
-	floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+	destinations := map[*host]netip.AddrPort{client: b.at(tcpPort)}
+	if b.vip.Is4() { // IPv6 has no floating IPs
+		floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+		destinations[s.ext] = netip.AddrPortFrom(floating, tcpPort)
+	}
 	expectMember := func(want *host) {
 		s.t.Helper()
 		s.settle()
-		s.memberOf(s.hold(client, 0, b.at(tcpPort)), want)
-		s.memberOf(s.hold(s.ext, 0, netip.AddrPortFrom(floating, tcpPort)), want)
+		for from, to := range destinations {
+			s.memberOf(s.hold(from, 0, to), want)
+		}
 	}
 
 	name := s.newName("a") // sorts before the older one's
