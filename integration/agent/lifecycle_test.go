@@ -49,7 +49,11 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	s.Create(s.ctx, "network", tenantNetwork("n", 1).Body())
 	s.Create(s.ctx, "port", testbed.PortBody("vm", "n", "02:00:00:00:00:01", "10.10.0.10", w1)) // only zones in use get a limit
 	s.waitOutput(w1, "ovs-vsctl --bare --columns=is_connected list controller | grep true | wc -l", "3")
-	s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", "limit=1234")
+	if ovs.InKernel() { // there the agent sets a limit only for a full zone
+		a.waitPage("/metrics", `kvnet_agent_conntrack_limit{datapath="system@ovs-system",zone="all"}`)
+	} else {
+		s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", "limit=1234")
+	}
 	s.waitOutput(w1, "nft list table inet kvnet", "10.0.0.11")
 	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-udp-ports", "8472=vxlan.other")
 	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-mtu", "eth1=1500")
