@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/server"
+	"kvnet/model"
 )
 
 var recordDir = flag.String("record", "", "working directory of the script record")
@@ -77,7 +78,7 @@ func objectPaths(t *testing.T, r release) (paths []string) {
 			paths = append(paths, "/onos/kubevirtnode/api-config")
 		case kind == "node":
 			paths = append(paths, server.NodePath, server.NodePath+"/"+key)
-		case kind != "policy" && !strings.HasSuffix(kind, "-status"):
+		case slices.Contains(model.WantedKinds, model.Kind(kind)):
 			paths = append(paths, server.NetworkingPath+"/"+kind, server.ObjectPath(kind, key))
 		}
 	}
