@@ -15,27 +15,33 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"kvnet/integration/lab"
+	"kvnet/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "write what the commands print into the scripts")
 
-// The scripts share one lab, and run one after the other. Each leaves the lab as it has found it.
+// Scripts that share a lab run one after the other. Each leaves the lab as it has found it.
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	newWorld(t, lab.BareConfig{Gateways: 2, Workers: 2}).runScripts(t, "testdata/*.txtar")
+	build := func() *world { return newWorld(t, lab.BareConfig{Gateways: 2, Workers: 2}) }
+	testenv.Split(scripts(t, "testdata/*.txtar"), build, func(w *world, file string) { w.runScripts(t, file) })
 }
 
 // The router runs on w1, beside the VMs web1 and db1.
 func TestCombinedNodes(t *testing.T) {
 	t.Parallel()
-	newWorld(t, lab.BareConfig{Workers: 2, Combined: 2}).runScripts(t, "testdata/combined/*.txtar")
+	newWorld(t, lab.BareConfig{Workers: 2, Combined: 2}).runScripts(t, scripts(t, "testdata/combined/*.txtar")...)
 }
 
-func (w *world) runScripts(t *testing.T, pattern string) {
+func scripts(t *testing.T, pattern string) []string {
 	files, err := filepath.Glob(pattern)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return files
+}
+
+func (w *world) runScripts(t *testing.T, files ...string) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
 			testscript.Run(t, testscript.Params{

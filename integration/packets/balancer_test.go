@@ -22,7 +22,7 @@ import (
 )
 
 // forBalancerWorlds runs a test in FLAT networks and, with tags inside and outside, in VLAN networks.
-func forBalancerWorlds(t *testing.T, test func(*balancerWorld)) {
+func forBalancerWorlds(t *testing.T, test func(build func() *balancerWorld)) {
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network
@@ -34,16 +34,19 @@ func forBalancerWorlds(t *testing.T, test func(*balancerWorld)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.LongUnless(t, name == "FLAT")
-			plain := newWorldOf(t, c.config, harness.Options{}, c.internal...)
-			plain.connect(append(c.members[:len(c.members):len(c.members)], c.other)...)
-			test(newBalancerWorld(plain, c.members, c.other))
+			test(func() *balancerWorld {
+				plain := newWorldOf(t, c.config, harness.Options{}, c.internal...)
+				plain.connect(append(c.members[:len(c.members):len(c.members)], c.other)...)
+				return newBalancerWorld(plain, c.members, c.other)
+			})
 		})
 	}
 }
 
 func TestLBUnderTraffic(t *testing.T) {
 	testenv.Alone(t)
-	forBalancerWorlds(t, func(w *balancerWorld) {
+	forBalancerWorlds(t, func(build func() *balancerWorld) {
+		w := build()
 		w.run("LB-8", (*balancerWorld).lb8)
 		w.run("LB-12", (*balancerWorld).lb12)
 		w.run("updates under traffic", (*balancerWorld).updatesUnderTraffic)
@@ -55,31 +58,38 @@ func TestLBUnderTraffic(t *testing.T) {
 // The other cases of LB-1 to LB-15 and what belongs to them. Those that a tunnel affects also run in VXLAN networks.
 func TestLB(t *testing.T) {
 	t.Parallel()
-	forBalancerWorlds(t, func(w *balancerWorld) {
-		w.run("LB-1", (*balancerWorld).lb1)
-		w.run("LB-2", (*balancerWorld).lb2)
-		w.run("LB-3", (*balancerWorld).lb3)
-		w.run("LB-4", (*balancerWorld).lb4)
-		w.run("LB-5", (*balancerWorld).lb5)
-		w.run("LB-6", (*balancerWorld).lb6)
-		w.run("LB-7", (*balancerWorld).lb7)
-		w.run("LB-9", (*balancerWorld).lb9)
-		w.run("LB-10", (*balancerWorld).lb10)
-		w.run("LB-11", (*balancerWorld).lb11)
-		w.run("LB-13", (*balancerWorld).lb13)
-		w.run("LB-14", (*balancerWorld).lb14)
-		w.run("LB-15", (*balancerWorld).lb15)
-		w.run("floating IP that is bound before and after", (*balancerWorld).boundBeforeAndAfter)
-		w.run("floating IP that is deleted while it is bound", (*balancerWorld).deletedWhileBound)
-		w.run("floating IP that moves between balancers", (*balancerWorld).movesBetweenBalancers)
-		w.run("two floating IPs of one VIP", (*balancerWorld).twoFloatingIPs)
-		w.run("two balancers that share a member and a port", (*balancerWorld).sharedMember)
-		w.run("another port of the members", (*balancerWorld).targetPort)
-		w.run("session affinity", (*balancerWorld).sessionAffinity)
-		w.run("nobody to take a connection", (*balancerWorld).refusal)
-		w.run("group that was edited by hand", (*balancerWorld).editedGroup)
-		w.run("client behind a narrow link", (*balancerWorld).narrowLink)
-		w.run("long datagrams", (*balancerWorld).longDatagrams)
+	type testCase struct {
+		name string
+		test func(*balancerWorld)
+	}
+	cases := []testCase{
+		{"LB-1", (*balancerWorld).lb1},
+		{"LB-2", (*balancerWorld).lb2},
+		{"LB-3", (*balancerWorld).lb3},
+		{"LB-4", (*balancerWorld).lb4},
+		{"LB-5", (*balancerWorld).lb5},
+		{"LB-6", (*balancerWorld).lb6},
+		{"LB-7", (*balancerWorld).lb7},
+		{"LB-9", (*balancerWorld).lb9},
+		{"LB-10", (*balancerWorld).lb10},
+		{"LB-11", (*balancerWorld).lb11},
+		{"LB-13", (*balancerWorld).lb13},
+		{"LB-14", (*balancerWorld).lb14},
+		{"LB-15", (*balancerWorld).lb15},
+		{"floating IP that is bound before and after", (*balancerWorld).boundBeforeAndAfter},
+		{"floating IP that is deleted while it is bound", (*balancerWorld).deletedWhileBound},
+		{"floating IP that moves between balancers", (*balancerWorld).movesBetweenBalancers},
+		{"two floating IPs of one VIP", (*balancerWorld).twoFloatingIPs},
+		{"two balancers that share a member and a port", (*balancerWorld).sharedMember},
+		{"another port of the members", (*balancerWorld).targetPort},
+		{"session affinity", (*balancerWorld).sessionAffinity},
+		{"nobody to take a connection", (*balancerWorld).refusal},
+		{"group that was edited by hand", (*balancerWorld).editedGroup},
+		{"client behind a narrow link", (*balancerWorld).narrowLink},
+		{"long datagrams", (*balancerWorld).longDatagrams},
+	}
+	forBalancerWorlds(t, func(build func() *balancerWorld) {
+		testenv.Split(cases, build, func(w *balancerWorld, c testCase) { w.run(c.name, c.test) })
 	})
 	if *inside != "FLAT" {
 		return

@@ -19,6 +19,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/northbound/api"
 )
 
@@ -33,7 +34,7 @@ const (
 // suite runs the first layout of each.
 func TestBalancingOnWorkers(t *testing.T) {
 	t.Parallel()
-	newRouterSite(t).runBalancerCases(
+	runBalancerCases(func() *site { return newRouterSite(t) },
 		balancerCase{"a gateway without tunnels marks no member DOWN", balancedWithoutTunnels},
 		balancerCase{"new connections need no gateway", balancedWithoutGateway})
 }
@@ -42,7 +43,7 @@ func TestBalancingOnWorkers(t *testing.T) {
 func TestBalancingOnCombinedNode(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}).runBalancerCases()
+	runBalancerCases(func() *site { return newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}) })
 }
 
 type balancerCase struct {
@@ -50,8 +51,8 @@ type balancerCase struct {
 	test func(*site, *balancer)
 }
 
-func (s *site) runBalancerCases(last ...balancerCase) {
-	for _, c := range append([]balancerCase{
+func runBalancerCases(build func() *site, last ...balancerCase) {
+	cases := append([]balancerCase{
 		{"packets cross one tunnel at most", balancedPackets},
 		{"source ranges and security groups hold", balancedAccess},
 		{"connections follow their member's state", balancedMembers},
@@ -64,7 +65,8 @@ func (s *site) runBalancerCases(last ...balancerCase) {
 		{"resets reach a member by each path", resetsReachMember},
 		{"a migrating client keeps its affinity", balancedAffinity},
 		{"a stale translation does not capture a new connection", balancedStaleEntry},
-	}, last...) {
+	}, last...)
+	testenv.Split(cases, build, func(s *site, c balancerCase) {
 		s.run(c.name, true, func(s *site) {
 			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}} {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", l)) })
@@ -73,7 +75,7 @@ func (s *site) runBalancerCases(last ...balancerCase) {
 				s.run("within "+l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{first: l})) })
 			}
 		})
-	}
+	})
 }
 
 // balancer is a tenant with a load balancer, which exists once it has been written.

@@ -64,7 +64,7 @@ func TestIPv6(t *testing.T) {
 func TestIPv6Balancing(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	newRouterSite(t).overIPv6().runBalancerCases(balancerCase{"new connections need no gateway", balancedWithoutGateway})
+	runBalancerCases(func() *site { return newRouterSite(t).overIPv6() }, balancerCase{"new connections need no gateway", balancedWithoutGateway})
 }
 
 // TestIPv6OnCombinedNodes has two gateways, which are the workers.

@@ -10,6 +10,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 )
 
 // layoutPair is the layouts of a tenant's two networks.
@@ -37,13 +38,13 @@ func TestRouter(t *testing.T) {
 		common     = []layoutPair{dedicated, onBrInt, vlans}
 		all        = []layoutPair{mixed, dedicated, onBrInt, vlans, fromTunnel, {flat, vxlan}}
 	)
-	s := newRouterSite(t)
-	for _, c := range []struct {
+	type testCase struct {
 		name    string
 		test    func(*site, layoutPair)
 		short   bool
 		layouts []layoutPair
-	}{
+	}
+	cases := []testCase{
 		// First, so that no connection of another case is still closing.
 		{"SNAT connections share their megaflows", snatMegaflows, short, common},
 
@@ -78,13 +79,14 @@ func TestRouter(t *testing.T) {
 
 		// Last, so that the short suite need not wait for the gateway's return.
 		{"workers route without the gateway", routingWithoutGateway, short, tunnels[:3]},
-	} {
+	}
+	testenv.Split(cases, func() *site { return newRouterSite(t) }, func(s *site, c testCase) {
 		s.run(c.name, c.short, func(s *site) {
 			for i, l := range c.layouts {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})
-	}
+	})
 }
 
 // newRouterSite returns a site whose upstream router forwards nothing.

@@ -1,19 +1,23 @@
 package tenants
 
-import "testing"
+import (
+	"testing"
+
+	"kvnet/internal/testenv"
+)
 
 // TestTenants runs each case with each of its layouts. The short suite runs the first layout of
 // the cases that are marked short.
 func TestTenants(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
-	s := newSite(t)
-	for _, c := range []struct {
+	type testCase struct {
 		name    string
 		test    func(*site, layout)
 		short   bool
 		layouts []layout
-	}{
+	}
+	cases := []testCase{
 		{"a copied router is separate from the original", copiedRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},
 		{"a router accepts packets only from its networks", routerMACFromOutside, short, []layout{vxlan, vlan}},
 		{"a duplicate segment id does not harm the older network", duplicateSegment, short, []layout{vlan, vxlan, vxlanOnBrInt}},
@@ -61,11 +65,12 @@ func TestTenants(t *testing.T) {
 		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},
 		{"both bridge layouts share a network", mixedBridges, short, []layout{vxlan, gre}},
 		{"the CNI plugin needs no bridge and no tag", pluginPort, short, []layout{vlan, vxlanOnBrInt, vxlan, flat}},
-	} {
+	}
+	testenv.Split(cases, func() *site { return newSite(t) }, func(s *site, c testCase) {
 		s.run(c.name, c.short, func(s *site) {
 			for i, l := range c.layouts {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})
-	}
+	})
 }
