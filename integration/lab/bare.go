@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/vishvananda/netlink"
+
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 )
@@ -84,10 +86,8 @@ func (b *Bare) build(ctx context.Context, c BareConfig) error {
 		return err
 	}
 	for _, network := range []string{netManagement, netData, netLAN, netWAN} {
-		for _, args := range [][]string{{"add", network, "type", "bridge"}, {"set", network, "addrgenmode", "none"}, {"set", network, "up"}} {
-			if err := b.fabric.IP(ctx, append([]string{"link"}, args...)...); err != nil {
-				return err
-			}
+		if err := addLinuxBridge(ctx, b.fabric, network); err != nil {
+			return err
 		}
 	}
 	if b.ServerNS, err = b.AddServer(ctx, "server", ServerIP); err != nil {
@@ -123,7 +123,7 @@ func (b *Bare) AddServer(ctx context.Context, name, address string) (*netns.NS, 
 	if err := b.attach(ctx, ns, name, "eth0", netManagement); err != nil {
 		return nil, err
 	}
-	return ns, ns.IP(ctx, "addr", "add", address+"/24", "dev", "eth0")
+	return ns, configure(ctx, ns, "eth0", withAddress(address+"/24"))
 }
 
 // Flat is the lab as tests use the one whose bridges are made by the lab.
@@ -164,24 +164,24 @@ func (b *Bare) addBare(ctx context.Context, name string, number int, physical ..
 		n.cables = append(n.cables, cable{b.fabric, name + "-" + network})
 	}
 	management, data := fmt.Sprintf("192.0.2.%d", number), fmt.Sprintf("10.0.0.%d", number)
-	if err := n.NS.IP(ctx, "addr", "add", management+"/24", "dev", netManagement); err != nil {
+	if err := configure(ctx, n.NS, netManagement, withAddress(management+"/24")); err != nil {
 		return err
 	}
 	at := "eth0"
 	if !ovs.InKernel() {
 		at = "br-phy"
 		// Linux would answer for the bridge's address with this interface's MAC, where no tunnel ends.
-		if err := n.NS.IP(ctx, "link", "set", "eth0", "arp", "off"); err != nil {
+		if err := configure(ctx, n.NS, "eth0", netlink.LinkSetARPOff); err != nil {
 			return err
 		}
 		if err := n.AddBridge(ctx, ovs.Bridge{Name: at, Ports: []ovs.Port{{Name: "eth0"}}}); err != nil {
 			return err
 		}
-		if err := n.NS.IP(ctx, "link", "set", at, "up"); err != nil {
+		if err := configure(ctx, n.NS, at, netlink.LinkSetUp); err != nil {
 			return err
 		}
 	}
-	if err := n.NS.IP(ctx, "addr", "add", data+"/24", "dev", at); err != nil {
+	if err := configure(ctx, n.NS, at, withAddress(data+"/24")); err != nil {
 		return err
 	}
 	return n.Vsctl(ctx, "--no-wait", "set-manager", fmt.Sprintf("ptcp:%d:%s", OVSDBPort, management))
@@ -193,7 +193,7 @@ func (b *Bare) attach(ctx context.Context, ns *netns.NS, machine, intf, network 
 	if err := Veth(ctx, ns, intf, b.fabric, end); err != nil {
 		return fmt.Errorf("join %s to network %s: %w", machine, network, err)
 	}
-	return b.fabric.IP(ctx, "link", "set", end, "master", network)
+	return configure(ctx, b.fabric, end, withMaster(network))
 }
 
 // addOutside makes a host in a physical network. If it is in a VLAN, a switch between them
@@ -216,7 +216,7 @@ func (b *Bare) addOutside(ctx context.Context, network string, c HostConfig) (*H
 	if err != nil {
 		return nil, err
 	}
-	return h, b.fabric.IP(ctx, "link", "set", h.Tap, "master", network)
+	return h, configure(ctx, b.fabric, h.Tap, withMaster(network))
 }
 
 // AddLANHost plugs a machine into the physical network "flt".

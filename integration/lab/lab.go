@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync/atomic"
+
+	"github.com/vishvananda/netlink"
 
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -193,24 +194,16 @@ func (l *Lab) newHost(ctx context.Context, at *netns.NS, c HostConfig) (*Host, e
 	if err := ns.DisableOffloads("eth0"); err != nil {
 		return nil, err
 	}
-	commands := [][]string{
-		{"link", "set", "eth0", "address", c.MAC},
-	}
-	if c.Address != "" {
-		commands = append(commands, []string{"addr", "add", c.Address, "dev", "eth0"})
-	}
+	changes := []linkChange{withMAC(c.MAC)}
 	if c.MTU != 0 {
-		commands = append(commands, []string{"link", "set", "eth0", "mtu", strconv.Itoa(c.MTU)})
+		changes = append(changes, withMTU(c.MTU))
+	}
+	if err := configure(ctx, ns, "eth0", append(changes, c.addressing()...)...); err != nil {
+		return nil, err
 	}
 	for _, a := range c.Extra {
-		commands = append(commands, []string{"addr", "add", a, "dev", "lo"})
-	}
-	if c.Gateway != "" {
-		commands = append(commands, []string{"route", "add", "default", "via", c.Gateway})
-	}
-	for _, args := range commands {
-		if err := ns.IP(ctx, args...); err != nil {
-			return nil, fmt.Errorf("configure %s: %w", c.Name, err)
+		if err := configure(ctx, ns, "lo", withAddress(a)); err != nil {
+			return nil, err
 		}
 	}
 	l.hosts = append(l.hosts, h)
@@ -230,19 +223,11 @@ func (l *Lab) AddNamespace(ctx context.Context, name string) (*netns.NS, error) 
 // Veth makes a pair of interfaces and brings both up. IPv6 stays off: its
 // neighbour discovery would be packets that no test has sent.
 func Veth(ctx context.Context, a *netns.NS, nameA string, b *netns.NS, nameB string) error {
-	if err := netns.IP(ctx, "link", "add", nameA, "netns", a.Name, "type", "veth", "peer", "name", nameB, "netns", b.Name); err != nil {
+	if err := addVeth(a, nameA, b, nameB); err != nil {
 		return err
 	}
-	for _, end := range []struct {
-		ns   *netns.NS
-		name string
-	}{{a, nameA}, {b, nameB}} {
-		if err := end.ns.IP(ctx, "link", "set", end.name, "addrgenmode", "none"); err != nil {
-			return err
-		}
-		if err := end.ns.IP(ctx, "link", "set", end.name, "up"); err != nil {
-			return err
-		}
+	if err := configure(ctx, a, nameA, withoutLinkLocal, netlink.LinkSetUp); err != nil {
+		return err
 	}
-	return nil
+	return configure(ctx, b, nameB, withoutLinkLocal, netlink.LinkSetUp)
 }

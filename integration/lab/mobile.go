@@ -31,17 +31,8 @@ func (l *Lab) AddMobile(ctx context.Context, c HostConfig) (*Mobile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configure %s: %w", c.Name, err)
 	}
-	var commands [][]string
-	if c.Address != "" {
-		commands = append(commands, []string{"addr", "add", c.Address, "dev", "eth0"})
-	}
-	if c.Gateway != "" {
-		commands = append(commands, []string{"route", "add", "default", "via", c.Gateway})
-	}
-	for _, args := range commands {
-		if err := ns.IP(ctx, args...); err != nil {
-			return nil, fmt.Errorf("configure %s: %w", c.Name, err)
-		}
+	if err := configure(ctx, ns, "eth0", c.addressing()...); err != nil {
+		return nil, err
 	}
 	return &Mobile{NS: ns, Name: c.Name, mac: c.MAC, plugs: map[*Node]string{}, eth0: eth0}, nil
 }

@@ -16,10 +16,8 @@ const (
 
 // AddSegment adds an Ethernet segment, and connects the interface intf of each node to it.
 func (b *Bare) AddSegment(ctx context.Context, segment, intf string, nodes ...string) error {
-	for _, args := range [][]string{{"link", "add", segment, "type", "bridge"}, {"link", "set", segment, "addrgenmode", "none"}, {"link", "set", segment, "up"}} {
-		if err := b.fabric.IP(ctx, args...); err != nil {
-			return fmt.Errorf("add segment %s: %w", segment, err)
-		}
+	if err := addLinuxBridge(ctx, b.fabric, segment); err != nil {
+		return fmt.Errorf("add segment %s: %w", segment, err)
 	}
 	for _, node := range nodes {
 		if err := b.attach(ctx, b.Node(node).NS, node, intf, segment); err != nil {

@@ -10,9 +10,10 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvnet/internal/testns"
 )
 
 // runDir is where iproute2 keeps named namespaces.
@@ -23,11 +24,12 @@ type NS struct{ Name string }
 
 // Create makes the namespace and brings its loopback up.
 func Create(ctx context.Context, name string) (*NS, error) {
+	// ip(8) also makes runDir a shared mount, under a lock that its other processes respect.
 	if err := IP(ctx, "netns", "add", name); err != nil {
 		return nil, fmt.Errorf("create namespace %s: %w", name, err)
 	}
 	n := &NS{name}
-	if err := n.IP(ctx, "link", "set", "lo", "up"); err != nil {
+	if err := n.Do(testns.LoopbackUp); err != nil {
 		return nil, errors.Join(err, n.Delete())
 	}
 	return n, nil
@@ -35,9 +37,13 @@ func Create(ctx context.Context, name string) (*NS, error) {
 
 // Delete removes the namespace with all its interfaces.
 func (n *NS) Delete() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	return IP(ctx, "netns", "delete", n.Name)
+	path := filepath.Join(runDir, n.Name)
+	// A name need not be a mount, so only the removal has to succeed.
+	unmountErr := unix.Unmount(path, unix.MNT_DETACH)
+	if err := os.Remove(path); err != nil {
+		return fmt.Errorf("delete namespace %s: %w", n.Name, errors.Join(unmountErr, err))
+	}
+	return nil
 }
 
 // IP runs ip(8) on the namespace.
