@@ -86,7 +86,7 @@ func TestSwitchReplacesAnUnreadableDatabaseAndShowsItsVersion(t *testing.T) {
 	s.waitOutput(w1, "ovs-vsctl list-br", "br-int")
 
 	s.waitFindings("kvnet switch runs", 0)
-	s.shell(w1, "rm -f $OVS_RUNDIR/kvnet-version") // as the last release
+	s.shell(w1, "rm -f $OVS_RUNDIR/kvnet-version") // as v0.5.0
 	s.waitFindings("kvnet switch runs in version v0.5.0", 1)
 }
 

@@ -10,6 +10,7 @@ import (
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/pki"
+	"kvnet/internal/testsample"
 )
 
 var settingsOfFormat1 = &protocol.Settings{
@@ -54,4 +55,18 @@ func TestAStateDirectoryOfFormat1Opens(t *testing.T) {
 	if pki.PinOf(stored.serverCA) != pki.PinOf(ca.ServerCA()) {
 		t.Error("the agent trusts another CA than the servers have")
 	}
+}
+
+func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
+	want := *settingsOfFormat1
+	want.Egress = new(*want.Egress)
+	want.Egress.Helpers = true
+	want.EgressRouters = []protocol.EgressRouter{{Address: netip.MustParseAddr("169.254.192.10"), Created: 42}}
+
+	a := &agent{state: "testdata/format-1-v0.6.0", log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	a.loadState()
+	if got := a.settings.Load(); !reflect.DeepEqual(got, &want) {
+		t.Errorf("settings %+v, want %+v", got, want)
+	}
+	testsample.RequireAllFields(t, want)
 }

@@ -3,18 +3,32 @@ package team
 import (
 	"encoding/json"
 	"testing"
+
+	"kvnet/internal/testsample"
 )
 
-// format1 has every field of the annotation's first format.
+// format1 has the fields with which the annotation began.
 const format1 = `{"kind":"VirtualMachine","namespace":"blue","name":"vm","interfaces":{"net":{"mac":"02:00:00:00:00:01","macRequested":true,` +
 	`"network":"blue/app","address":"10.10.0.5","prefix":{"network":"kvnet.io/outside","cidr6":"2001:db8:1::/64"}}},` +
 	`"vip":{"network":"blue/app","address":"10.10.0.6"},"external":{"network":"kvnet.io/outside","address":"203.0.113.100"},` +
 	`"mtu":1450,"hostName":true,"noDefaultDns":true,"healthCheck":true}`
 
+// format1WithDNS has every field that v0.6.0 writes.
+const format1WithDNS = `{"kind":"VirtualMachine","namespace":"blue","name":"vm","interfaces":{"net":{"mac":"02:00:00:00:00:01","macRequested":true,` +
+	`"network":"blue/app","address":"10.10.0.5","prefix":{"network":"kvnet.io/outside","cidr6":"2001:db8:1::/64"}}},` +
+	`"vip":{"network":"blue/app","address":"10.10.0.6"},"external":{"network":"kvnet.io/outside","address":"203.0.113.100"},` +
+	`"mtu":1450,"hostName":true,"noDefaultDns":true,"healthCheck":true,"dnsDomain":true,"inheritsDns":true}`
+
 func TestAnAnnotationOfFormat1IsReadWhole(t *testing.T) {
-	if got, err := json.Marshal(ParseAllocated(format1, "VirtualMachine", "blue", "vm")); err != nil || string(got) != format1 {
-		t.Errorf("read as %s: %v", got, err)
+	var all []Allocated
+	for _, sample := range []string{format1, format1WithDNS} {
+		a := ParseAllocated(sample, "VirtualMachine", "blue", "vm")
+		if got, err := json.Marshal(a); err != nil || string(got) != sample {
+			t.Errorf("%s is read as %s: %v", sample, got, err)
+		}
+		all = append(all, a)
 	}
+	testsample.RequireAllFields(t, all...)
 }
 
 func FuzzParseAllocated(f *testing.F) {
