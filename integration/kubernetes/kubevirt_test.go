@@ -209,6 +209,7 @@ spec: {physicalNetwork: flt, cidr: 198.51.100.0/24, namespaceSelector: {}}`)
 		{"selectors", selectorsSeeTheLauncherPod}, {"booting", aBootingGuestGetsNoConnection}, {"links", onlyWorkingInterfacesAreMembers},
 		{"permanent", interfacesKeepTheirMACs},
 		{"migration", aMigrationRefusesNoConnection}, {"conflicts", aMigrationLogsNoConflict}, {"stopped", aStoppedVMsFloatingIPIsNotReady},
+		{"source-first", aSourceThatEndsFirstRefusesNoConnection}, {"never-ready", aTargetThatNeverGetsReadyLeavesItsService},
 		{"rename", aChangedNetworkNameAppliesOnAFormerNode}, {"handover", aSilentGuestIsFoundInAnotherNamespace}, {"mac", aReceiverIsInNoMACConflict},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(k.newTenant(ctx, t, c.name)) })
@@ -293,15 +294,25 @@ func onlyWorkingInterfacesAreMembers(n tenant) {
 
 func aMigrationRefusesNoConnection(n tenant) {
 	v, _ := n.start("web-1", "w1")
+	n.connectThroughout(v, v.Migrate("w2"), kubevirt.NotReady)
+}
+
+func aSourceThatEndsFirstRefusesNoConnection(n tenant) {
+	v, _ := n.start("web-1", "w1")
+	n.connectThroughout(v, v.MigrateEndingSourceFirst("w2"), kubevirt.SourceNotReady)
+}
+
+// connectThroughout uses a Service after each step of its only member's migration. The leader changes after the step dip.
+func (n tenant) connectThroughout(v *kubevirt.VM, migration *kubevirt.Sequence, dip kubevirt.Step) {
 	to := n.reachable("web")
-	for migration := v.Migrate("w2"); !migration.Done(); {
+	for !migration.Done() {
 		step, err := migration.Next(n.ctx)
 		if errors.Is(err, kubevirt.ErrRetry) {
 			continue
 		} else if err != nil {
 			n.t.Fatal(err)
 		}
-		if step == kubevirt.NotReady {
+		if step == dip {
 			n.settled(v, "dip")
 			n.allConnect("while Ready is false", to)
 			n.withoutLeader(func() {})
@@ -309,6 +320,18 @@ func aMigrationRefusesNoConnection(n tenant) {
 		}
 		n.allConnect(fmt.Sprint("after ", step), to)
 	}
+}
+
+func aTargetThatNeverGetsReadyLeavesItsService(n tenant) {
+	v, ip := n.start("web-1", "w1")
+	n.reachable("web")
+	migration := v.MigrateEndingSourceFirst("w2")
+	through(n.ctx, n.t, migration, kubevirt.NotReady)
+	n.settled(v, "dip")
+	n.balancer("web", quoted(ip))
+	n.balancer("web", "!"+quoted(ip))
+	n.run(migration)
+	n.reachable("web")
 }
 
 func aMigrationLogsNoConflict(n tenant) {

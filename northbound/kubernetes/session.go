@@ -186,10 +186,14 @@ func (s *session) informer(k *kind) cache.SharedIndexInformer {
 			return nil, err
 		}
 		o, err := k.read(raw)
-		if err == nil && s.defaultLoadBalancer {
+		if err != nil {
+			return nil, err
+		}
+		if s.defaultLoadBalancer {
 			o.serveByDefault()
 		}
-		return o, err
+		o.startGrace(s.objects[k].at(o.path()), time.Now())
+		return o, nil
 	})
 	_, _ = i.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(x any) { s.changed(nil, x) },
@@ -390,7 +394,13 @@ func (s *session) look(ctx context.Context, x subject) error {
 		s.views.reconcilePool(x.key)
 		return nil
 	}
-	return s.mirror.look(ctx, x)
+	began := time.Now()
+	err := s.mirror.look(ctx, x)
+	// An earlier expiry is left from before a failed write, which is retried with a backoff.
+	if expires := s.teams.expiry(x); expires.After(began) {
+		s.queueOf(x).AddAfter(x, time.Until(expires))
+	}
+	return err
 }
 
 // reconcile looks at a subject, and queues it again if that fails.

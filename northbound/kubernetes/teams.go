@@ -126,7 +126,7 @@ func (c teamCluster) VMs(namespace string) (out []team.VM) {
 func (c teamCluster) VMsListed() bool { return c.teams.known(machines, instances) }
 
 func teamVM(o *object) team.VM {
-	out := team.VM{Name: o.Name, Instance: o.vm.uid, Labels: o.vm.labels, Ready: o.vm.ready, AwaitsProbe: time.Now().Before(o.vm.probeDeadline)}
+	out := team.VM{Name: o.Name, Instance: o.vm.uid, Labels: o.vm.labels, Ready: o.vm.ready, GraceUntil: o.vm.graceUntil(time.Now())}
 	for _, i := range o.vm.interfaces {
 		out.Networks = append(out.Networks, i.definition())
 		if i.down {
@@ -154,6 +154,14 @@ func teamSubject(ref team.Ref) subject {
 	return subject{model.Kind(ref.Kind), ref.ID()}
 }
 
+// teamRef is the inverse of teamSubject.
+func teamRef(s subject) team.Ref {
+	if namespace, name, ok := strings.Cut(s.key, "/"); ok {
+		return team.Ref{Kind: team.Kind(s.kind), Namespace: namespace, Name: name}
+	}
+	return team.Ref{Kind: team.Kind(s.kind), Name: s.key}
+}
+
 // known reports whether each of the kinds has been listed, or is absent.
 func (t *teams) known(list ...*kind) bool {
 	return !slices.ContainsFunc(list, func(k *kind) bool { return !t.objects[k].synced() && !t.objects[k].absent() })
@@ -167,10 +175,7 @@ func (t *teams) canTranslate(k team.Kind) bool {
 
 // look reconciles a subject whose kind is not one of the model. An error is retried.
 func (t *teams) look(ctx context.Context, s subject) error {
-	ref := team.Ref{Kind: team.Kind(s.kind), Name: s.key}
-	if namespace, name, ok := strings.Cut(s.key, "/"); ok {
-		ref.Namespace, ref.Name = namespace, name
-	}
+	ref := teamRef(s)
 	if s.kind == definitionKind {
 		return t.lookAtDefinition(ctx, ref.Namespace, ref.Name)
 	}
@@ -196,7 +201,7 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	if err != nil {
 		return &refusal{o, err}
 	}
-	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Exposure}, starved)
+	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Exposure, result.Expires}, starved)
 	var errs []error
 	for _, p := range result.Problems {
 		if !p.Code.Waits() && source.Err == nil { // those get their events elsewhere

@@ -133,6 +133,7 @@ func (l *teamLab) set(o *object) {
 	if parsed := teamObject(o); parsed != nil {
 		parsed.UID, parsed.Generation, parsed.Created = o.UID, o.Generation, o.CreationTimestamp
 	}
+	o.startGrace(old, time.Now())
 	if err := l.objects[o.kind].Update(o); err != nil {
 		l.t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -25,6 +26,7 @@ type outcome struct {
 	problems   []*model.Problem
 	warnings   []string
 	exposure   team.Exposure
+	expires    time.Time
 }
 
 // record keeps the outcome of an object, or forgets it for nil. starved is the address that it waits for.
@@ -36,6 +38,16 @@ func (t *teams) record(ref team.Ref, o *outcome, starved awaited) {
 	if o != nil {
 		t.outcomes[ref] = o
 	}
+}
+
+// expiry returns team.Result.Expires of a subject's last translation.
+func (t *teams) expiry(s subject) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if last := t.outcomes[teamRef(s)]; last != nil {
+		return last.expires
+	}
+	return time.Time{}
 }
 
 // outcomeOf returns the outcome of this version of an object, or nil.

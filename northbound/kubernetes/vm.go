@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -43,10 +42,9 @@ type vm struct {
 	// phase is that of the instance; empty for a template.
 	phase  string
 	labels team.Labels
-	// ready is the Ready condition of the instance, without its dip after a migration.
+	// ready is the Ready condition of the instance.
 	ready bool
-	// probeDeadline is when the readiness probe of a new migration target should have passed; zero: none is awaited.
-	probeDeadline time.Time
+	grace migrationGrace
 	// podInterfaces names the VM's interface in the pod network, if it has one.
 	podInterfaces []string
 	// receiver says that the VM waits for a guest to migrate into it.
@@ -176,6 +174,9 @@ type vmStatus struct {
 	ActivePods     map[string]string   `json:"activePods"` // node by UID
 	Interfaces     []vmInterfaceStatus `json:"interfaces"`
 	MigrationState *struct {
+		UID         string `json:"migrationUid"`
+		Started     string `json:"startTimestamp"`
+		Ended       string `json:"endTimestamp"`
 		SourceNode  string `json:"sourceNode"`
 		TargetNode  string `json:"targetNode"`
 		TargetReady string `json:"targetNodeDomainReadyTimestamp"`
@@ -248,7 +249,7 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*vm, error) {
 	} else {
 		out.labels = launcherLabels(m, spec.Hostname)
 		out.readStatus(&o.Status)
-		out.ready, out.probeDeadline = o.Status.ready(), o.Status.probeDeadline(spec.ReadinessProbe)
+		out.readReadiness(&o.Status, spec.ReadinessProbe, m.DeletionTimestamp != nil)
 	}
 	out.readInterfaces(&spec, m.Namespace, &o.Status)
 	out.readAddresses(annotations[addressesAnnotation])

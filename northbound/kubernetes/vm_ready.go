@@ -7,8 +7,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// The Ready condition of an instance is that of its current pod. After a migration that is a new pod, which is not
-// ready at first although the guest serves without a break.
+// The Ready condition of an instance is that of its current pod. In a migration, the old pod can end before KubeVirt
+// turns to the new one, and that is not ready at first, although the guest serves without a break.
+
+const (
+	// handoverGrace is how long that may last, without the time that a readiness probe needs.
+	handoverGrace = 30 * time.Second
+	maxGrace      = time.Hour
+)
 
 type vmCondition struct {
 	Type   string                 `json:"type"`
@@ -32,27 +38,87 @@ func (s *vmStatus) condition(name string) vmCondition {
 	return vmCondition{}
 }
 
-// unreadyTarget reports whether a guest that has migrated, and is not paused, is not ready for that reason.
-func (s *vmStatus) unreadyTarget(reason string) bool {
-	return s.MigrationState != nil && s.condition(conditionReady).Reason == reason && s.condition("Paused").Status != metav1.ConditionTrue
+// gracePeriod returns how long the new pod of a VM with this probe, which may be nil, has to become ready.
+func (p *vmProbe) gracePeriod() time.Duration {
+	if p == nil {
+		return handoverGrace
+	}
+	const defaultPeriod = 10
+	seconds := p.InitialDelaySeconds + cmp.Or(p.PeriodSeconds, defaultPeriod)*cmp.Or(p.SuccessThreshold, 1)
+	seconds = min(seconds, int64((maxGrace-handoverGrace)/time.Second))
+	return handoverGrace + time.Duration(seconds)*time.Second
 }
 
-// ready reports whether the guest is ready. The pod's only readiness gate says that the guest is not paused, and a new
-// pod gets it late.
-func (s *vmStatus) ready() bool {
-	return s.condition(conditionReady).Status == metav1.ConditionTrue || s.unreadyTarget("ReadinessGatesNotReady")
+// graceTrigger is a state of a migration that starts a grace period.
+type graceTrigger struct {
+	migration string
+	// arrived says that the guest runs on the target. Otherwise the trigger is that Ready is false, which
+	// KubeVirt can report first.
+	arrived bool
 }
 
-// probeDeadline returns when the probe of a migration's new pod should have passed, if that is what is missing. p may be nil.
-func (s *vmStatus) probeDeadline(p *vmProbe) time.Time {
-	if p == nil || !s.unreadyTarget("ContainersNotReady") || s.MigrationState.Failed {
+// migrationGrace is the time in which an instance that is not ready stays a member of its Services.
+type migrationGrace struct {
+	// denied says that the guest is paused or stops, or that it has stayed in its pod, whose condition is then right.
+	denied bool
+	// trigger is nil unless the instance is in such a state.
+	trigger *graceTrigger
+	period  time.Duration
+	// reported is when the guest arrived by the clock of a node; zero: unknown.
+	reported time.Time
+	// until is the end by this server's clock. startGrace sets it.
+	until time.Time
+}
+
+// readReadiness reads whether an instance is ready, and what may excuse it. probe may be nil.
+func (v *vm) readReadiness(s *vmStatus, probe *vmProbe, deleted bool) {
+	v.ready = s.condition(conditionReady).Status == metav1.ConditionTrue
+	paused := s.condition("Paused").Status == metav1.ConditionTrue
+	stops := deleted || s.Phase == phaseSucceeded || s.Phase == phaseFailed
+	m := s.MigrationState
+	v.grace.denied = paused || stops || m != nil && m.Failed
+	switch {
+	case m == nil || m.Failed:
+	case m.TargetReady != "" || m.Ended != "" || m.Completed:
+		v.grace.trigger = &graceTrigger{migration: m.UID, arrived: true}
+		v.grace.period = probe.gracePeriod()
+		v.grace.reported, _ = time.Parse(time.RFC3339, cmp.Or(m.TargetReady, m.Ended)) // an invalid time is unknown
+	case m.Started != "" && !v.ready:
+		v.grace.trigger = &graceTrigger{migration: m.UID}
+		v.grace.period = handoverGrace
+	}
+}
+
+// startGrace sets the end of the grace period of an instance that has just been read. previous is the
+// cached object of that name, or nil. The period starts when this server sees its trigger, so clocks may differ.
+// Only a server that has not seen the guest arrive, such as a new leader, must rely on the reported time.
+func (o *object) startGrace(previous *object, now time.Time) {
+	if o.vm == nil {
+		return
+	}
+	var before migrationGrace
+	watched := previous != nil && previous.vm != nil && previous.UID == o.UID
+	if watched {
+		before = previous.vm.grace
+	}
+	g := &o.vm.grace
+	g.until = before.until
+	if g.trigger == nil || before.trigger != nil && *before.trigger == *g.trigger {
+		return
+	}
+	start := now
+	if !watched && g.trigger.arrived && g.reported.Before(now) {
+		start = g.reported
+	}
+	if end := start.Add(g.period); end.After(g.until) {
+		g.until = end
+	}
+}
+
+// graceUntil returns team.VM.GraceUntil.
+func (v *vm) graceUntil(now time.Time) time.Time {
+	if v.ready || v.grace.denied || !now.Before(v.grace.until) {
 		return time.Time{}
 	}
-	arrived, err := time.Parse(time.RFC3339, s.MigrationState.TargetReady)
-	if err != nil {
-		return time.Time{}
-	}
-	const defaultPeriod, margin, longest = 10, 20, 3600 // seconds; KubeVirt adds 10 to the delay
-	seconds := p.InitialDelaySeconds + cmp.Or(p.PeriodSeconds, defaultPeriod)*cmp.Or(p.SuccessThreshold, 1) + margin
-	return arrived.Add(time.Duration(min(seconds, longest)) * time.Second)
+	return v.grace.until
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"sigs.k8s.io/yaml"
 
@@ -62,35 +61,6 @@ func TestAServiceKeepsAVMExactlyWhileItsInterfaceWorks(t *testing.T) {
 	}
 	if len(seen) != 3 {
 		t.Errorf("the recordings have only the cases %v", seen)
-	}
-}
-
-func TestOnlyAMigrationExcusesAVMThatIsNotReady(t *testing.T) {
-	migrated := func(ago time.Duration, reason, more string) string {
-		return fmt.Sprintf("migrationState: {completed: true, targetNodeDomainReadyTimestamp: %q}, conditions: [{type: Ready, status: 'False', reason: %s}%s]",
-			time.Now().Add(-ago).Format(time.RFC3339), reason, more)
-	}
-	const probe = "readinessProbe: {initialDelaySeconds: 600}"
-	l := newTeamLab(t)
-	l.apply("blue", example(t, "team.yaml"))
-	for name, c := range map[string]struct {
-		spec, status string
-		stays, joins bool
-	}{
-		"the gate of the new pod": {"", migrated(0, "ReadinessGatesNotReady", ""), true, true},
-		"paused":                  {"", migrated(0, "ReadinessGatesNotReady", ", {type: Paused, status: 'True'}"), false, false},
-		"stopping":                {probe, migrated(0, "PodTerminating", ""), false, false},
-		"the probe starts again":  {probe, migrated(0, "ContainersNotReady", ""), true, false},
-		"the probe fails":         {probe, migrated(time.Hour, "ContainersNotReady", ""), false, false},
-		"without a probe":         {"", migrated(0, "ContainersNotReady", ""), false, false},
-	} {
-		for before, want := range map[string]bool{isReady: c.stays, "": c.joins} {
-			l.apply("blue", webVM(webLabel, c.spec, before))
-			l.apply("blue", webVM(webLabel, c.spec, c.status))
-			if writes, got := l.restart(), len(l.balancer("web").Members) == 1; got != want || writes != 0 {
-				t.Errorf("%s, after %q: member %v, want %v; a new leader wrote %d times", name, before, got, want, writes)
-			}
-		}
 	}
 }
 

@@ -35,6 +35,17 @@ func (v *VM) migration(node string) []step {
 	})
 }
 
+// MigrateEndingSourceFirst is Migrate in the order that KubeVirt 1.9 often has on busy nodes. After TargetReady come
+// SourceNotReady, SourceEnded, NodeChanged, Completed, NotReady, Ready, TargetLabelRemoved.
+func (v *VM) MigrateEndingSourceFirst(node string) *Sequence {
+	steps := slices.DeleteFunc(v.migration(node), func(s step) bool { return s.name == SourceEnded })
+	i := slices.IndexFunc(steps, func(s step) bool { return s.name == NodeChanged })
+	return v.sequence(steps[:i], []step{
+		{SourceNotReady, v.set(Object{"conditions": notReady("ContainersNotReady")})},
+		{SourceEnded, v.sim.end(v.pod)},
+	}, steps[i:])
+}
+
 // move returns the steps of a migration through Completed. Without reportsReady it has no step TargetReady, and that
 // timestamp comes with NodeChanged.
 func (v *VM) move(node string, reportsReady bool) []step {

@@ -42,6 +42,7 @@ const (
 	MigrationStarted   Step = "startTimestamp"
 	GuestMoved         Step = "guest runs on the target" // the API does not show it yet
 	TargetReady        Step = "targetNodeDomainReadyTimestamp"
+	SourceNotReady     Step = "not Ready for the source pod"
 	NodeChanged        Step = "nodeName and endTimestamp"
 	MigrationEnded     Step = "endTimestamp"
 	Completed          Step = "completed"

@@ -271,16 +271,16 @@ func presentFirst(addresses, present []netip.Addr) []netip.Addr {
 // It returns their ports, sorted by VM.
 func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]backend) (ports []*model.Port) {
 	inNetwork, joined, instances := map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}
-	var elsewhere, unprobed []string
+	var elsewhere []string
 	for _, b := range backends[lb.NetworkID] {
 		inNetwork[b.VMName] = true
-		stays := b.vm.AwaitsProbe && hasMember(old, lb.NetworkID, b.IP)
+		stays := !b.vm.GraceUntil.IsZero() && hasMember(old, lb.NetworkID, b.IP)
 		if joined[b.VMName] || !b.vm.Ready && !stays || slices.Contains(b.vm.Down, b.Origin.Part) {
 			continue
 		}
 		lb.Members, joined[b.VMName], instances[b.IP] = append(lb.Members, b.IP), true, b.vm.Instance
-		if !b.vm.Ready {
-			unprobed = append(unprobed, b.VMName)
+		if !b.vm.Ready && (r.Expires.IsZero() || b.vm.GraceUntil.Before(r.Expires)) {
+			r.Expires = b.vm.GraceUntil
 		}
 		ports = append(ports, b.Port)
 	}
@@ -299,9 +299,6 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 	}
 	if lb.HealthCheck != nil {
 		lb.Instances = checkedInstances(lb, old, instances)
-	}
-	if len(unprobed) > 0 { // a warning has the Service translated again, which ends this in time
-		r.warn("VM %s stays a member while its readiness probe starts again after a migration", slices.Min(unprobed))
 	}
 	if len(elsewhere) > 0 {
 		r.warn("VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)

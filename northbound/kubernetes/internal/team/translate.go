@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -35,6 +36,8 @@ type Result struct {
 	Problems []*model.Problem
 	// Warnings name what has no effect.
 	Warnings []string
+	// Expires is when the object must be translated again although nothing has changed; zero: never.
+	Expires time.Time
 	Exposure
 }
 

@@ -2,6 +2,7 @@ package team
 
 import (
 	"net/netip"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -73,8 +74,8 @@ type VM struct {
 	Instance string
 	Labels   Labels
 	Ready    bool
-	// AwaitsProbe says that the VM has just migrated, and its readiness probe has not passed on the target yet.
-	AwaitsProbe bool
+	// GraceUntil is set while a migration may be why the VM is not ready. Until then it stays in its Services, but joins none.
+	GraceUntil time.Time
 	// Down names the interfaces whose link is down, or that are not plugged in.
 	Down []string
 	// Networks has namespace/name of the NetworkAttachmentDefinition of each interface.
