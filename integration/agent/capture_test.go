@@ -37,13 +37,19 @@ var watchedIP = netip.MustParseAddr("10.10.0.13")
 func newCaptureSite(t *testing.T, servers int) (*site, tenant) {
 	t.Helper()
 	s := newSite(t, lab.BareConfig{Workers: 2}, servers, agentListen)
+	return s, s.enableCaptures()
+}
+
+// enableCaptures starts the agents, and returns a tenant whose VMs can be captured.
+func (s *site) enableCaptures() tenant {
+	s.t.Helper()
 	s.startAgents([]string{w1, w2}, "--capture")
 	s.waitTLSOnly(w1)
 	s.waitTLSOnly(w2)
 	s.waitComplete(s.nodes()...)
 	red := s.addTenant(1)
 	s.eventually("a first capture", func() error { return errors.Join(s.tryCapture(capturedVM), s.tryCapture("vm1-2")) })
-	return s, red
+	return red
 }
 
 // addWatched adds the VM "watched" to a tenant on w1. It has no address yet.
@@ -199,7 +205,14 @@ func TestACaptureEndsWhenTheInterfaceIsNoLongerTheVMs(t *testing.T) {
 
 func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 	t.Parallel()
-	s, red := newCaptureSite(t, 1)
+	binary := server.Binary
+	readerTimeout := "20s"
+	if testing.Short() {
+		readerTimeout = "5s"
+		binary = binaryWith(t, "KVNET_TEST_READER_TIMEOUT="+readerTimeout)
+	}
+	s := newSiteWithBinary(t, binary, lab.BareConfig{Workers: 2}, 1, agentListen)
+	red := s.enableCaptures()
 
 	// One is the command, whose pipe is not read. The other is a program that does not read its socket.
 	reader, writer, err := os.Pipe()
@@ -232,7 +245,7 @@ func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 		}
 		return err
 	})
-	command.waitMessage("the output was not read for 20s")
+	command.waitMessage("the output was not read for " + readerTimeout)
 	for _, c := range []*capture{s.startCapture(capturedVM), s.startCapture(capturedVM)} {
 		c.waitText("afterwards", send)
 	}

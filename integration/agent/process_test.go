@@ -12,9 +12,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	"kvnet/integration/netns"
+	"kvnet/integration/server"
 )
 
 // agentProcess is the agent of a node.
@@ -23,6 +25,18 @@ type agentProcess struct {
 	node  string
 	flags []string
 	cmd   *exec.Cmd // nil: not running
+}
+
+// binaryWith is server.Binary with one more environment variable, which parallel tests do not get.
+func binaryWith(t *testing.T, assignment string) func() (string, error) {
+	return func() (string, error) {
+		binary, err := server.Binary()
+		if err != nil {
+			return "", err
+		}
+		wrapper := filepath.Join(t.TempDir(), "kvnet")
+		return wrapper, os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\n%s exec '%s' \"$@\"\n", assignment, binary), 0o755)
+	}
 }
 
 // token returns a join token from `kvnet agent token`.

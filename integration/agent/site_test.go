@@ -49,8 +49,13 @@ type site struct {
 // newSite starts servers with further flags, and creates the nodes. It starts no agent.
 func newSite(t *testing.T, c lab.BareConfig, servers int, flags ...string) *site {
 	t.Helper()
+	return newSiteWithBinary(t, nil, c, servers, flags...)
+}
+
+func newSiteWithBinary(t *testing.T, binary func() (string, error), c lab.BareConfig, servers int, flags ...string) *site {
+	t.Helper()
 	s := &site{t: t, ctx: harness.Context(t, ovs.Patience(10*time.Minute)), agents: map[string]*agentProcess{}}
-	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: servers, SecurityGroups: server.Default, Args: flags})
+	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: servers, SecurityGroups: server.Default, Args: flags, Binary: binary})
 	s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
 	return s
 }

@@ -12,6 +12,7 @@ import (
 
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
+	"kvnet/northbound/internal/slowreader"
 )
 
 // Capture writes the packets of a VM to a new file, or to s.Out if file is "-". All else goes to s.Err.
@@ -82,7 +83,7 @@ func (p pipeWriter) Write(b []byte) (int, error) {
 		_, err := p.w.Write(b)
 		written <- err
 	}()
-	timeout := time.NewTimer(api.CaptureTimeout)
+	timeout := time.NewTimer(slowreader.Timeout())
 	defer timeout.Stop()
 	defer context.AfterFunc(p.ctx, func() { timeout.Reset(interruptGrace) })()
 	select {
@@ -92,6 +93,6 @@ func (p pipeWriter) Write(b []byte) (int, error) {
 		}
 		return len(b), nil
 	case <-timeout.C:
-		return 0, fmt.Errorf("the output was not read for %s", api.CaptureTimeout)
+		return 0, fmt.Errorf("the output was not read for %s", slowreader.Timeout())
 	}
 }

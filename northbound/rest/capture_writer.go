@@ -14,6 +14,7 @@ import (
 	"kvnet/internal/jsonl"
 	"kvnet/internal/tcptimeout"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/slowreader"
 )
 
 const (
@@ -59,7 +60,7 @@ func (w *captureWriter) start() error {
 	w.c.Header("X-Accel-Buffering", "no") // nginx would hold packets back
 	w.c.Header("Connection", "close")     // other requests must not inherit the timeout
 	conn, _ := w.c.Request.Context().Value(connectionKey{}).(net.Conn)
-	return errors.Join(tcptimeout.Set(conn, api.CaptureTimeout), w.control.SetReadDeadline(time.Time{}))
+	return errors.Join(tcptimeout.Set(conn, slowreader.Timeout()), w.control.SetReadDeadline(time.Time{}))
 }
 
 func (w *captureWriter) write(chunk api.CaptureChunk) error {
@@ -70,7 +71,7 @@ func (w *captureWriter) write(chunk api.CaptureChunk) error {
 	}
 	w.size += len(chunk.Pcap)
 	w.last = chunk.CaptureStatus
-	deadline := time.Now().Add(api.CaptureTimeout)
+	deadline := time.Now().Add(slowreader.Timeout())
 	err := w.control.SetWriteDeadline(deadline)
 	if err == nil && w.lines {
 		err = json.NewEncoder(w.c.Writer).Encode(chunk)
@@ -97,7 +98,7 @@ func (w *captureWriter) finish(failure error) api.CaptureStatus {
 	if failure != nil && w.write(api.CaptureChunk{CaptureStatus: status}) != nil {
 		return status
 	}
-	_ = w.control.SetWriteDeadline(time.Now().Add(api.CaptureTimeout)) // fails only if the client has gone
+	_ = w.control.SetWriteDeadline(time.Now().Add(slowreader.Timeout())) // fails only if the client has gone
 	for name, value := range map[string]string{
 		"Packets": strconv.FormatUint(status.Packets, 10),
 		"Lost":    strconv.FormatUint(status.Lost, 10),

@@ -19,7 +19,8 @@ import (
 )
 
 // leaderTimeout covers an election, and the 5 s that ovs-vswitchd takes to publish a controller's role.
-const leaderTimeout = 15 * time.Second
+// Only tests change it.
+var leaderTimeout = 15 * time.Second
 
 // controlledBridge returns the worker's br-int once a server leads it. Without one a new interface stays
 // unbound, and KubeVirt would migrate a running VM to it.

@@ -52,6 +52,9 @@ func TestAMasterThatCannotBindThePortDoesNotCount(t *testing.T) {
 			if role := w.sh("ovs-vsctl get controller br-int role"); role != "master" {
 				t.Fatalf("OVSDB shows the role %s", role)
 			}
+			if testing.Short() {
+				c.Args += shortLeaderTimeout
+			}
 			w.expectError("ADD", c, types.ErrTryAgainLater, "no kvnet server is connected")
 			w.expectPorts("after the failed ADD")
 		})

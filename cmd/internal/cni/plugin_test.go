@@ -24,9 +24,15 @@ import (
 	"kvnet/internal/testns"
 )
 
+// shortLeaderTimeout, at the end of CNI_ARGS, makes the test binary wait only a second for a leader.
+const shortLeaderTimeout = ";SHORT_LEADER_TIMEOUT=1"
+
 // TestMain makes the test binary the plugin.
 func TestMain(m *testing.M) {
 	if Invoked() {
+		if strings.HasSuffix(os.Getenv("CNI_ARGS"), shortLeaderTimeout) {
+			leaderTimeout = time.Second
+		}
 		os.Exit(Main())
 	}
 	testns.Main(m)
