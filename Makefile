@@ -107,11 +107,13 @@ clean: ## Remove what the targets built
 
 ##@ Test (TESTFLAGS go to go test)
 
-# Most tests wait more than they compute, so more of them run at once than there are processors.
-PARALLEL ?= -p 3 -parallel 3
+# Most tests wait more than they compute, so more of them run at once than there are processors. The race detector
+# uses up that slack. ALONE is for the tests that assert a loss or a deadline, and PARALLEL for the others.
 RACE     ?= 0
+PARALLEL ?= -p $(if $(filter-out 0,$(RACE)),3,5) -parallel 3
+ALONE    ?= $(if $(filter-out 0,$(RACE)),-p 1 -parallel 1,-p 2 -parallel 2)
 SHORT    := -short
-SUITE_RUN = GO='$(GO)' RACE='$(RACE)' PARALLEL='$(PARALLEL)' .ci/test
+SUITE_RUN = GO='$(GO)' RACE='$(RACE)' PARALLEL='$(PARALLEL)' ALONE='$(ALONE)' .ci/test
 BINARIES := build $(if $(filter-out 0,$(RACE)),build-race)
 
 # Fewer collections save time in the compiler, the linker and the tests.
@@ -136,11 +138,17 @@ TARGETS ?= demo test
 test-bare: root ## Run demo and test in a new minimal Debian (SUITE=trixie, TARGETS=demo)
 	@GO='$(GO)' exec .ci/bare make --keep-going GO=go $(TARGETS)
 
-.PHONY: test-long
+# The race detector runs where RACE=1 leaves it out. Only the first shard runs vet.
+.PHONY: test-long valid-shard
 test-long: SHORT :=
-test-long: RACE := all
+test-long: RACE := rest
 test-long: PARALLEL := -p 1 -parallel 3
-test-long: root guest vet build-race test ## Run vet, and test with all cases and repetitions
+test-long: ALONE := -p 1 -parallel 1
+test-long: export ONLY_SHARD := $(SHARD)
+test-long: valid-shard root guest $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test ## Run vet, and test with all cases and repetitions (SHARD=3/16: a part of that and of test-kubernetes)
+
+valid-shard:
+	@[ -z "$$ONLY_SHARD" ] || GO='$(GO)' .ci/shard "$$ONLY_SHARD" >/dev/null
 
 .PHONY: vet
 vet: ## Run go vet

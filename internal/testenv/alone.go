@@ -2,21 +2,34 @@ package testenv
 
 import (
 	"os"
+	"strings"
+	"sync"
 	"testing"
 )
 
-const aloneVariable = "KVNET_TEST_ALONE"
+// onlyAloneVariable is set by .ci/test while it runs only tests that call Alone.
+const onlyAloneVariable = "KVNET_TEST_ONLY_ALONE"
 
-// Alone marks a test that asserts a packet loss or a deadline. Call it in the test function itself, where .ci/test
-// finds it, and runs the test while no other one runs.
+// aloneTests has the names of the tests that have called Alone.
+var aloneTests sync.Map
+
+// Alone marks a test that asserts a packet loss or a deadline, and so must not compete with the compiler or with the
+// bulk of the tests. Call it first in the test function itself, in place of t.Parallel. .ci/test finds it there, and
+// runs such tests last, a few at a time. A plain go test runs it while no other test of its package runs.
 func Alone(t *testing.T) {
-	t.Setenv(aloneVariable, "1") // also makes t.Parallel panic
+	aloneTests.Store(t.Name(), true)
+	if os.Getenv(onlyAloneVariable) != "" {
+		t.Parallel()
+	} else {
+		t.Setenv(onlyAloneVariable, "") // makes t.Parallel panic
+	}
 }
 
 // RequireAlone is for the helpers that make such assertions. It fails a test that has not called Alone.
 func RequireAlone(t testing.TB) {
 	t.Helper()
-	if os.Getenv(aloneVariable) == "" {
+	name, _, _ := strings.Cut(t.Name(), "/")
+	if _, ok := aloneTests.Load(name); !ok {
 		t.Error("this test asserts a loss or a deadline, so it must call testenv.Alone")
 	}
 }
