@@ -42,7 +42,7 @@ guest:
 ##@ Build
 
 # The targets that help lists first.
-EVERYDAY := build demo test-unit test lint generate test-long test-kubernetes image clean
+EVERYDAY := build demo test-unit test test-shipped lint generate test-long test-kubernetes image clean
 
 .PHONY: help
 help: ## List the targets
@@ -187,19 +187,6 @@ test-upgrade: root deps build ## Upgrade from each release under traffic (FROM=v
 test-golden: root deps build ## Replay the recordings of ONOS with every tunnel type
 	$(GOTEST) -timeout 30m ./integration/golden -variants $(TESTFLAGS)
 
-FRAMES ?= 50000
-
-.PHONY: test-isolation
-test-isolation: root deps build ## Compare where random frames arrive with an oracle (FRAMES=50000)
-	$(GOTEST) -timeout 60m -v ./integration/isolation -frames $(FRAMES) $(TESTFLAGS)
-
-CHANGES ?= 500
-SEEDS   ?= 1,2,3
-
-.PHONY: test-changes
-test-changes: root deps build ## Make random changes under running guests and flows (CHANGES=500, SEEDS=1,2,3)
-	$(GOTEST) -timeout 60m -v -parallel 3 ./integration/changes -changes $(CHANGES) -seed $(SEEDS) $(TESTFLAGS)
-
 STATES ?= 27
 
 .PHONY: test-trace
@@ -285,7 +272,43 @@ test-ui: browser ## Use Swagger UI and the status page in Chromium (PICTURES=dir
 picture: browser ## Retake the README's picture of the status page
 	$(UILAB) node integration/ui/picture.mjs docs/images/status-page.png
 
-##@ Suites for both datapaths (DATAPATH=kernel: in QEMU without KVM, slow, and with fewer cases)
+##@ The shipped stack: the image's Open vSwitch on the kernel datapath, in User-Mode Linux
+
+# The first run builds the kernel.
+.PHONY: shipped
+shipped: root deps build
+	@set -e; for part in linux openvswitch; do dir=$$(integration/kernel/prepare $$part); cat "$$dir/version"; done
+
+# The longest package comes first. A machine has one processor, so it runs one test at a time.
+SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup
+SHIPPED_TEST      = $(GO) tool gotestsum --hide-summary skipped --raw-command -- env $(GOTEST) -json -exec $(IN_MACHINE) -parallel 1 -timeout 2h
+
+.PHONY: test-shipped
+test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch and the kernel datapath
+	OVS_DATAPATH=system $(SHIPPED_TEST) $(SHIPPED_PACKAGES) -short $(TESTFLAGS)
+
+.PHONY: test-quiet
+test-quiet: shipped kubernetes ## Leave two teams with Services and steady clients alone for a virtual hour
+	OVS_DATAPATH=system $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/kubernetes -apiserver -run '^TestAQuietHour$$' $(TESTFLAGS)
+
+##@ Suites for both datapaths (DATAPATH=kernel: on the shipped stack)
+
+.PHONY: test-packets
+test-packets: root deps build ## Run all cases of SNAT, floating IPs, load balancers and security groups
+	$(GOTEST) -timeout 60m -v ./integration/packets $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+FRAMES ?= 50000
+
+.PHONY: test-isolation
+test-isolation: root deps build ## Compare where random frames arrive with an oracle (FRAMES=50000)
+	$(GOTEST) -timeout 60m -v ./integration/isolation -frames $(FRAMES) $(DATAPATH_FLAGS) $(TESTFLAGS)
+
+CHANGES ?= 500
+SEEDS   ?= 1,2,3
+
+.PHONY: test-changes
+test-changes: root deps build ## Make random changes under running guests and flows (CHANGES=500, SEEDS=1,2,3)
+	$(GOTEST) -timeout 60m -v -parallel 3 ./integration/changes -changes $(CHANGES) -seed $(SEEDS) $(DATAPATH_FLAGS) $(TESTFLAGS)
 
 OVERLAYS ?= VXLAN GRE GENEVE
 
@@ -346,29 +369,47 @@ test-filter: root deps build ## Test the tunnel filter; in the kernel also with 
 		KERNEL_SUITE=$$suite $(GOTEST) -v ./integration/agent -run '^TestFilter' $(DATAPATH_FLAGS) $(TESTFLAGS); done
 
 DATAPATH       ?= userspace
-BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent firewalls filter)
+BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent firewalls filter packets isolation changes)
+# The others run in User-Mode Linux. These load a distribution's modules, in QEMU.
+NEED_MODULES   := test-firewalls test-filter
+IN_MACHINE     := $(CURDIR)/integration/kernel/run
 
 ifeq ($(DATAPATH),kernel)
-ifneq ($(filter-out $(BOTH_DATAPATHS) test-bare,$(filter test% demo% bench%,$(MAKECMDGOALS))),)
-$(error DATAPATH=kernel works with these targets: $(BOTH_DATAPATHS))
+ifneq ($(filter-out $(BOTH_DATAPATHS) bench-ovn test-bare,$(filter test% demo% bench%,$(MAKECMDGOALS))),)
+$(error DATAPATH=kernel works with these targets: $(BOTH_DATAPATHS) bench-ovn)
 endif
-ON_KERNEL  ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
-IPV6_CASES ?= dhclient|the switch answers|security|routing|load balancer|LAN
+export OVS_DATAPATH := system
 OLD_KERNEL := bullseye
-# The emulated machine has a /tmp of its own, so the test binary is built in the checkout.
-GOTEST         := OVS_DATAPATH=system GOTMPDIR=$(CURDIR)/bin $(GOTEST) -v -exec $(CURDIR)/integration/kernel/run
+# QEMU's machine has a /tmp of its own, so the test binary is built in the checkout.
+GOTEST         := GOTMPDIR=$(CURDIR)/bin $(GOTEST) -v -exec $(IN_MACHINE)
 DATAPATH_FLAGS  = -parallel 1 -timeout 10h $(CASES)
-$(BOTH_DATAPATHS): kernel
-test-overlay: CASES = -run '$(ON_KERNEL)'
-test-tenants test-router: CASES = -short
+$(NEED_MODULES): export MACHINE = qemu
+$(NEED_MODULES): kernel
+# A flood or an emulated guest never waits, and so would stop the virtual clock.
+test-agent test-guest bench-ovn: export CLOCK = real
 test-faults: CASES = -kills 0 -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
-test-connections: PACKET_CASES = ^TestLB$$/^FLAT$$/^(client|long)
-test-guest: export KERNEL_SETUP = modprobe tun
-test-ipv6: CASES = -run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$'
 test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch|PodNetwork|DNS'
 test-agent: export KERNEL_SETUP = sysctl -w net.netfilter.nf_conntrack_max=2000
 test-firewalls: CASES = -run '^TestBesideAFirewall$$/ufw'
 test-filter: export KERNEL_SETUP = modprobe -a br_netfilter ip_vs ip_vs_rr
+bench-ovn: BENCHOVN = -exec $(IN_MACHINE) ./integration/cmd/benchovn -only paths
+bench-ovn: shipped
+
+ifeq ($(filter qemu,$(MACHINE))$(KERNEL_SUITE),)
+$(filter-out $(NEED_MODULES),$(BOTH_DATAPATHS)): shipped
+test-ipv6 test-tenants: guest
+test-overlay: CASES = $(if $(ON_KERNEL),-run '$(ON_KERNEL)')
+else # QEMU is too slow for all cases
+$(BOTH_DATAPATHS): kernel
+ON_KERNEL  ?= ^Test(Overlay|Routing|OtherTunnels|SNAT[1-5]|FIP|SecurityGroups|AVMThatMovesKeepsItsConnections)$$
+IPV6_CASES ?= dhclient|the switch answers|security|routing|load balancer|LAN
+test-overlay: CASES = -run '$(ON_KERNEL)'
+test-tenants test-router test-packets: CASES = -short
+test-connections: PACKET_CASES = ^TestLB$$/^FLAT$$/^(client|long)
+test-guest: export KERNEL_SETUP = modprobe tun
+test-ipv6: CASES = -run '^TestIPv6$$/($(IPV6_CASES))/^(VXLAN and GENEVE on br-int|FLAT)$$'
+endif
+
 else ifeq ($(DATAPATH),userspace)
 test-ipv6 test-tenants: guest
 else
@@ -421,7 +462,7 @@ bench-overload: root deps build ## Measure slow disks, starved servers and a pow
 
 .PHONY: bench-conntrack
 bench-conntrack: ## Measure what the kernel's conntrack costs a takeover and a new connection
-	@$(MAKE) --no-print-directory test-agent DATAPATH=kernel KERNEL_SETUP= CASES='-run ^TestCostOf -costs'
+	@$(MAKE) --no-print-directory test-agent DATAPATH=kernel MACHINE=qemu KERNEL_SETUP= CASES='-run ^TestCostOf -costs'
 
 # The last commit without IPv6.
 BASELINE ?= 348663c8
@@ -435,7 +476,9 @@ bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with an earlier 
 bench-page: root deps build ## Compare the cost of a port's page among 10,000 ports and among 100
 	$(GOTEST) -v ./integration/tenants -run '^TestCostOfAPortsPage$$' -page-ports 10000 $(TESTFLAGS)
 
+BENCHOVN := ./integration/cmd/benchovn
+
 .PHONY: bench-ovn
-bench-ovn: root deps build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths')
+bench-ovn: root deps build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths', DATAPATH=kernel)
 	@.ci/deps ovn-northd ovn-controller
-	@$(GO) run ./integration/cmd/benchovn -binary bin/kvnet $(BENCHFLAGS)
+	@$(GO) run $(BENCHOVN) -binary bin/kvnet $(BENCHFLAGS)
