@@ -133,6 +133,7 @@ func (c *testbed) arrivals() map[uint16]int {
 	c.T.Helper()
 	out := map[uint16]int{}
 	for range 2 {
+		ovs.WaitForUpcalls()
 		for _, s := range c.nics {
 			s.transmit(announcement(macOf(s.network, s.who[0]), s.who[0]))
 		}

@@ -181,7 +181,7 @@ func (w *worker) replaceRules() error {
 		}
 	}
 	// Until Open vSwitch has looked through its cache, packets go on by the old rules.
-	_, err := w.node.Appctl(w.T.Context(), "revalidator/purge")
+	err := w.node.PurgeMegaflows(w.T.Context())
 	return err
 }
 

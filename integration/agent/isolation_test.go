@@ -90,6 +90,7 @@ func TestNoTunnelPacketOfAPodReachesAVM(t *testing.T) {
 	s.shell(w1, "nft delete table inet kvnet") // as a firewall tool might
 	s.waitOutput(w1, "nft list tables", "kvnet")
 	s.sendUDP(pod, endpoint, s.vxlanToVM2(tenant, "from the pod"))
+	ovs.WaitForUpcalls()
 	s.eventually("the node's own packet arrives", func() error {
 		s.sendUDP(s.Node(w1).NS, endpoint, s.vxlanToVM2(tenant, "marker"))
 		return arrived("marker")

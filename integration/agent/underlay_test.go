@@ -119,6 +119,7 @@ func (u *underlay) reachesWire(from *probe.Capture, marker guest, frame []byte) 
 	u.t.Helper()
 	sent := u.send(from, frame)
 	for range 2 { // the switch reads its ports in any order
+		ovs.WaitForUpcalls()
 		_, err := u.wire.Wait(u.within(timeout), 1, u.send(marker.Capture, ethernet(broadcastMAC, marker.mac, arpRequest(1, marker.mac, marker.ip), 0x0806)))
 		u.must(err)
 	}

@@ -367,6 +367,7 @@ func (s *site) requireTunnelsClosedTo(p pair) {
 		s.must(probe.SendFrame(vm.NS, "eth0", frame))
 	}
 	s.must(probe.Ping(s.within(timeout), vm.NS, management[w2]))
+	ovs.WaitForUpcalls()
 	if fromNode("second marker"); arrived("from the VM") {
 		s.t.Error("a VM of a provider network has sent into a tunnel network")
 	}

@@ -295,6 +295,7 @@ func (s *site) exchange(withNew, withOld []*path, patience time.Duration) (attem
 func (s *site) overtake(patience time.Duration) {
 	const trips = 2 // a TCP message follows a handshake
 	for range trips {
+		ovs.WaitForUpcalls()
 		var markers []message
 		senders := map[*vm]bool{}
 		for _, p := range s.paths {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -168,9 +170,11 @@ func (s *Site) WaitSettled(ctx context.Context, meanwhile func([]server.Flow) er
 // FlushFlowCaches waits until packets follow the switches' rules, and not cached older ones.
 func (s *Site) FlushFlowCaches(ctx context.Context) {
 	s.t.Helper()
+	var waits errgroup.Group
 	for _, node := range s.Nodes() {
-		check(s.t, s.bed.Node(node).WaitRevalidated(ctx))
+		waits.Go(func() error { return s.bed.Node(node).WaitRevalidated(ctx) })
 	}
+	check(s.t, waits.Wait())
 }
 
 // ServeTCP runs a TCP service of package probe until the test ends.

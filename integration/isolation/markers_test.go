@@ -82,6 +82,7 @@ func markerRequest(n *network, host int) frame {
 func (w *world) sendMarkers() {
 	w.t.Helper()
 	for start := time.Now(); ; {
+		ovs.WaitForUpcalls()
 		var missing []string
 		ids := make([]int, len(w.markers))
 		for i, m := range w.markers {

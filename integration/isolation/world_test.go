@@ -79,8 +79,7 @@ func build(t *testing.T, drawn *topology) *world {
 	w.sendMarkers()
 	w.waitForRules()
 	for _, node := range w.Nodes() {
-		_, err := w.Node(node).Appctl(w.ctx, "revalidator/purge")
-		w.must(err)
+		w.must(w.Node(node).PurgeMegaflows(w.ctx))
 	}
 	for _, r := range drawn.routers {
 		w.resolve(r)

@@ -48,7 +48,7 @@ func (l labNodes) Add(ctx context.Context, p *kubevirt.Pod, a kubevirt.Attachmen
 	if a.RequestedMAC != "" {
 		settings = append(settings, "address", a.RequestedMAC)
 	}
-	if err := errors.Join(p.NS.IP(ctx, settings...), p.NS.DisableOffloads(a.Interface)); err != nil {
+	if err := errors.Join(p.NS.IP(ctx, settings...), ovs.SetGuestOffloads(p.NS, a.Interface)); err != nil {
 		return err
 	}
 	return n.AddPort(ctx, a.Plugin.Bridge, ovs.Port{Name: veth, Tag: a.Plugin.VLAN, PodUID: p.UID, PodInterface: a.Interface})

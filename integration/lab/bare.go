@@ -193,6 +193,17 @@ func (b *Bare) attach(ctx context.Context, ns *netns.NS, machine, intf, network 
 	if err := Veth(ctx, ns, intf, b.fabric, end); err != nil {
 		return fmt.Errorf("join %s to network %s: %w", machine, network, err)
 	}
+	return b.joinNetwork(ctx, end, network)
+}
+
+// joinNetwork makes the end of a cable a port of a network. In a physical network that port completes checksums and
+// segments, as a wire demands. A veth pair would pass them on unfinished, and hide a wrong one.
+func (b *Bare) joinNetwork(ctx context.Context, end, network string) error {
+	if ovs.InKernel() && (network == netLAN || network == netWAN) {
+		if err := b.fabric.DisableOffloads(end); err != nil {
+			return err
+		}
+	}
 	return configure(ctx, b.fabric, end, withMaster(network))
 }
 
@@ -216,7 +227,7 @@ func (b *Bare) addOutside(ctx context.Context, network string, c HostConfig) (*H
 	if err != nil {
 		return nil, err
 	}
-	return h, configure(ctx, b.fabric, h.Tap, withMaster(network))
+	return h, b.joinNetwork(ctx, h.Tap, network)
 }
 
 // AddLANHost plugs a machine into the physical network "flt".

@@ -191,7 +191,7 @@ func (l *Lab) newHost(ctx context.Context, at *netns.NS, c HostConfig) (*Host, e
 	if err := Veth(ctx, at, h.Tap, ns, "eth0"); err != nil {
 		return nil, fmt.Errorf("plug %s into %s: %w", c.Name, at.Name, err)
 	}
-	if err := ns.DisableOffloads("eth0"); err != nil {
+	if err := ovs.SetGuestOffloads(ns, "eth0"); err != nil {
 		return nil, err
 	}
 	changes := []linkChange{withMAC(c.MAC)}

@@ -59,7 +59,7 @@ func (m *Mobile) plug(ctx context.Context, n *Node, bridge string, p ovs.Port) (
 	if err := Veth(ctx, n.NS, port, m.NS, intf); err != nil {
 		return "", fmt.Errorf("plug %s into %s of %s: %w", m.Name, bridge, n.Name, err)
 	}
-	if err := m.DisableOffloads(intf); err != nil {
+	if err := ovs.SetGuestOffloads(m.NS, intf); err != nil {
 		return "", err
 	}
 	m.plugs[n] = intf

@@ -28,15 +28,6 @@ func datapath() string { return cmp.Or(os.Getenv(DatapathVariable), "netdev") }
 // InKernel reports whether bridges forward in the kernel.
 func InKernel() bool { return datapath() == "system" }
 
-// Patience is how long to wait for what takes at most d elsewhere. Bridges that forward
-// in the kernel do so in an emulated machine, which is slow.
-func Patience(d time.Duration) time.Duration {
-	if InKernel() {
-		return 10 * d
-	}
-	return d
-}
-
 // commandTimeout bounds each call of a tool of Open vSwitch.
 var commandTimeout = Patience(time.Minute)
 
@@ -140,7 +131,7 @@ func (i *Instance) WaitRevalidated(ctx context.Context) error {
 	return err
 }
 
-// Stop ends all processes of the instance.
+// Stop ends all processes of the instance. It reports one that has crashed, with the end of its log.
 func (i *Instance) Stop() error {
 	return errors.Join(i.vswitchd.kill(), i.database.kill())
 }

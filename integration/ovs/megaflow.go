@@ -24,7 +24,13 @@ func (i *Instance) Megaflows(ctx context.Context) (flows Megaflows, err error) {
 
 // PurgeMegaflows empties the datapath's cache.
 func (i *Instance) PurgeMegaflows(ctx context.Context) error {
-	_, err := i.Appctl(ctx, "revalidator/purge")
+	command := "revalidator/purge"
+	if InKernel() {
+		// There a purge can meet an upcall in another thread, which aborts Open vSwitch 4.0. Megaflows are enabled
+		// already, but this command empties the cache too, and stops those threads meanwhile.
+		command = "upcall/enable-megaflows"
+	}
+	_, err := i.Appctl(ctx, command)
 	return err
 }
 

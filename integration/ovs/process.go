@@ -48,7 +48,17 @@ func (p *process) kill() error {
 		return err
 	}
 	<-p.done
-	return nil
+	return p.crash()
+}
+
+// crash returns an error if the process has ended in a way that no test asks for.
+func (p *process) crash() error {
+	state := p.cmd.ProcessState
+	status, _ := state.Sys().(syscall.WaitStatus)
+	if state.Success() || status.Signal() == syscall.SIGKILL || status.Signal() == syscall.SIGTERM {
+		return nil
+	}
+	return fmt.Errorf("%s has died (%s). %s ends with:\n%s", p.name, state, p.output, p.outputTail())
 }
 
 func (p *process) signal(s os.Signal) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 )
 
@@ -52,6 +53,7 @@ func (w *world) sendMarkers(vms ...vm) {
 	w.t.Helper()
 	const roundTrips = 3 // for a probe's ARP exchange, the probe and its response
 	for range roundTrips {
+		ovs.WaitForUpcalls()
 		for _, v := range vms {
 			if err := probe.Ping(w.within(soon), w.Host(v.name).NS, peerIP); err != nil {
 				w.t.Fatalf("marker: %v", err)

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
 )
 
 // ConnectsBefore sends a SYN from ns, calls marker, and reports whether the connection is
@@ -30,6 +31,7 @@ func ConnectsBefore(ns *netns.NS, service netip.AddrPort, marker func()) (bool, 
 	if err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		return false, fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err)
 	}
+	ovs.WaitForUpcalls()
 	marker()
 	_, err = unix.Getpeername(fd)
 	if errors.Is(err, unix.ENOTCONN) {

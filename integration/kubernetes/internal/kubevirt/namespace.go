@@ -6,6 +6,7 @@ import (
 
 	"kvnet/integration/internal/nic"
 	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
 )
 
 // namespaceGuest is a network namespace that acts as a guest. Its taps are veth pairs.
@@ -69,7 +70,7 @@ func (g *namespaceGuest) connect(ctx context.Context, d *device, p *Pod, n NIC) 
 	if err := g.ns.Batch(ctx, fmt.Sprintf("link set %[1]s addrgenmode none\nlink set %[1]s %[2]s\n", d.link, n.linkState())); err != nil {
 		return err
 	}
-	if err := g.ns.DisableOffloads(d.link); err != nil {
+	if err := ovs.SetGuestOffloads(g.ns, d.link); err != nil {
 		return err
 	}
 	if err := d.Use(ctx, d.link); err != nil || n.Down || !migrates {
