@@ -21,6 +21,7 @@ const (
 	RegDNSMetered   = 6 // before that: 1 if a DNS query has passed its port's meter
 	RegExempt       = 7 // 1: the source port may use its address although a node has it too
 	RegTracked      = 7 // in tunnel networks: MarkDirect once a member's packet has left the forward stage to be tracked
+	RegMigrated     = 7 // after that: the result of flow.TableRunning; on br-tun too
 )
 
 // Registers on a worker's br-tun.
@@ -69,6 +70,9 @@ const (
 	// DirectionForged tells flow.TableDrops that port security has dropped the packet.
 	DirectionForged = 4
 )
+
+// NotMigrated is in RegMigrated after a lookup that has found nothing. No earlier use of the register sets this bit.
+const NotMigrated = 1 << 31
 
 // Flags in RegRouterFlags.
 const (

@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/internal/dedup"
@@ -30,15 +31,41 @@ func (f config) memberPorts() []service {
 	return dedup.List(out)
 }
 
+// Priorities in flow.TableArrival. Those that are passed to trackRequests take the next one too.
+const (
+	priorityRouted        = flow.PrioritySpecific
+	priorityUntracked     = flow.PrioritySpecific + 2
+	priorityPreserved     = flow.PrioritySpecific + 3
+	priorityFromGatewayIP = flow.PrioritySpecific + 5
+)
+
 // arrivals are the rules for that on the br-tun of a member's workers.
 func (w worker) arrivals(ip netip.Addr) (rules []flow.Rule) {
-	if w.routed || w.preserves {
-		to := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, IPDst: flow.Host(ip)}
-		rules = w.trackRequests(to, flow.Rule{Actions: []flow.Action{w.recordArrival()}, Goto: flow.TableOutput})
-	}
+	to := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, IPDst: flow.Host(ip)}
+	record := flow.Rule{Actions: []flow.Action{w.recordArrival()}, Goto: flow.TableOutput}
 	if w.routed {
 		from := flow.Match{Registers: w.segment.Exactly(), EthDst: w.mac, IPSrc: flow.Host(ip)}
-		rules = append(rules, w.trackReplies(from, handlers.Load(handlers.RegDirect, handlers.MarkDirect), w.recordArrival())...)
+		rules = slices.Concat(w.trackRequests(priorityRouted, to, record),
+			w.trackReplies(from, handlers.Load(handlers.RegDirect, handlers.MarkDirect), w.recordArrival()))
+
+		// br-tun does not route a reply into the member's own network, such as that to a health check. The zone
+		// would see one direction only, and so take no reset for that of an established connection.
+		ownNetwork := flow.Match{Registers: w.segment.Exactly(), EthSrc: w.mac, IPSrc: handlers.MatchPrefix(w.prefix)}
+		rules = append(rules, then(w.rule(flow.TableArrival, priorityUntracked, ownNetwork), flow.TableOutput))
+	}
+	if !w.preserves {
+		return rules
+	}
+	// Then the member's bridge shows the zone those replies.
+	to.IPSrc = handlers.MatchPrefix(w.prefix)
+	rules = append(rules, w.trackRequests(priorityPreserved, to, record)...)
+	if w.family.Has(w.gateIP) {
+		// The gateway recovers a member's connection to itself with the tuple that fromItself may have given it here.
+		// Linux would drop a packet whose commit clashes with that entry.
+		to.IPSrc = flow.Host(w.gateIP)
+		to.IPProto = flow.ProtoTCP
+		to.TCPFlags = flow.Masked16{Mask: flow.TCPSyn}
+		rules = append(rules, then(w.rule(flow.TableArrival, priorityFromGatewayIP, to, flow.CT{Zone: w.zones.arrival}), flow.TableOutput))
 	}
 	return rules
 }
@@ -51,7 +78,7 @@ func withoutPorts(m flow.Match) []flow.Match {
 }
 
 // trackRequests returns copies of record for the packets to a member that may be requests. Resets are looked up instead.
-func (w worker) trackRequests(to flow.Match, record flow.Rule) (rules []flow.Rule) {
+func (w worker) trackRequests(priority uint16, to flow.Match, record flow.Rule) (rules []flow.Rule) {
 	matches := withoutPorts(to)
 	for _, x := range w.memberPorts() {
 		m := to
@@ -59,11 +86,11 @@ func (w worker) trackRequests(to flow.Match, record flow.Rule) (rules []flow.Rul
 			matches = append(matches, m)
 		}
 		if m.TCPFlags = resetting; x.protocol == flow.ProtoTCP {
-			rules = append(rules, w.rule(flow.TableArrival, flow.PrioritySpecific+1, m, flow.CT{Zone: w.zones.arrival, Table: flow.TableArrivalReset}))
+			rules = append(rules, w.rule(flow.TableArrival, priority+1, m, flow.CT{Zone: w.zones.arrival, Table: flow.TableArrivalReset}))
 		}
 	}
 	for _, m := range matches {
-		rules = append(rules, then(w.rule(flow.TableArrival, flow.PrioritySpecific, m, record.Actions...), record.Goto))
+		rules = append(rules, then(w.rule(flow.TableArrival, priority, m, record.Actions...), record.Goto))
 	}
 	return rules
 }

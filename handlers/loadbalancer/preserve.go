@@ -85,7 +85,7 @@ func (w worker) onMembersBridge(ip netip.Addr) []flow.Rule {
 	}
 	record := flow.CT{Commit: true, Zone: w.zones.arrival, MarkFrom: handlers.Field(handlers.RegTracked)}
 	return slices.Concat(rules, w.returnPaths(),
-		w.trackRequests(flow.Match{Registers: segment, IPDst: flow.Host(ip)}, flow.Rule{Actions: []flow.Action{record, forward}}),
+		w.trackRequests(flow.PrioritySpecific, flow.Match{Registers: segment, IPDst: flow.Host(ip)}, flow.Rule{Actions: []flow.Action{record, forward}}),
 		w.trackReplies(flow.Match{Registers: segment.And(handlers.RegOrigin, handlers.OriginVM, allBits), IPSrc: flow.Host(ip)}, record))
 }
 

@@ -291,6 +291,7 @@ func (w worker) member(db state.View, ip netip.Addr, onChoosers []flow.Rule) (ru
 	if p == nil {
 		return rules
 	}
+	rules = append(rules, w.onTargets(db, p)...)
 	own := w.arrivals(ip)
 	if w.balanced && w.prefix.Contains(ip) && w.reaches(db, ip) {
 		own = append(own, w.translation(db, p)...)

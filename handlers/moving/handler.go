@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/migration"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -79,12 +80,30 @@ func target(a handlers.Attachment, mac model.MAC, dualStack bool) (rules []flow.
 			Switch: a.DPID, Table: flow.TableClassify, Priority: flow.PriorityMovingDrop, Match: flow.Match{InPort: in, EthType: flow.EthTypeIPv6, IPSrc: source},
 		})
 	}
+	learn := []flow.Action{flow.LearnPort{Table: flow.TableMigrated, Cookie: max(uint64(subject), 1), ByMetadata: true}}
+	if migration.Waits(a) {
+		learn = append(learn, migration.Learn(mac)...)
+		rules = handlers.AppendOn(rules, a.DPID, migration.DropUntilRunning(mac, flow.TableIngress, remoteSYNs(subject, dualStack)...)...)
+	}
 	return append(rules,
 		flow.Rule{
 			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: subject.Match(rarp),
 			// The frame leaves first: a meter that refuses it ends what follows.
-			Actions: []flow.Action{flow.LearnPort{Table: flow.TableMigrated, Cookie: max(uint64(subject), 1), ByMetadata: true}, flow.Clone{flow.Resubmit{Table: flow.TableEgress}}},
+			Actions: append(learn, flow.Clone{flow.Resubmit{Table: flow.TableEgress}}),
 			Goto:    flow.TableMetered,
 		},
 		handlers.ToController(a.DPID, mac, rarp))
+}
+
+// remoteSYNs match the SYNs for a port from other bridges. Those of local VMs must be committed, and their responses come back here.
+func remoteSYNs(port handlers.Subject, dualStack bool) []flow.Match {
+	// A flood commits nothing, and its receivers share the registers.
+	remote := flow.Register(handlers.RegOrigin, 0).And(handlers.RegMulticast, 0, 1)
+	ipv4 := port.Match(flow.Match{Registers: remote, EthType: flow.EthTypeIPv4, IPProto: flow.ProtoTCP, TCPFlags: handlers.TCPOpening})
+	if !dualStack {
+		return []flow.Match{ipv4}
+	}
+	ipv6 := ipv4
+	ipv6.EthType = flow.EthTypeIPv6
+	return []flow.Match{ipv4, ipv6}
 }

@@ -18,7 +18,8 @@ type mobileVM struct {
 	network *network
 }
 
-func (s *site) addMobile(n *network, worker string, last int) *mobileVM {
+// addMobile takes the options that change a port.
+func (s *site) addMobile(n *network, worker string, last int, options ...vmOption) *mobileVM {
 	s.t.Helper()
 	name, mac, ip := s.newName("mobile"), s.newMAC(), n.address4(last)
 	mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: name, MAC: mac.String(), Address: ip.String() + "/24", Gateway: n.address4(1).String()})
@@ -29,7 +30,11 @@ func (s *site) addMobile(n *network, worker string, last int) *mobileVM {
 		vm.host = s.withIPv6(vm.host, n.address(1))
 	}
 	s.plugMobile(vm, worker)
-	s.create("port", mac.String(), portBody(name, n, mac, ip))
+	spec := vmSpec{port: portBody(name, n, mac, ip)}
+	for _, option := range options {
+		option(&spec)
+	}
+	s.create("port", mac.String(), spec.port)
 	s.must(mobile.Run(s.ctx, s.Node(worker)))
 	vm.worker = worker
 	s.t.Cleanup(func() { s.must(mobile.Unplug(s.ctx, s.Node(vm.worker))) })
@@ -46,8 +51,19 @@ func (s *site) plugMobile(vm *mobileVM, worker string) {
 // migrate moves a VM to a worker, and removes its interface from the former one.
 func (s *site) migrate(vm *mobileVM, worker string) {
 	s.t.Helper()
+	s.beginMigration(vm, worker)
+	s.finishMigration(vm, worker)
+}
+
+// beginMigration gives a VM an interface on another worker, where it does not run yet.
+func (s *site) beginMigration(vm *mobileVM, worker string) {
+	s.t.Helper()
 	s.plugMobile(vm, worker)
 	s.settle()
+}
+
+func (s *site) finishMigration(vm *mobileVM, worker string) {
+	s.t.Helper()
 	s.must(vm.mobile.Run(s.ctx, s.Node(worker)))
 	s.sendMarkers()
 	s.must(vm.mobile.Unplug(s.ctx, s.Node(vm.worker)))
@@ -112,13 +128,7 @@ func resetsReachMember(s *site, b *balancer) {
 	maps.Copy(body, b.members.vipFields(201))
 	s.create("loadbalancer", name, body)
 	b.body["rules"] = []object{{"protocol": "TCP", "portRangeMin": 1, "portRangeMax": 65535}}
-	public := b.vip
-	if s.ipv6 {
-		s.routeExternal6(b.tenant)
-		s.ip(remote, "route", "add", b.members.prefix(), "via", ipv6Of(b.snat).String())
-	} else {
-		public, _ = s.addFloatingIP("fip", b.router, "", b.vip)
-	}
+	public := s.publishBalancer(b, remote)
 	s.setMembers(b, member)
 
 	for i, to := range []netip.Addr{b.vip, member.ip, public} {

@@ -87,6 +87,7 @@ func (s *site) servingIPv6(h *host, ip netip.Addr) *host {
 	twin := *h
 	twin.ip, twin.v4 = ip, h
 	twin.service = harness.ServeTCP(s.t, h.NS, netip.AddrPortFrom(netip.IPv6Unspecified(), tcpPort))
+	s.services = append(s.services, twin.service)
 	return &twin
 }
 

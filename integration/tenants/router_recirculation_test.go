@@ -3,6 +3,7 @@ package tenants
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 )
@@ -129,10 +131,12 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 
 // pathTrial is the traffic from one source to one destination.
 type pathTrial struct {
-	from *host
-	port uint16 // of the client; 0: any
-	to   pathDestination
-	tcp  *probe.Connection
+	from  *host
+	ports [2]uint16 // of the client; 0: a new one
+	to    pathDestination
+	tcp   [2]*probe.Connection // one for each end to reset
+	// serviceOf finds the server of a connection.
+	serviceOf func(*probe.Connection) *probe.Service
 	// fragmentsAreNew says that fragments get another source address than whole datagrams (docs/reference/port-forwarding.md).
 	fragmentsAreNew bool
 }
@@ -141,17 +145,32 @@ func (t *pathTrial) at(port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(t.to.address, cmp.Or(t.to.port, port))
 }
 
+// open connects from each of the ports.
+func (t *pathTrial) open(ctx context.Context, connect func(context.Context, *netns.NS, uint16, netip.AddrPort) (*probe.Connection, error)) (err error) {
+	for i, port := range t.ports {
+		if t.tcp[i], err = connect(ctx, t.from.NS, port, t.at(tcpPort)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // pathSteps are the kinds of packets, in order. Each step includes the replies.
 var pathSteps = []struct {
 	name string
 	send func(context.Context, *pathTrial) error
 }{
-	{"SYN", func(ctx context.Context, t *pathTrial) (err error) {
-		t.tcp, err = probe.OpenTCPFrom(ctx, t.from.NS, t.port, t.at(tcpPort))
-		return err
+	{"SYN", func(ctx context.Context, t *pathTrial) error { return t.open(ctx, probe.OpenTCPFrom) }},
+	{"established", func(_ context.Context, t *pathTrial) error {
+		return errors.Join(t.tcp[0].Echo("ping", timeout), t.tcp[1].Echo("ping", timeout))
 	}},
-	{"established", func(_ context.Context, t *pathTrial) error { return t.tcp.Echo("ping", timeout) }},
-	{"FIN", func(ctx context.Context, t *pathTrial) error { return t.tcp.Shutdown(ctx) }},
+	{"resets", func(ctx context.Context, t *pathTrial) error {
+		return errors.Join(resetByClient(ctx, t.tcp[0], t.serviceOf(t.tcp[0])), resetByServer(ctx, t.tcp[1], t.serviceOf(t.tcp[1])))
+	}},
+	{"same ports", func(ctx context.Context, t *pathTrial) error { return t.open(ctx, reconnect) }},
+	{"FIN", func(ctx context.Context, t *pathTrial) error {
+		return errors.Join(t.tcp[0].Shutdown(ctx), t.tcp[1].Shutdown(ctx))
+	}},
 	{"UDP", func(ctx context.Context, t *pathTrial) error {
 		return probe.AskUDP(ctx, t.from.NS, 0, t.at(udpPort))
 	}},
@@ -175,6 +194,7 @@ var pathSteps = []struct {
 // takeMegaflows returns what each node has cached since the last call.
 func (s *site) takeMegaflows() map[string]ovs.Megaflows {
 	s.t.Helper()
+	ovs.WaitForUpcalls()
 	all := map[string]ovs.Megaflows{}
 	for _, node := range s.Nodes() {
 		flows, err := s.Node(node).Megaflows(s.ctx)
@@ -236,8 +256,8 @@ func (s *site) checkPaths(sources []pathSource, destinations []pathDestination) 
 			}
 			trial := &pathTrial{from: from.host, to: to, fragmentsAreNew: from.floating && to.ownSNAT}
 			if from.fromServedPort {
-				port++
-				trial.port = port
+				trial.ports = [2]uint16{port, port + 1}
+				port += 2
 			}
 			fmt.Fprintf(table, "\n%s\t%s", from.name, to.name)
 			for _, counts := range s.countRecirculations(fmt.Sprintf("from %s to %s", from.name, to.name), trial) {
@@ -256,6 +276,8 @@ func (s *site) checkPaths(sources []pathSource, destinations []pathDestination) 
 // countRecirculations returns the count on each node for each of pathSteps, up to the first that fails.
 func (s *site) countRecirculations(path string, trial *pathTrial) (all [][]int) {
 	s.t.Helper()
+	trial.ports = cmp.Or(trial.ports, [2]uint16{s.newSourcePort(), s.newSourcePort()})
+	trial.serviceOf = s.serviceOf
 	for _, step := range pathSteps {
 		ctx, cancel := context.WithTimeout(s.ctx, timeout)
 		err := step.send(ctx, trial)

@@ -58,6 +58,9 @@ type shared struct {
 	serial  int  // makes names, MACs and segment ids unique
 	lastIP  int  // in the external network
 	ipv6    bool // see overIPv6
+
+	services    []*probe.Service // those at tcpPort of all hosts
+	sourcePorts int              // see newSourcePort
 }
 
 // markerPath is a client and an echo service on different nodes.
@@ -138,6 +141,7 @@ func (s *site) within(d time.Duration) context.Context {
 func (s *site) sendMarkers() {
 	s.t.Helper()
 	for range 2 {
+		ovs.WaitForUpcalls()
 		for _, m := range s.markers {
 			if err := probe.AskUDP(s.within(timeout), m.from.NS, 0, m.to); err != nil {
 				s.t.Fatalf("marker from %s: %v", m.from.name, err)

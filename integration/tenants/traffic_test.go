@@ -58,6 +58,7 @@ func (s *site) newHost(machine *lab.Host, mac, ip string) *host {
 	h.mac, err = net.ParseMAC(mac)
 	s.must(err)
 	h.service = harness.ServeTCP(s.t, h.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), tcpPort))
+	s.services = append(s.services, h.service)
 	return h
 }
 

@@ -39,6 +39,17 @@ func (f *fabric) whyNotSwitched(l leg) string {
 	return f.whyNotDelivered(l)
 }
 
+// whyNotAtTarget says that a migration target drops a packet because its VM does not run there; empty: that is not why.
+func (f *fabric) whyNotAtTarget(l leg) string {
+	last := l.path.Last()
+	to := f.DB.PortWithMAC(l.path.Packet.EthDst)
+	waits := last.Table == flow.TableMigrated || last.Rule != nil && last.Rule.Match.Registers == flow.Register(handlers.RegMigrated, handlers.NotMigrated)
+	if to == nil || !waits {
+		return ""
+	}
+	return fmt.Sprintf("%s is migrating to %s, but does not run there yet", vmName(to), last.Bridge.Node)
+}
+
 // plugTrouble says what is wrong with the interface of the port with a MAC; empty: nothing.
 func (f *fabric) plugTrouble(mac model.MAC) string {
 	p := f.DB.PortWithMAC(mac)
@@ -111,8 +122,6 @@ func (f *fabric) whyNotDelivered(l leg) string {
 	}
 	fromVM := !isLink(last.In)
 	switch n := l.sender.network; {
-	case to != nil && last.Table == flow.TableMigrated:
-		return fmt.Sprintf("%s is migrating to %s, but does not run there yet", vmName(to), node)
 	case fromVM && n != nil && !n.Type.IsTunnel() && len(handlers.UplinksOf(f.DB.View, node, n.ID).Names) == 0:
 		return fmt.Sprintf("network %s has no uplink on %s: %s is not in the node's phyIntfs", n.ID, node, physicalName(n.PhysicalNetwork))
 	case to == nil || f.plugOf(to).bridge != last.Bridge:

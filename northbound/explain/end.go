@@ -58,6 +58,9 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 
 // whyDropped says what a drop means for who wrote the objects; empty: that is not known.
 func (f *fabric) whyDropped(l leg) string {
+	if why := f.whyNotAtTarget(l); why != "" {
+		return why
+	}
 	switch last := l.path.Last(); {
 	case last.Rule != nil && last.Rule.Owner == foreign:
 		return "it matches a rule that kvnet did not install: " + last.Rule.String()

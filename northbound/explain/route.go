@@ -44,6 +44,8 @@ func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 		return "the destination runs on this node"
 	case s.Table == flow.TableArrival && !s.Rule.Match.EthSrc.IsZero() && s.Rule.Match.EthSrc == handlers.GatewayMarker(after.EthSrc):
 		return "it comes from a gateway, restores the router's MAC as the source"
+	case s.Table == flow.TableArrival && slices.Contains(s.Rule.Actions, flow.Action(flow.Resubmit{Table: flow.TableRunning})):
+		return "checks whether the migrating VM runs on this node yet"
 	case s.Table == flow.TableArrival && len(s.Rule.Actions) > 0:
 		return "records whether this connection to a load balancer member came through a gateway"
 	case r == nil:

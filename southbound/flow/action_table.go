@@ -162,6 +162,13 @@ func actionTable() []*actionInfo {
 			encode: func(b []byte, a LearnCounter) ([]byte, error) { return appendLearnCounter(b, a), nil },
 			decode: decodeLimitedLearn,
 		}.info(),
+		actionRow[LearnFlag]{
+			syntax: syntax{"learn(*," + learnFlagSpecs + ")": parseLearnFlag},
+			check:  actionCheck.learnFlag,
+			code:   nicira(ofwire.NiciraLearn2),
+			encode: func(b []byte, a LearnFlag) ([]byte, error) { return appendLearnFlag(b, a), nil },
+			decode: decodeLimitedLearn,
+		}.info(),
 		actionRow[Learn]{
 			syntax: syntax{"learn(*)": parseLearn},
 			check:  actionCheck.learn,

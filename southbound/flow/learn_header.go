@@ -10,7 +10,7 @@ import (
 	"kvnet/southbound/internal/ofwire"
 )
 
-// learnHeader is what precedes the specs in LearnPort, LearnNeighbour and LearnCounter.
+// learnHeader is what precedes the specs in LearnPort, LearnNeighbour, LearnCounter and LearnFlag.
 type learnHeader struct {
 	table   uint8
 	timeout uint16
@@ -120,6 +120,9 @@ func decodeLimitedLearn(body *ofwire.Reader) Action {
 		if a := key.with(h); equals(appendLearnCounter(nil, a)) {
 			return a
 		}
+	}
+	if a := (LearnFlag{h.table, h.cookie}); equals(appendLearnFlag(nil, a)) {
+		return a
 	}
 	body.Fail("unsupported learn with a limit: %x", all)
 	return nil

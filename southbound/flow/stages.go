@@ -21,6 +21,7 @@ const (
 	TableGroupAllowed uint8 = 72 // what follows when a rule allows a packet
 	TableGroupCommit  uint8 = 73 // records a connection that the source port opens
 	TableGroupRecord  uint8 = 74 // commits a connection, with its mark and helper
+	TableRunning      uint8 = 75 // like TableMigrated, for the rules before conntrack; on br-tun too
 	TableOutput       uint8 = 81 // to the destination port
 	TableLearned      uint8 = 82 // the switch learns here where unbound ports are
 	TableUnbound      uint8 = 83 // to all unbound interfaces of a segment

@@ -236,6 +236,7 @@ var notForIsolation = []string{
 	"external table=248,",            // counts what table 89 has blocked
 	"virtualip table=32,",            // an allowed address without a holder
 	"lb-router table=78,",            // a reset of the second copy after a migration
+	"moving table=70,",               // a SYN for a migration target, which would only mislead its conntrack
 }
 
 // secondDefences are the kinds of rules whose packets a later table drops too.

@@ -1,0 +1,43 @@
+// Package migration keeps packets from a migration target's conntrack until the VM runs there.
+//
+// The target gets a copy of all that is sent to the VM, but none of its responses. An entry from a SYN would stay in
+// SYN_SENT, and Linux would find the connection's packets invalid after the handover. Without the SYN, conntrack
+// picks the connection up from a later packet, as it does for those that are older than the migration.
+package migration
+
+import (
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// Both are above all other rules for one port, and below that which restores the MAC of a combined node's router.
+const (
+	priorityLookUp = flow.PriorityException + 50 + iota
+	priorityDrop
+)
+
+// Waits reports whether an attachment is a target that gets no frames until its VM has sent RARP.
+func Waits(a handlers.Attachment) bool { return a.Target && !a.Learning }
+
+// Learn returns the actions for that RARP. They end DropUntilRunning on their bridge.
+func Learn(port model.MAC) []flow.Action {
+	subject := handlers.SubjectOf(port)
+	return []flow.Action{subject.Load(), flow.LearnFlag{Table: flow.TableRunning, Cookie: max(uint64(subject), 1)}}
+}
+
+// DropUntilRunning returns the rules that drop the packets of some matches in a table, until the port's VM runs here.
+func DropUntilRunning(port model.MAC, table uint8, matches ...flow.Match) []flow.Rule {
+	lookUp := []flow.Action{
+		handlers.SubjectOf(port).Load(),
+		handlers.Load(handlers.RegMigrated, handlers.NotMigrated),
+		flow.Resubmit{Table: flow.TableRunning},
+		flow.Resubmit{Table: table},
+	}
+	rules := []flow.Rule{{Table: table, Priority: priorityDrop, Match: flow.Match{Registers: flow.Register(handlers.RegMigrated, handlers.NotMigrated)}}}
+	for _, m := range matches {
+		m.Registers = m.Registers.And(handlers.RegMigrated, 0, handlers.NotMigrated)
+		rules = append(rules, flow.Rule{Table: table, Priority: priorityLookUp, Match: m, Actions: lookUp})
+	}
+	return rules
+}

@@ -1,0 +1,187 @@
+package tenants
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+)
+
+// TestConntrackFollowsConnections has the cases in which a zone could see only one direction of a connection. Linux
+// then finds its packets invalid. The VMs' groups are restrictive, because others would pass such packets.
+func TestConntrackFollowsConnections(t *testing.T) {
+	t.Parallel()
+	for _, variant := range []struct {
+		name  string
+		short bool
+		site  func(*testing.T) *site
+	}{
+		{"IPv4", true, newRouterSite},
+		{"IPv6", ovs.InKernel(), func(t *testing.T) *site { return newRouterSite(t).overIPv6() }},
+		{"combined node", false, func(t *testing.T) *site { return newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}) }},
+	} {
+		t.Run(variant.name, func(t *testing.T) {
+			harness.LongUnless(t, variant.short)
+			variant.site(t).runConntrackCases()
+		})
+	}
+}
+
+func (s *site) runConntrackCases() {
+	for _, c := range []balancerCase{
+		{"both ends can reset, and a port can be used again", endsOnEveryPath},
+		{"connections open while the server migrates", openWhileServerMigrates},
+		{"connections open while the client migrates", openWhileClientMigrates},
+		{"health checks leave no socket", checksLeaveNoSocket},
+	} {
+		s.run(c.name, true, func(s *site) {
+			s.run("tunnels", true, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlan, geneveBrInt})) })
+			s.run("preserved addresses", ovs.InKernel(), func(s *site) {
+				b := s.newBalancer("red", layoutPair{vxlanOnBrInt, vxlan})
+				b.body["preserveClientAddress"] = true
+				c.test(s, b)
+			})
+			s.run("FLAT", ovs.InKernel(), func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlanOnBrInt, flat})) })
+		})
+	}
+}
+
+// tcpPath is a client, and an address at which it reaches a server.
+type tcpPath struct {
+	from *host
+	to   netip.AddrPort
+}
+
+func (p tcpPath) String() string {
+	return fmt.Sprintf("from %s on %q to %s", p.from.ip, p.from.worker, p.to)
+}
+
+// onlyTCPPort returns a group that allows only connections to tcpPort, in both directions.
+func (s *site) onlyTCPPort() vmOption {
+	var rules []object
+	for _, direction := range []string{"ingress", "egress"} {
+		rules = append(rules, object{
+			"direction": direction, "protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort, "etherType": etherType(s.ext.ip),
+		})
+	}
+	return inGroups(s.addGroup(s.newName("only"), rules...))
+}
+
+// pathsToMember makes a VM the only member, and adds clients in both networks on both workers, and outside.
+func (s *site) pathsToMember(b *balancer, member *host, group vmOption) []tcpPath {
+	remote := s.addExternalMachine()
+	paths := []tcpPath{{member, b.at(tcpPort)}, {remote, netip.AddrPortFrom(s.publishBalancer(b, remote), tcpPort)}}
+	for _, n := range []*network{b.clients, b.members} {
+		for i, worker := range []string{w1, w2} {
+			client := s.addVM("client", n, worker, 11+i, group)
+			paths = append(paths, tcpPath{client, b.at(tcpPort)}, tcpPath{client, netip.AddrPortFrom(member.ip, tcpPort)})
+		}
+	}
+	s.setMembers(b, member)
+	return paths
+}
+
+// publishBalancer returns the address at which an external machine reaches a load balancer.
+func (s *site) publishBalancer(b *balancer, remote *host) netip.Addr {
+	if !s.ipv6 {
+		public, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+		return public
+	}
+	s.routeExternal6(b.tenant)
+	s.ip(remote, "route", "add", b.members.prefix(), "via", ipv6Of(b.snat).String())
+	return b.vip
+}
+
+// expectCleanEnds opens a connection on each path for each of connectionEnds. After an event, it must still work and
+// end in that way, and its port must serve for a new connection.
+func (s *site) expectCleanEnds(paths []tcpPath, event func()) {
+	s.t.Helper()
+	var checks []func()
+	for _, path := range paths {
+		for _, end := range connectionEnds {
+			port := s.newSourcePort()
+			c := s.hold(path.from, port, path.to)
+			checks = append(checks, func() {
+				if err := s.endAndReconnect(c, end, path, port); err != nil {
+					s.t.Errorf("%s, %s: %v", path, end.name, err)
+				}
+			})
+		}
+	}
+	s.sendMarkers()
+	event()
+	for _, check := range checks {
+		check()
+	}
+}
+
+func (s *site) endAndReconnect(c *probe.Connection, end connectionEnd, path tcpPath, port uint16) error {
+	if err := c.Echo("still there", timeout); err != nil {
+		return err
+	}
+	if err := end.end(s.within(timeout), c, s.serviceOf(c)); err != nil {
+		return err
+	}
+	ovs.WaitForUpcalls() // or the SYN could overtake the last ACK
+	next, err := reconnect(s.ctx, path.from.NS, port, path.to)
+	if err != nil {
+		return err
+	}
+	return errors.Join(next.Echo("ping", timeout), next.Shutdown(s.within(timeout)))
+}
+
+func endsOnEveryPath(s *site, b *balancer) {
+	group := s.onlyTCPPort()
+	s.expectCleanEnds(s.pathsToMember(b, s.addVM("member", b.members, w1, 21, group), group), func() {})
+}
+
+// While a VM migrates, which can take minutes, the target gets its requests but not its responses.
+func openWhileServerMigrates(s *site, b *balancer) {
+	group := s.onlyTCPPort()
+	member := s.addMobile(b.members, w1, 21, group)
+	paths := s.pathsToMember(b, member.host, group)
+	s.beginMigration(member, w2)
+	s.expectCleanEnds(paths, func() { s.finishMigration(member, w2) })
+}
+
+func openWhileClientMigrates(s *site, b *balancer) {
+	group := s.onlyTCPPort()
+	member := s.addVM("member", b.members, w2, 21, group)
+	s.setMembers(b, member)
+	for _, n := range []*network{b.clients, b.members} {
+		client := s.addMobile(n, w1, 11, group)
+		paths := []tcpPath{{client.host, b.at(tcpPort)}, {client.host, netip.AddrPortFrom(member.ip, tcpPort)}}
+		s.beginMigration(client, w2)
+		s.expectCleanEnds(paths, func() { s.finishMigration(client, w2) })
+	}
+}
+
+// A socket that is left fails a later check from the same source port.
+func checksLeaveNoSocket(s *site, b *balancer) {
+	const checks = 3
+	member := s.addVM("member", b.members, w1, 21, s.onlyTCPPort())
+	b.body["healthCheck"] = refusalCheck(tcpPort)
+	s.setMembers(b, member)
+	s.eventually("the member passes its checks", func() error {
+		body := s.request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).body
+		if len(member.service.Peers()) < checks || !strings.Contains(body, `"UP"`) {
+			return errors.New(body)
+		}
+		return nil
+	})
+	// The first check can precede the rules for its response, and leave a half-open socket.
+	s.eventually("the member has no socket between two checks", func() error {
+		if sockets := s.output(member, "ss", "-Htn", "state", "connected", "exclude", "syn-recv"); sockets != "" {
+			return errors.New(sockets)
+		}
+		return nil
+	})
+}
