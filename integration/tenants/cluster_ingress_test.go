@@ -2,16 +2,21 @@ package tenants
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
+	"os/exec"
+	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/model"
@@ -32,16 +37,40 @@ var (
 // podMTU is smaller than that of the VMs.
 const podMTU = 1300
 
-// addLauncher starts a VM whose pod forwards and has no reverse path filter, as it inherits that from many hosts.
-func (s *site) addLauncher(n *network, worker string, last int, groups ...string) launcher {
+func (s *site) addEmptyHost(role string) *lab.Host {
 	s.t.Helper()
-	add := func(role string) *lab.Host {
-		name := s.newName(role)
-		ns, err := s.AddNamespace(s.ctx, name)
-		s.must(err)
-		return &lab.Host{NS: ns, Name: name}
+	name := s.newName(role)
+	ns, err := s.AddNamespace(s.ctx, name)
+	s.must(err)
+	return &lab.Host{NS: ns, Name: name}
+}
+
+// addRootlessPod returns a network namespace that belongs to a user namespace of its own.
+func (s *site) addRootlessPod() *lab.Host {
+	s.t.Helper()
+	pod := s.addEmptyHost("pod")
+	owner := exec.CommandContext(s.ctx, "sleep", "infinity")
+	root := []syscall.SysProcIDMap{{Size: 1}}
+	owner.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET, UidMappings: root, GidMappings: root}
+	err := owner.Start()
+	if errors.Is(err, syscall.EPERM) {
+		s.t.Skip("user namespaces are forbidden here, as in any chroot")
 	}
-	pod, client, guest := add("pod"), add("client"), add("guest")
+	s.must(err)
+	defer func() {
+		s.must(owner.Process.Kill())
+		_ = owner.Wait() // it reports the signal
+	}()
+	s.must(pod.NS.Delete())
+	s.must(netns.IP(s.ctx, "netns", "attach", pod.NS.Name, strconv.Itoa(owner.Process.Pid)))
+	return pod
+}
+
+// addLauncher starts a VM whose pod forwards and has no reverse path filter, as it inherits that from many hosts.
+func (s *site) addLauncher(pod *lab.Host, n *network, worker string, last int, groups ...string) launcher {
+	s.t.Helper()
+	client := s.addEmptyHost("client")
+	guest := s.addEmptyHost("guest")
 	mac, ip := s.newMAC(), n.address4(last)
 	l := launcher{bridgeMAC: s.newMAC()}
 	s.must(lab.Veth(s.ctx, pod.NS, "eth0", client.NS, "eth0"))
@@ -122,18 +151,18 @@ func clusterIngress(s *site, l layout) {
 	published := s.addGroup(s.newName("published"), clusterRule("TCP", tcpPort), clusterRule("UDP", udpPort))
 	everybody := s.addGroup(s.newName("everybody"),
 		object{"direction": "ingress", "remoteIpPrefix": "0.0.0.0/0"}, object{"direction": "ingress", "remoteIpPrefix": model.ClusterPeer})
-	a, b := s.addLauncher(red, w1, 11, published), s.addLauncher(blue, w1, 11, allowAll, everybody)
+	a := s.addLauncher(s.addEmptyHost("pod"), red, w1, 11, published)
+	b := s.addLauncher(s.addEmptyHost("pod"), blue, w1, 11, allowAll, everybody)
 	neighbour := s.addVM("near", red, w1, 12, allowed("0.0.0.0/0"))
 	s.settle()
 
 	s.expectConnection(a.client, launcherIP, a.guest, model.ClusterIngressSource)
 	s.expectClusterTrace(a.guest, true, "arrives at the pod of")
-	harness.ServeUDP(s.t, a.guest.NS, netip.AddrPortFrom(a.guest.ip, udpPort))
-	lengths := []int{5}
+	service := harness.ServeUDP(s.t, a.guest.NS, netip.AddrPortFrom(a.guest.ip, udpPort))
+	s.expectResponse(a, service, podMTU+50)
 	if ovs.InKernel() { // in userspace, a rule for a UDP port drops fragments
-		lengths = append(lengths, podMTU+50, 3000)
+		s.must(probe.AskUDPAtLength(s.within(timeout), a.client.NS, netip.AddrPortFrom(launcherIP, udpPort), podMTU+50, 3000))
 	}
-	s.must(probe.AskUDPAtLength(s.within(timeout), a.client.NS, netip.AddrPortFrom(launcherIP, udpPort), lengths...))
 	open, err := probe.OpenTCP(s.within(timeout), a.client.NS, netip.AddrPortFrom(launcherIP, tcpPort))
 	s.must(err)
 	defer open.Close()
@@ -173,6 +202,32 @@ func clusterIngress(s *site, l layout) {
 	s.updateNetwork(red, object{"clusterIngress": false})
 	s.expectClosed(a, open)
 	s.expectClusterTrace(a.guest, false, "has no clusterIngress")
+}
+
+// Newer kernels do not let such a pod clear "don't fragment", so TCP depends on the MSS clamp there.
+func clusterIngressInUserNamespace(s *site, l layout) {
+	red := s.addNetwork("red", l, firstSubnet, object{"clusterIngress": true})
+	s.addRouter("red", s.newMAC(), red)
+	published := s.addGroup(s.newName("published"), clusterRule("TCP", tcpPort), clusterRule("UDP", udpPort))
+	a := s.addLauncher(s.addRootlessPod(), red, w1, 11, published, allowAll)
+	s.settle()
+
+	s.expectConnection(a.client, launcherIP, a.guest, model.ClusterIngressSource)
+	s.expectResponse(a, harness.ServeUDP(s.t, a.guest.NS, netip.AddrPortFrom(a.guest.ip, udpPort)), podMTU)
+	open, err := probe.OpenTCP(s.within(timeout), a.client.NS, netip.AddrPortFrom(launcherIP, tcpPort))
+	s.must(err)
+	defer open.Close()
+	s.must(open.Echo(strings.Repeat("x", 30000), timeout))
+	s.expectNoWayOut(a)
+}
+
+// expectResponse checks that the guest's UDP service can respond to a short request with a packet that has "don't fragment".
+func (s *site) expectResponse(l launcher, service *probe.Service, length int) {
+	s.t.Helper()
+	s.must(probe.AskUDP(s.within(timeout), l.client.NS, 0, netip.AddrPortFrom(launcherIP, udpPort)))
+	peer := service.Peers()[0]
+	d := datagram{from: l.guest, to: endpoint{model.ResponderMAC[:], peer.Addr()}, srcPort: udpPort, dstPort: peer.Port(), ttl: initialTTL}
+	s.expectDelivery(fmt.Sprintf("a response of %d bytes", length), d.withDF(length).send, hosts{l.client}, nil)
 }
 
 func sendDatagram(s *site, from *host, to netip.AddrPort, payload []byte) error {

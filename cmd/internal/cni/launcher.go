@@ -63,6 +63,11 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 		if err := filter.ApplyIngress(rules); err != nil {
 			return err
 		}
+		// The switch does not translate the packet inside an ICMP error, so the guest cannot learn of a smaller MTU.
+		// TCP and small datagrams work without this, so the VM must start anyway.
+		if err := filter.AllowFragmentation(ingressLink); err != nil {
+			fmt.Fprintf(os.Stderr, "kvnet: UDP responses above the pod network's MTU may be lost: %v\n", err)
+		}
 		return errors.Join(disableIPv6(ingressLink), enableIPv4Setting(podLink, "forwarding"), enableIPv4Setting(ingressLink, "forwarding"))
 	})
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
@@ -61,9 +62,6 @@ func ApplyIngress(i Ingress) error {
 	}
 	w.add(w.natHook("postrouting", nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource), to(i.To), []expr.Any{&expr.Masq{}})
 
-	// The switch does not translate the packet inside an ICMP error, so the guest cannot learn of a smaller MTU.
-	w.add(w.hook("prerouting-mangle", nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle), from(i.To), allowFragmentation)
-
 	w.add(w.hook("input", nftables.ChainHookInput, afterDNAT), from(i.To), drop)
 	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
 	w.addMSSClamp(forward, from(i.To), to(i.To))
@@ -84,9 +82,21 @@ const (
 	checksumField = 10
 )
 
-// allowFragmentation clears the flag "don't fragment".
-var allowFragmentation = []expr.Any{
-	&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(unix.NFPROTO_IPV4),
+// AllowFragmentation clears the flag "don't fragment" of the IPv4 packets that arrive on an interface, which must exist.
+// It has a transaction of its own, because Linux 7.2 refuses it in a user namespace.
+func AllowFragmentation(link string) error {
+	w := replace(&nftables.Table{Family: nftables.TableFamilyNetdev, Name: "kvnet-ingress"})
+	// In any other hook, Linux 7.2 accepts the rule and skips the write.
+	ingress := w.AddChain(&nftables.Chain{
+		Table: w.table, Name: "ingress", Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: link,
+	})
+	w.add(ingress, clearDontFragment)
+	return writeError(w.table, w.Flush())
+}
+
+var clearDontFragment = []expr.Any{
+	&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1}, equals(binaryutil.BigEndian.PutUint16(unix.ETH_P_IP)...),
 	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2},
 	&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xbf, 0xff}, Xor: []byte{0, 0}},
 	&expr.Payload{
