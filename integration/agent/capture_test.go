@@ -232,9 +232,15 @@ func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 
 	// The packets fill all buffers. They stay far from the size limit, because a full path takes no more.
 	send := s.sender(red.vm1, vm2IP, openPort)
+	length := 60000
+	leaks, err := s.Node(w1).LeaksFragments(s.ctx)
+	s.must(err)
+	if leaks {
+		length = 1300 // a flood of fragments has crashed such a switch
+	}
 	harness.Eventually(t, ovs.Patience(3*time.Minute), "both captures end", func() error {
-		for range 450 {
-			send(strings.Repeat("x", 1300)) // unfragmented, because a flood of fragments can crash a userspace switch
+		for range 600000 / length {
+			send(strings.Repeat("x", length))
 		}
 		log, err := os.ReadFile(s.agents[w1].path("agent.log"))
 		if running := strings.Count(string(log), "capture started") - strings.Count(string(log), "capture ended"); running > 0 {

@@ -13,6 +13,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
+	"kvnet/northbound/api"
 )
 
 // waitCheck waits until `kvnet agent check` on a node has an exit code, and output that matches all patterns.
@@ -70,6 +71,23 @@ func TestCheckNamesEachFaultOfAHostAndChangesNothing(t *testing.T) {
 		`FAILED +ovsdb-port .*in use`, `warning +tunnel-ports .*vxlan\.calico`, `FAILED +servers`, `Failed: 5\.`)
 	s.must(s.Node(w1).KillDatabase())
 	s.waitCheck(w1, nil, 1, `FAILED +ovsdb-server`, `unknown +ovs-vswitchd`, `Failed: 1\.`)
+}
+
+func TestASwitchThatLeaksFragmentsIsOnlyAWarning(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
+	leaks, err := s.Node(w1).LeaksFragments(s.ctx)
+	s.must(err)
+	if !leaks {
+		t.Skip("this datapath does not have the fault")
+	}
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	s.agents[w1].waitPage("/readyz", "")
+	s.waitCheck(w1, nil, 0, `warning +fragments .*another tenant\n +Remedy: .*3\.5\.1`)
+	if f := s.waitFindings("IP fragments", 1)[0]; f.Severity != api.SeverityWarning || !strings.Contains(f.Affects, w1) {
+		t.Errorf("kvnet check says %+v", f)
+	}
 }
 
 func TestFailedChecksReachTheServerAndStopNoAgent(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/checkup"
 	"kvnet/integration/server"
 )
 
@@ -49,10 +50,13 @@ ip() { again command ip "$@"; }
 		t.Fatalf("%v, and the page shows %q:\n%s", err, shown, out)
 	}
 	// The outside has no route to the VMs, so its replies prove the translation.
-	for _, want := range []string{string(shown), "hello from vm2", "bytes from 203.0.113.1:", "bytes from 203.0.113.150:", "Problems: 0. Warnings: 0."} {
+	for _, want := range []string{string(shown), "hello from vm2", "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
+	}
+	if !checkup.Healthy(0).Match(out) {
+		t.Error("kvnet check has findings")
 	}
 	t.Logf("%s", out)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/checkup"
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/lab"
 )
@@ -232,7 +233,13 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 		for name := range r.vms {
 			r.expect(ctx, t, "kubectl get kport | grep ^"+name, "… "+state+" …")
 		}
-		r.expect(ctx, t, "kvnet check", "Problems: 0. Warnings: 0. …")
+		harness.Eventually(t, 3*time.Minute, "kvnet check", func() error {
+			out, err := r.Sh(ctx, r.prelude+"kvnet check")
+			if err == nil && !checkup.Healthy(0).MatchString(out) {
+				return fmt.Errorf("it has findings:\n%s", out)
+			}
+			return err
+		})
 	}
 	check("Running")
 	starts := map[*kubevirt.VM]*kubevirt.Sequence{}

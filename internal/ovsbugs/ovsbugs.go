@@ -1,4 +1,5 @@
-// Package ovsbugs says which versions of Open vSwitch have faults that kvnet works around.
+// Package ovsbugs says which versions of Open vSwitch have faults that kvnet works around or warns of.
+// An unknown version has no fault.
 package ovsbugs
 
 import (
@@ -6,10 +7,52 @@ import (
 	"slices"
 )
 
+// Types of datapaths.
+const (
+	kernel    = "system"
+	userspace = "netdev"
+)
+
 // StaleMegaflows reports whether a datapath, asked to change one of two overlapping megaflows, may change the
-// other. The first then keeps its old actions for as long as it is used. An unknown version has no fault.
+// other. The first then keeps its old actions for as long as it is used.
 func StaleMegaflows(version, datapathType string) bool {
-	var v [3]int
-	_, err := fmt.Sscanf(version, "%d.%d.%d", &v[0], &v[1], &v[2])
-	return err == nil && datapathType == "netdev" && slices.Compare(v[:], []int{3, 1, 3}) < 0
+	return datapathType == userspace && bugFix{{3, 1}: 3}.missingFrom(version)
+}
+
+// RefusedMeters reports whether the probe for meters may collide with those that a crash left in the kernel.
+func RefusedMeters(version, datapathType string) bool {
+	return datapathType == kernel && bugFix{{3, 3}: 7, {3, 4}: 5, {3, 5}: 3, {3, 6}: 1}.missingFrom(version)
+}
+
+// VulnerableFTPHelper reports whether a datapath has CVE-2026-34956.
+func VulnerableFTPHelper(version, datapathType string) bool {
+	return datapathType == userspace && bugFix{{3, 3}: 9, {3, 4}: 6, {3, 5}: 4, {3, 6}: 3, {3, 7}: 1}.missingFrom(version)
+}
+
+// LeakedFragments reports whether conntrack adds expired fragments, and those that do not fit into a batch of packets, to the
+// next batch of any zone. They then go where that batch goes. The commits 056a37d6d and 484208bd1 fix that.
+func LeakedFragments(version, datapathType string) bool {
+	return datapathType == userspace && bugFix{{3, 2}: 6, {3, 3}: 5, {3, 4}: 3, {3, 5}: 1}.missingFrom(version)
+}
+
+// LeakedFragmentsFixedIn names the releases without LeakedFragments, for a remedy.
+const LeakedFragmentsFixedIn = "3.2.6, 3.3.5, 3.4.3, 3.5.1 or a later release of these branches, or 3.6"
+
+// bugFix has the first release with a fix, by branch. Later branches have it from the start, and earlier ones never.
+type bugFix map[[2]int]int
+
+func (f bugFix) missingFrom(version string) bool {
+	var major, minor, patch int
+	if _, err := fmt.Sscanf(version, "%d.%d.%d", &major, &minor, &patch); err != nil {
+		return false
+	}
+	if first, ok := f[[2]int{major, minor}]; ok {
+		return patch < first
+	}
+	for branch := range f {
+		if slices.Compare([]int{major, minor}, branch[:]) < 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -22,6 +22,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/reconcile"
@@ -106,6 +107,7 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 	c := &checker{bridges: handlers.Bridges(db.Snapshot().View), Sources: Sources{DB: db.Snapshot(), Inventory: func(context.Context, *model.Node) (vswitch.Inventory, error) {
 		return vswitch.Inspect(t.Context(), remote, ovsdb.Config{})
 	}}}
+	c.Session = func(model.DPID) *openflow.Session { return nil }
 	c.host(t.Context(), n)
 	expect(t, c.rootCauses(), "problem fail-mode: standalone", "problem controller: switches cannot connect to it",
 		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001",

@@ -31,6 +31,8 @@ type BridgeSettings struct {
 	DPID        model.DPID
 	Secure      bool // it keeps to its rules while it has no controller
 	Controllers []Controller
+	// Datapath is the type of its datapath.
+	Datapath string
 }
 
 // Controller is a controller of a bridge.
@@ -84,7 +86,7 @@ func (v *view) inventory() (out Inventory) {
 		if ovsbugs.StaleMegaflows(version, datapathType(r)) && !v.root.HasExternalID(externalids.AgentPurges) {
 			out.StaleMegaflows = true
 		}
-		b := BridgeSettings{Name: n, DPID: datapathID(r), Secure: ovsdb.Atom[string](r, "fail_mode") == "secure"}
+		b := BridgeSettings{Name: n, DPID: datapathID(r), Secure: ovsdb.Atom[string](r, "fail_mode") == "secure", Datapath: datapathType(r)}
 		for _, id := range ovsdb.Atoms[ovsdb.UUID](r, "controller") {
 			if c := v.tables.Get(tableController, id); c != nil {
 				lastError, _ := c.Key("status", "last_error")

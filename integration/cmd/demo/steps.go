@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvnet/integration/cluster"
+	"kvnet/integration/internal/checkup"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 )
@@ -34,7 +35,7 @@ func (d *demo) play(ctx context.Context) error {
 		d.heal(ctx)
 		d.migrate(ctx)
 		d.step("Check nodes, tunnels and objects")
-		d.admin.retry(ctx, "kvnet check", `Problems: 0\. Warnings: 0\.`)
+		d.admin.retry(ctx, "kvnet check", checkup.Healthy(0).String())
 	})
 	d.failOver(ctx)
 	if d.err == nil && !d.verbose {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/internal/checkup"
 	"kvnet/integration/kubernetes/internal/testcluster"
 )
 
@@ -86,10 +87,21 @@ func saveBlock(t *testing.T, dir, text string) {
 	}
 }
 
+// waitWarnings waits until kvnet check finds no problem, and one warning for each text.
+func waitWarnings(t *testing.T, c *testcluster.Cluster, texts ...string) {
+	t.Helper()
+	testcluster.Eventually(t, "kvnet check", func() error {
+		if out := c.Until(t, testcluster.Kvnet+"check", texts...); !checkup.Healthy(len(texts)).MatchString(out) {
+			return fmt.Errorf("it has other findings:\n%s", out)
+		}
+		return nil
+	})
+}
+
 // expectNoWarnings requires that kvnet check finds nothing, and that kvnet has written no Warning event.
 func expectNoWarnings(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
-	c.Until(t, testcluster.Kvnet+"check", "Problems: 0. Warnings: 0.")
+	waitWarnings(t, c)
 	if events := c.Run(t, "kubectl get events -A --no-headers --field-selector type=Warning,source=kvnet"); events != "" {
 		t.Errorf("a correct setup has Warning events:\n%s", events)
 	}

@@ -41,6 +41,6 @@ func TestAnUpgradeAndItsUndoingLoseNothing(t *testing.T) {
 		for _, s := range streams {
 			s.RequireNoLoss(t)
 		}
-		c.Until(t, testcluster.Kvnet+"check", "Problems: 0. Warnings: 0.")
+		waitWarnings(t, c)
 	}
 }

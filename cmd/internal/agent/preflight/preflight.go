@@ -27,6 +27,7 @@ const (
 	CheckSwitch      Check = "ovs-vswitchd"
 	CheckMeters      Check = "meters"
 	CheckFTPHelper   Check = "ftp-helper"
+	CheckFragments   Check = "fragments"
 	CheckOwner       Check = "owner"
 	CheckTLS         Check = "tls-files"
 	CheckOVSDBPort   Check = "ovsdb-port"

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"kvnet/internal/externalids"
+	"kvnet/internal/ovsbugs"
 	"kvnet/model"
 	"kvnet/southbound/ovsdb"
 )
@@ -88,47 +89,27 @@ func (s *Switch) vswitchd() Result {
 	return Result{CheckSwitch, Failed, "the switch does not respond: " + s.VersionErr.Error(), "start ovs-vswitchd with --pidfile, as ovs-ctl does"}
 }
 
-// bugFix has the first release with a fix, by branch. Later branches have it from the start, and earlier ones never.
-type bugFix map[[2]int]int
-
-var (
-	// meterProbeFix keeps the probe for meters from colliding with those that a crash left in the kernel.
-	meterProbeFix = bugFix{{3, 3}: 7, {3, 4}: 5, {3, 5}: 3, {3, 6}: 1}
-	// ftpHelperFix is for CVE-2026-34956.
-	ftpHelperFix = bugFix{{3, 3}: 9, {3, 4}: 6, {3, 5}: 4, {3, 6}: 3, {3, 7}: 1}
-)
-
-func (f bugFix) missingFrom(version string) bool {
-	var major, minor, patch int
-	if _, err := fmt.Sscanf(version, "%d.%d.%d", &major, &minor, &patch); err != nil {
-		return false
-	}
-	if first, ok := f[[2]int{major, minor}]; ok {
-		return patch < first
-	}
-	for branch := range f {
-		if slices.Compare([]int{major, minor}, branch[:]) < 0 {
-			return true
-		}
-	}
-	return false
-}
-
 // knownBugs warns of the known bugs of the datapath in use. It never fails, because a distribution may have backported a fix.
-func (s *Switch) knownBugs() Results {
+func (s *Switch) knownBugs() (results Results) {
 	const updateSwitch = "give the chart's switch the current image (docs/reference/open-vswitch.md#restarting-a-switch), or install "
 	affected := "Open vSwitch " + s.Version + " may be affected by "
-	switch datapath := s.datapath(); {
-	case datapath == "system" && meterProbeFix.missingFrom(s.Version):
-		return Results{{CheckMeters, Warning,
+	datapath := s.datapath()
+	if ovsbugs.RefusedMeters(s.Version, datapath) {
+		results = append(results, Result{CheckMeters, Warning,
 			affected + "a bug: after a crash with more than 1,017 meters it refuses all, which ends bandwidth limits",
-			updateSwitch + "3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/reference/bandwidth.md#refused-meters"}}
-	case datapath == "netdev" && ftpHelperFix.missingFrom(s.Version):
-		return Results{{CheckFTPHelper, Warning,
-			affected + "CVE-2026-34956: FTP traffic can corrupt its memory, unless the servers have --conntrack-helpers=false",
-			updateSwitch + "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0; see docs/reference/open-vswitch.md#known-bugs"}}
+			updateSwitch + "3.3.7, 3.4.5, 3.5.3, 3.6.1 or a later release of these branches, or 3.7; see docs/reference/bandwidth.md#refused-meters"})
 	}
-	return nil
+	if ovsbugs.VulnerableFTPHelper(s.Version, datapath) {
+		results = append(results, Result{CheckFTPHelper, Warning,
+			affected + "CVE-2026-34956: FTP traffic can corrupt its memory, unless the servers have --conntrack-helpers=false",
+			updateSwitch + "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0; see docs/reference/open-vswitch.md#known-bugs"})
+	}
+	if ovsbugs.LeakedFragments(s.Version, datapath) {
+		results = append(results, Result{CheckFragments, Warning,
+			affected + "a bug: its userspace datapath can deliver one tenant's IP fragments to another tenant",
+			"use the kernel datapath, " + updateSwitch + ovsbugs.LeakedFragmentsFixedIn + "; see docs/reference/open-vswitch.md#known-bugs"})
+	}
+	return results
 }
 
 // Owner fails if another CNI uses Open vSwitch. That would pick up the agent's TLS settings, and has
