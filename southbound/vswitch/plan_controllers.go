@@ -23,6 +23,7 @@ func controllerSettings() settings {
 func (p *planner) controllersOf(b bridges.Bridge, row *ovsdb.Record, s *step) refs {
 	out := refs{come: ovsdb.Set{}}
 	there := map[string]bool{}
+	reset := false // see resetControllers
 	if row != nil {
 		for _, c := range p.rows(row, "controller", tableController) {
 			target := ovsdb.Atom[string](c, "target")
@@ -34,10 +35,13 @@ func (p *planner) controllersOf(b bridges.Bridge, row *ovsdb.Record, s *step) re
 				// the controller is connected. This is written then, and with it next_cfg.
 				if _, seen := c.Key("external_ids", keyConnected); seen || ovsdb.Atom[bool](c, "is_connected") {
 					want[id(keyConnected)] = ovsdb.Of("true")
+				} else if ovsdb.Atom[int64](c, "max_backoff") == slowBackoff {
+					want["max_backoff"] = ovsdb.Of(slowBackoff)
 				}
 				s.operations = append(s.operations, p.claim(tableController, c, want).operations()...)
 			case p.made(c):
 				out.gone = append(out.gone, c.ID)
+				reset = reset || target == nowhere
 			default:
 				s.operations = append(s.operations, p.release(tableController, c).operations()...)
 			}
@@ -50,6 +54,9 @@ func (p *planner) controllersOf(b bridges.Bridge, row *ovsdb.Record, s *step) re
 		there[target] = true
 		columns := p.new(controllerSettings()).row()
 		columns["target"] = ovsdb.Of(target)
+		if reset {
+			columns["max_backoff"] = ovsdb.Of(slowBackoff)
+		}
 		if p.usesServiceControllers(row) {
 			columns["type"] = ovsdb.Of(typeService)
 		}

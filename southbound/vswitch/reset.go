@@ -13,11 +13,13 @@ const (
 	resetAfter = 10 * time.Second
 	// resetInterval leaves new controllers the time to reach their longest timeout.
 	resetInterval = 2 * time.Minute
+	// slowBackoff is their max_backoff in milliseconds, until they have connected.
+	slowBackoff int64 = 8000
 )
 
 // resetControllers has the controllers of disconnected bridges created anew. Open vSwitch uses max_backoff as
-// its connection timeout too, so it never connects to a slower server. It ignores a new value while it is
-// disconnected, but gives a new controller up to 8 s. A placeholder keeps the bridge's rules meanwhile.
+// its connection timeout too, so it never connects to a slower server. Version 3.1 ignores a new value while it is
+// disconnected, but gives a new controller up to 8 s; 4.0 needs slowBackoff for that. A placeholder keeps the bridge's rules meanwhile.
 //
 // It returns the bridges that are wanted now, and the time until it must be called again.
 func (k *Keeper) resetControllers(v *view, want []bridges.Bridge) (_ []bridges.Bridge, again time.Duration) {
