@@ -27,7 +27,7 @@ const hostState = `ovs-vsctl show | sed 1d
 ovs-vsctl get open_vswitch . external_ids
 ovs-vsctl list ssl
 nft list ruleset
-ovs-appctl dpctl/ct-get-limits
+[ -z "$(ovs-appctl dpif/dump-dps)" ] || ovs-appctl dpctl/ct-get-limits
 ip -o link show eth1 | grep -o 'master [^ ]*' || true`
 
 func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
