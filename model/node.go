@@ -156,6 +156,8 @@ type NodeStatus struct {
 	SharedUplink bool `json:"sharedUplink,omitempty"`
 	// HostMACs are the MACs that the host uses on the underlay, as far as they are known, sorted.
 	HostMACs []MAC `json:"hostMacs,omitempty"`
+	// KernelDatapath says that the node's bridges are known to forward in the kernel.
+	KernelDatapath bool `json:"kernelDatapath,omitempty"`
 }
 
 // MACs returns the MACs that the node uses on physical networks, as a host and as a gateway.

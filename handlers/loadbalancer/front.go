@@ -89,6 +89,7 @@ type front struct {
 	delivery handlers.Delivery
 	// undelivered says why the router can't send packets to the members yet.
 	undelivered *model.Problem
+	inKernel    bool // the gateway has the kernel datapath
 }
 
 // frontOf returns the front of a balancer.
@@ -100,6 +101,7 @@ var fronts = state.NewFamilyFact(func(db state.View, name string) (f front) {
 	}
 	site := handlers.SiteOf(db, f.router)
 	f.gateway = site.Gateway
+	f.inKernel = hasKernelDatapath.Of(db, site.Hostname)
 	f.missing = slices.Concat(f.missing, site.Check(handlers.RequireZone, handlers.RequireGateway))
 	f.zone, f.hairpin = model.ZonesOfBalancers(site.Zone)
 	f.sw, f.table, f.meter = site.Integration, flow.TableGwDrop, flow.MeterIDMin+uint32(site.Zone)
@@ -108,6 +110,11 @@ var fronts = state.NewFamilyFact(func(db state.View, name string) (f front) {
 	f.beforeRefusal = handlers.PushTag(f.tag)
 	f.delivery, f.undelivered = site.DeliveryIn(db, f.network)
 	return f
+})
+
+var hasKernelDatapath = state.NewFact(func(db state.View, node string) bool {
+	st := db.NodeStatus(node)
+	return st != nil && st.KernelDatapath
 })
 
 // wait is what members and floating IPs wait for if the balancer lacks something; what

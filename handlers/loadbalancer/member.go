@@ -60,7 +60,13 @@ func (f front) direct(way flow.Rule) flow.Rule {
 	way.Priority = flow.PriorityLBDirect
 	way.Match.IPProto, way.Match.TCPFlags, way.Match.Registers = flow.ProtoTCP, opening, handlers.BeforeHairpin
 	way.Match.CTState = flow.Masked32{Mask: flow.CTDNAT}
-	way.Actions = append([]flow.Action{flow.CT{Commit: true, Zone: f.zone}}, way.Actions...)
+	commit := flow.CT{Commit: true, Zone: f.zone}
+	if f.inKernel {
+		// A balanced connection from the same source port may have left an entry with the same reply tuple. NAT without
+		// a range then remaps the port, and otherwise changes nothing. Older userspace datapaths can crash on such an entry.
+		commit.NAT.Kind = flow.NATSource
+	}
+	way.Actions = append([]flow.Action{commit}, way.Actions...)
 	return way
 }
 
@@ -77,6 +83,9 @@ func (f front) directResumed(delivery flow.Rule) (rules []flow.Rule) {
 	r.Priority = priorityDirectResumed
 	// Register 1 excludes the copies of Lb-Q.
 	r.Match.TCPFlags, r.Match.Registers = midway, r.Match.Registers.And(handlers.RegBalancer, 0, 1<<32-1)
+	if f.inKernel { // a reset needs the remapped port too
+		r.Match.TCPFlags = flow.Masked16{Mask: flow.TCPSyn}
+	}
 	for _, x := range f.memberPorts() {
 		if x.protocol == flow.ProtoTCP {
 			r.Match.TPDst = x.ports

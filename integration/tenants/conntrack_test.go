@@ -1,10 +1,12 @@
 package tenants
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +40,7 @@ func TestConntrackFollowsConnections(t *testing.T) {
 func (s *site) runConntrackCases() {
 	for _, c := range []balancerCase{
 		{"both ends can reset, and a port can be used again", endsOnEveryPath},
+		{"one source port reaches a member by each of its addresses", onePortForAllAddresses},
 		{"connections open while the server migrates", openWhileServerMigrates},
 		{"connections open while the client migrates", openWhileClientMigrates},
 		{"health checks leave no socket", checksLeaveNoSocket},
@@ -79,6 +82,11 @@ func (s *site) onlyTCPPort() vmOption {
 func (s *site) pathsToMember(b *balancer, member *host, group vmOption) []tcpPath {
 	remote := s.addExternalMachine()
 	paths := []tcpPath{{member, b.at(tcpPort)}, {remote, netip.AddrPortFrom(s.publishBalancer(b, remote), tcpPort)}}
+	public := member.ip
+	if !s.ipv6 {
+		public = s.floatingIPOf(b.tenant, member)
+	}
+	paths = append(paths, tcpPath{remote, netip.AddrPortFrom(public, tcpPort)})
 	for _, n := range []*network{b.clients, b.members} {
 		for i, worker := range []string{w1, w2} {
 			client := s.addVM("client", n, worker, 11+i, group)
@@ -141,6 +149,31 @@ func (s *site) endAndReconnect(c *probe.Connection, end connectionEnd, path tcpP
 func endsOnEveryPath(s *site, b *balancer) {
 	group := s.onlyTCPPort()
 	s.expectCleanEnds(s.pathsToMember(b, s.addVM("member", b.members, w1, 21, group), group), func() {})
+}
+
+// A client may choose one source port for two destinations, which are the same to the member. Conntrack still has the
+// closed connection to the first.
+func onePortForAllAddresses(s *site, b *balancer) {
+	if !ovs.InKernel() {
+		s.t.Skip("a gateway with the userspace datapath remaps no direct connection")
+	}
+	group := s.onlyTCPPort()
+	member := s.addVM("member", b.members, w1, 21, group)
+	paths := s.pathsToMember(b, member, group)
+	for _, end := range connectionEnds {
+		ports := map[*host]uint16{}
+		for _, path := range slices.Concat(paths, paths) {
+			ports[path.from] = cmp.Or(ports[path.from], s.newSourcePort())
+			c, err := reconnect(s.ctx, path.from.NS, ports[path.from], path.to)
+			if err == nil {
+				err = s.endAndReconnect(c, end, path, ports[path.from])
+			}
+			if err != nil {
+				s.t.Errorf("%s, %s: %v", path, end.name, err)
+			}
+			ovs.WaitForUpcalls()
+		}
+	}
 }
 
 // While a VM migrates, which can take minutes, the target gets its requests but not its responses.

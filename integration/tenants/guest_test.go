@@ -106,6 +106,9 @@ func (s *site) bootGuest(worker string, n *network, mac net.HardwareAddr) (_ *qe
 // startGuest runs QEMU on a worker, with a tap in the bridge of a network. stop ends it, and removes the tap.
 func (s *site) startGuest(worker string, n *network, g qemu.Guest) (_ *qemu.Process, stop func()) {
 	s.t.Helper()
+	if ovs.VirtualClock() {
+		s.t.Skip("an emulated guest would stop the virtual clock: set CLOCK=real")
+	}
 	node, name := s.Node(worker), s.newName("qemu")
 	q := &qemu.Process{Dir: filepath.Join(s.Lab.Dir, name), Timeout: guestTimeout}
 	g.Image, g.Tap = guestImage, name

@@ -94,6 +94,9 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	if h := b.host; h != nil && h.Managed && (len(h.MACs) > 0 || h.Settled) {
 		next.HostMACs = h.MACs
 	}
+	if h := b.host; h != nil && h.Datapath != "" {
+		next.KernelDatapath = h.Datapath == "system"
+	}
 	if n.IsGateway() && next.ExternalMAC.IsZero() {
 		if i, ok := macs.Next(); ok {
 			next.ExternalMAC = externalMAC(i)
