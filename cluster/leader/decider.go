@@ -47,6 +47,8 @@ type DeciderConfig struct {
 	// UnmanagedBridges says that this server reads no host's database. Bindings that an earlier
 	// leader stored are then dropped, because nobody would keep them current.
 	UnmanagedBridges bool
+	// KernelDatapath says that unmanaged bridges forward in the kernel.
+	KernelDatapath bool
 	// Answers returns what gateways that this server doesn't hear say on the wire, by
 	// gateway and router, and a channel that is closed when that changes. Nil: they
 	// are not asked.
@@ -464,6 +466,8 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			st.Unbound, st.InterfacesKnown = nil, false
 			if !d.c.UnmanagedBridges {
 				st.Unbound, st.InterfacesKnown = decide.UnboundInterfaces(snap, n)
+			} else {
+				st.KernelDatapath = d.c.KernelDatapath
 			}
 			st.PluginInterfaces = !d.c.UnmanagedBridges && decide.HasPluginInterfaces(snap, n)
 			if n.IsGateway() && st.ExternalMAC.IsZero() {

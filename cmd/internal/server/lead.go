@@ -81,6 +81,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		HoldDownZones:    true,
 		Slack:            s.node.Grace,
 		UnmanagedBridges: !s.c.ManageBridges,
+		KernelDatapath:   s.c.DatapathType == "system",
 		Logger:           s.log,
 		Answers:          func() (map[string]map[string]decide.Answer, <-chan struct{}) { return services.Answers() },
 		OtherPorts: func(router string, stored []model.OtherPort) []model.OtherPort {

@@ -22,7 +22,7 @@ func (c *Config) settingWarning(found, cure string) api.Finding {
 var datapathNames = map[string]string{"kernel": "system", "userspace": "netdev", "dpdk": "netdev"}
 
 func (c *Config) checkBridgeSettings() (out []api.Finding) {
-	if c.DatapathType != "" && !c.ManageBridges {
+	if c.DatapathType != "" && c.DatapathType != "system" && !c.ManageBridges {
 		out = append(out, c.settingWarning("--datapath-type has no effect with --manage-bridges=false", "remove it, and give the type to the bridges that you create"))
 	} else if name := datapathNames[c.DatapathType]; name != "" {
 		out = append(out, c.settingWarning(fmt.Sprintf("--datapath-type %s is not a datapath type of Open vSwitch", c.DatapathType), "write "+name))

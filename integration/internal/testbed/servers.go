@@ -50,6 +50,9 @@ func (b *Testbed) Start(ctx context.Context, configs ...server.Config) (err erro
 // StartRelayed starts one server with its data below dir, and a relay to it.
 func (b *Testbed) StartRelayed(ctx context.Context, dir string, c server.Config) error {
 	c.Dir = filepath.Join(dir, "server")
+	if ovs.InKernel() {
+		c.Args = slices.Concat([]string{"--datapath-type=system"}, c.Args)
+	}
 	if err := b.Start(ctx, c); err != nil {
 		return err
 	}
