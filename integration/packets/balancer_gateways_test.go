@@ -93,9 +93,7 @@ func (w *balancerWorld) lb16() {
 		}
 	}
 	dead := time.Now()
-	if err := w.Node(gw1).KillSwitch(); err != nil {
-		w.t.Fatal(err)
-	}
+	w.killGateway(gw1)
 	w.waitGroups(gw2, w.balancer().members)
 	w.waitFloating(gw2, firstFIP)
 	for name, conn := range held {

@@ -47,9 +47,7 @@ func TestFIP(t *testing.T) {
 			w.expectFloating("it has the floating IP now", second)
 			w.expectOutside(first)
 
-			if err := w.Node(gw1).KillSwitch(); err != nil {
-				t.Fatal(err)
-			}
+			w.killGateway(gw1)
 			w.waitSNATOn(gw2, snatIP)
 			w.expectFloating("its gateway is dead", second)
 

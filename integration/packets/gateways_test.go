@@ -131,9 +131,7 @@ func TestSNAT8(t *testing.T) {
 			watch(never / 3)
 
 			dead := time.Now()
-			if err := w.Node(gw1).KillSwitch(); err != nil {
-				t.Fatal(err)
-			}
+			w.killGateway(gw1)
 			w.waitSNATOn(gw2, snatIP)
 			w.expectGateway(gw2)
 			for _, v := range c.vms {
@@ -269,5 +267,17 @@ func TestTheRouterThatRemainsIsAnnounced(t *testing.T) {
 	}
 	if err := w.ping(w.within(soon), w.Host(vmB.name).NS, netip.MustParseAddr(vmB.gateway)); err != nil {
 		t.Errorf("the gateway's address: %v", err)
+	}
+}
+
+// killGateway ends all forwarding on a gateway. The kernel would go on with its cached flows, which integration/faults tests.
+func (w *world) killGateway(name string) {
+	w.t.Helper()
+	err := w.Node(name).KillSwitch()
+	if err == nil && ovs.InKernel() {
+		_, err = w.Node(name).Shell(w.ctx, "ovs-dpctl del-flows")
+	}
+	if err != nil {
+		w.t.Fatal(err)
 	}
 }

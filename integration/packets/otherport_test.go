@@ -52,9 +52,7 @@ func TestConnectionsWithOnePortOutliveTheirGateway(t *testing.T) {
 			echoes, idle := open(w.services.tcp), open(farSpeaks)
 			w.waitPortsChecked()
 
-			if err := w.Node(gw1).KillSwitch(); err != nil {
-				t.Fatal(err)
-			}
+			w.killGateway(gw1)
 			w.waitSNATOn(gw2, snatIP)
 			// The second one would get the port of the first.
 			for _, i := range []int{1, 0, 1} {
@@ -122,9 +120,7 @@ func (w *world) mustOpenFrom(v vm, port uint16, s *probe.Service) *probe.Connect
 func (w *world) killGatewayAndCountRestored(port uint16) int {
 	w.t.Helper()
 	w.waitPortsChecked()
-	if err := w.Node(gw1).KillSwitch(); err != nil {
-		w.t.Fatal(err)
-	}
+	w.killGateway(gw1)
 	w.waitSNATOn(gw2, snatIP)
 	return len(slices.DeleteFunc(w.flows(gw2, lab.BrInt), func(f ovs.Flow) bool { return !restores(port)(f) }))
 }

@@ -54,6 +54,7 @@ func (w *world) traced(ctx context.Context, ns *netns.NS, protocol string, to ne
 			w.t.Errorf("%s %s answers and sees %s, but the trace says %q and %q, %v", protocol, to, seen, t.Request.End, cmp.Or(t.Answer, &api.Way{}).End, failure)
 			break
 		}
+		time.Sleep(50 * time.Millisecond) // a loop that never waits would stop a virtual clock
 	}
 	return seen, err
 }

@@ -21,6 +21,7 @@ import (
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 	"kvnet/northbound/api"
+	"kvnet/southbound/flow"
 )
 
 // The load balancers of these tests also forward these ports to tcpPort and udpPort, and serve closedPort.
@@ -433,12 +434,27 @@ func balancedAffinity(s *site, b *balancer) {
 				s.t.Fatalf("on %s the client gets %s, want %s", client.worker, m.name, other.name)
 			}
 		}
-		s.migrate(client, w2)
+		s.migrateWithAffinity(client, w2)
 		if m := chosen(); m != other {
 			s.t.Fatalf("after its migration the client gets %s, want %s", m.name, other.name)
 		}
-		s.migrate(client, w1)
+		s.migrateWithAffinity(client, w1)
 	}
+}
+
+// migrateWithAffinity migrates a client once the target has learned its member. The first frame that carries it can precede
+// the target's rules, and is repeated after 100 ms. A real migration takes longer, but one in this lab need not.
+func (s *site) migrateWithAffinity(client *mobileVM, worker string) {
+	s.t.Helper()
+	s.beginMigration(client, worker)
+	s.eventually(worker+" learns the client's member", func() error {
+		learned, err := s.Node(worker).Ofctl(s.ctx, nil, "dump-flows", lab.BrTun, fmt.Sprint("table=", flow.TableGwAffinity))
+		if err == nil && !strings.Contains(learned, client.ip.String()) {
+			err = errors.New(learned)
+		}
+		return err
+	})
+	s.finishMigration(client, worker)
 }
 
 // balancedStaleEntry leaves a NAT entry on a worker from which its member has migrated.

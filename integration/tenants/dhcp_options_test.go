@@ -136,6 +136,7 @@ func bootProgram(value byte) []byte {
 // bootByPXE runs a diskless QEMU guest in the place of a VM, and returns QEMU's exit status.
 func (s *site) bootByPXE(vm *host) int {
 	s.t.Helper()
+	s.needRealClock()
 	for _, command := range []string{
 		"link set eth0 address 02:00:00:00:00:01", // the guest has the port's MAC
 		"link add br0 up type bridge", "tuntap add tap0 mode tap", "link set tap0 master br0 up", "link set eth0 master br0",

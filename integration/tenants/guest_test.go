@@ -106,9 +106,7 @@ func (s *site) bootGuest(worker string, n *network, mac net.HardwareAddr) (_ *qe
 // startGuest runs QEMU on a worker, with a tap in the bridge of a network. stop ends it, and removes the tap.
 func (s *site) startGuest(worker string, n *network, g qemu.Guest) (_ *qemu.Process, stop func()) {
 	s.t.Helper()
-	if ovs.VirtualClock() {
-		s.t.Skip("an emulated guest would stop the virtual clock: set CLOCK=real")
-	}
+	s.needRealClock()
 	node, name := s.Node(worker), s.newName("qemu")
 	q := &qemu.Process{Dir: filepath.Join(s.Lab.Dir, name), Timeout: guestTimeout}
 	g.Image, g.Tap = guestImage, name
@@ -158,4 +156,11 @@ func (s *site) acceptFromGuest(guest *qemu.Process, ip netip.Addr, member *host,
 		s.t.Errorf("%s sees the guest as %s, want %s", member.name, seen, ip)
 	}
 	return conn
+}
+
+// needRealClock skips a test with an emulated guest, which computes without a pause and so would stop a virtual clock.
+func (s *site) needRealClock() {
+	if ovs.VirtualClock() {
+		s.t.Skip("an emulated guest needs CLOCK=real")
+	}
 }

@@ -69,6 +69,7 @@ func nestedMachinesIn(s *site, l layoutPair) {
 	} else {
 		s.expectSNAT(nested, red.router)
 		floating, _ := s.addFloatingIP("fip", red.router, hypervisor.name, nested.ip)
+		s.settle() // or the cached flow of SNAT may still apply
 		s.expectConnection(s.ext, floating, nested, s.ext.ip)
 		s.expectConnection(nested, netip.MustParseAddr(lab.InternetIP), s.ext, floating)
 	}
