@@ -56,8 +56,8 @@ func (c Config) Validate() error {
 	if c.Samples < 1 || c.Samples > 20 || c.Megabytes < 1 {
 		return errors.New("-samples must be from 1 to 20, and -mb at least 1")
 	}
-	if ovs.InKernel() {
-		return errors.New("only the userspace datapath is supported: it forwards in the process whose CPU time is measured")
+	if ovs.InKernel() && !slices.Equal(c.Parts, []string{"paths"}) {
+		return errors.New("the kernel datapath needs -only paths: the other parts measure the CPU time of ovs-vswitchd, which does not forward there")
 	}
 	// The samples at one size add networks and ports, which count towards the next size.
 	return errors.Join(
@@ -137,6 +137,9 @@ func (c Config) describeSetup(ctx context.Context) (text string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if ovs.InKernel() {
+		return text + " with the kernel datapath.", nil
+	}
 	return text + " with the userspace datapath.", nil
 }
 
@@ -151,6 +154,7 @@ type comparison struct {
 	table, column string
 	// portCounts holds the number of ports of each network.
 	portCounts []int
+	bare       barePair // on the kernel datapath
 }
 
 func (c *comparison) start(ctx context.Context, p part) error {

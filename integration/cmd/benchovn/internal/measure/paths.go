@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/cmd/benchovn/internal/report"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
 )
 
 // path is a client and the address at which it reaches a server.
@@ -53,6 +54,12 @@ const switchCPU = "switch CPU, ms/MB"
 // paths measures the cost of forwarding on each path, and then which paths need the gateway.
 func (c *comparison) paths(ctx context.Context) error {
 	c.table = "Paths"
+	if ovs.InKernel() {
+		var err error
+		if c.bare, err = c.sites[0].addBarePair(ctx); err != nil {
+			return err
+		}
+	}
 	for _, p := range c.selectedPaths() {
 		if err := c.measurePath(ctx, p); err != nil {
 			return err
@@ -67,7 +74,13 @@ func (c *comparison) measurePath(ctx context.Context, p path) error {
 	if p.cpu != nil {
 		samples *= goalFactor
 	}
-	if err := c.sample(ctx, samples, c.transfer(p), row{name: switchCPU, goal: p.cpu}, row{name: "Mbit/s"}); err != nil {
+	take := c.transfer(p)
+	rows := []row{{name: switchCPU, goal: p.cpu}, {name: "Mbit/s"}}
+	if ovs.InKernel() {
+		take = c.timePackets(p)
+		rows = []row{{name: packetTime, goal: p.cpu}}
+	}
+	if err := c.sample(ctx, samples, take, rows...); err != nil {
 		return err
 	}
 	if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {
@@ -115,12 +128,12 @@ func (s *site) readCounters(ctx context.Context, p path) (c counters, err error)
 	}
 	for _, n := range s.nodes {
 		add(&c.tunneled)(packetsSent(n.NS))
-		stats, failure := n.Appctl(ctx, "dpif-netdev/pmd-stats-show")
+		stats, failure := n.Appctl(ctx, "dpctl/show")
 		if failure != nil {
 			return c, failure
 		}
-		add(&c.passes)(numberAfter(stats, "packets received:"))
-		add(&c.passes)(numberAfter(stats, "packet recirculations:"))
+		add(&c.passes)(numberAfter(stats, "lookups: hit:"))
+		add(&c.passes)(numberAfter(stats, " missed:"))
 	}
 	return c, err
 }
@@ -147,7 +160,7 @@ func packetsSent(ns *netns.NS) (float64, error) {
 func (c *comparison) countMegaflows(p path) sampler {
 	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
 		for _, n := range s.nodes {
-			if _, err := n.Appctl(ctx, "revalidator/purge"); err != nil {
+			if err := n.PurgeMegaflows(ctx); err != nil {
 				return nil, err
 			}
 		}

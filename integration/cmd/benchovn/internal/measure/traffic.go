@@ -11,6 +11,7 @@ import (
 
 	"kvnet/integration/cmd/benchovn/internal/backend"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 )
 
@@ -79,9 +80,14 @@ func (s *site) request(ctx context.Context, from backend.Port, to netip.Addr, se
 	if s.ipv6 {
 		to = backend.IPv6(to)
 	}
+	return exchange(ctx, s.guest(from), new(net.Dialer), netip.AddrPortFrom(to, backend.ServicePort), server, write)
+}
+
+// exchange is request from any namespace.
+func exchange(ctx context.Context, from *netns.NS, dialer *net.Dialer, to netip.AddrPort, server string, write payload) error {
 	var conn *net.TCPConn
-	if err := s.guest(from).Do(func() (err error) {
-		conn, err = new(net.Dialer).DialTCP(ctx, s.tcp(), netip.AddrPort{}, netip.AddrPortFrom(to, backend.ServicePort))
+	if err := from.Do(func() (err error) {
+		conn, err = dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, to)
 		return err
 	}); err != nil {
 		return err
