@@ -219,6 +219,15 @@ test-kubernetes: test-apiserver test-kubelets ## Run test-apiserver and test-kub
 test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 	$(GOTEST) -timeout 60m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
 
+# These tests cover most of the Kubernetes code in under five minutes.
+QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
+	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted
+
+.PHONY: test-apiserver-quick
+test-apiserver-quick: root kubernetes build ## Run the part of test-apiserver that .ci/run has
+	$(GOTEST) -timeout 20m -v ./integration/kubernetes -apiserver -run '^Test($(shell echo $(QUICK_APISERVER) | tr ' ' '|'))$$' \
+		-skip 'TestVMsThroughTheSequencesOfKubeVirt/never-ready' $(TESTFLAGS)
+
 .PHONY: kubelets
 kubelets: root deps image
 	@.ci/deps iptables qemu-system-x86_64 ssh sshd tcpdump
@@ -281,15 +290,19 @@ shipped: root deps build
 
 # The longest package comes first. A machine has one processor, so it runs one test at a time.
 SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup
-SHIPPED_TEST      = $(GO) tool gotestsum --hide-summary skipped --raw-command -- env $(GOTEST) -json -exec $(IN_MACHINE) -parallel 1 -timeout 2h
+SHIPPED_TEST      = $(GO) tool gotestsum --hide-summary skipped --raw-command -- env $(GOTEST) -json -exec $(IN_MACHINE) -parallel 1 -timeout 40m
+# Debian's own releases mishandle fragments in userspace, so these run on the image's userspace datapath too.
+FRAGMENT_TESTS   := ^Test(FragmentsStayWithTheirTenantUnlessCheckWarns|ClientsThatStopReadingFreeTheirSlots)$$
 
 .PHONY: test-shipped
 test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch and the kernel datapath
 	OVS_DATAPATH=system $(SHIPPED_TEST) $(SHIPPED_PACKAGES) -short $(TESTFLAGS)
+	OVS_DATAPATH=netdev $(SHIPPED_TEST) ./integration/tenants ./integration/agent -short -run '$(FRAGMENT_TESTS)' $(TESTFLAGS)
 
+# kube-apiserver spins while it starts.
 .PHONY: test-quiet
 test-quiet: shipped kubernetes ## Leave two teams with Services and steady clients alone for a virtual hour
-	OVS_DATAPATH=system $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/kubernetes -apiserver -run '^TestAQuietHour$$' $(TESTFLAGS)
+	OVS_DATAPATH=system CLOCK=preemptive $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/kubernetes -apiserver -run '^TestAQuietHour$$' $(TESTFLAGS)
 
 ##@ Suites for both datapaths (DATAPATH=kernel: on the shipped stack)
 
