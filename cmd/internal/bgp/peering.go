@@ -35,6 +35,8 @@ type peering struct {
 	log        *slog.Logger
 	password   *reread.Value[string] // nil: there is none
 	sessions   atomic.Uint64         // how many have been established
+	// suppliedElsewhere is Host.SuppliedElsewhere.
+	suppliedElsewhere func(context.Context, Supply) bool
 
 	mu      sync.Mutex
 	session *session
@@ -42,7 +44,7 @@ type peering struct {
 }
 
 func newPeering(p peer, c Config, h Host) (*peering, error) {
-	out := &peering{peer: p, config: c, serverName: h.Name, db: h.DB, log: h.Logger.With("peer", p.address)}
+	out := &peering{peer: p, config: c, serverName: h.Name, db: h.DB, log: h.Logger.With("peer", p.address), suppliedElsewhere: h.SuppliedElsewhere}
 	out.resetSession()
 	if p.passwordFile == "" {
 		return out, nil
@@ -122,7 +124,7 @@ func (p *peering) announce(ctx context.Context, s *session) (err error) {
 		return err
 	}
 	speaker, err := startSpeaker(ctx, p.config, p.serverName, s)
-	defer func() { err = errors.Join(err, speaker.stop()) }()
+	defer func() { err = errors.Join(err, speaker.stop(p.handOver(ctx, s))) }()
 	if err != nil {
 		return err
 	}
@@ -136,6 +138,8 @@ func (p *peering) announce(ctx context.Context, s *session) (err error) {
 	if err := speaker.connect(ctx, p.transport, used.source, used.password); err != nil {
 		return err
 	}
+	stale := newStaleRoutes(table, p.config.restartTime)
+	sent := false
 	inspect := time.NewTicker(inspectInterval)
 	defer inspect.Stop()
 	for {
@@ -144,11 +148,18 @@ func (p *peering) announce(ctx context.Context, s *session) (err error) {
 			return nil
 		case <-changes.C():
 			db, changed := changes.Take()
-			if err := speaker.apply(table.update(db.View, changed), db.Revision()); err != nil {
+			if err := speaker.apply(stale.override(table.update(db.View, changed), time.Now()), db.Revision()); err != nil {
 				return err
 			}
 			p.publish(table.count)
 		case <-inspect.C:
+			if err := speaker.apply(stale.expire(time.Now()), 0); err != nil {
+				return err
+			}
+			// GoBGP only queues the routes, so they get one more interval to arrive.
+			sentBefore := sent
+			sent = speaker.hasSentRoutes(ctx)
+			s.setSupplied(sentBefore && sent)
 			switch state := s.get(); {
 			case state.failure == tooManyRoutes:
 				return errors.New(state.cause) // GoBGP does not reconnect after that

@@ -25,6 +25,8 @@ type Host struct {
 	// Confirm returns nil if DB is current, and is the state that the gateways follow. Otherwise it says why not.
 	// It must return within a few seconds, and is never called concurrently.
 	Confirm func(context.Context) error
+	// SuppliedElsewhere reports whether Service.Supplies is true on another server. It is nil if there are none.
+	SuppliedElsewhere func(context.Context, Supply) bool
 }
 
 // Service has the peerings of one server.

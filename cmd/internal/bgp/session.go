@@ -22,6 +22,8 @@ type sessionState struct {
 	// The peer's capabilities, while it is established.
 	gracefulRestart bool
 	families        []model.Family
+	// supplied says that the peer has been sent the routes, and that this server is not about to close the session.
+	supplied bool
 }
 
 func (s sessionState) established() bool { return s.failure == failure{} }
@@ -55,6 +57,17 @@ func (s *session) establish(state sessionState) {
 	s.mu.Unlock()
 	s.onEstablished()
 	s.log.Info("the BGP session is established", "graceful_restart", state.gracefulRestart)
+}
+
+func (s *session) setSupplied(supplied bool) {
+	s.mu.Lock()
+	supplied = supplied && s.state.established()
+	before := s.state.supplied
+	s.state.supplied = supplied
+	s.mu.Unlock()
+	if supplied && !before {
+		s.log.Info("the BGP peer has been sent all routes")
+	}
 }
 
 func (s *session) fail(f failure) {

@@ -177,11 +177,19 @@ func announcement(route model.Route, revision int64) (*apiutil.Path, error) {
 	return p, err
 }
 
-// stop closes the connection without a notification, so that the peer keeps the routes.
-func (s *speaker) stop() error {
+// hasSentRoutes reports whether the session is established, and no longer defers its first update.
+func (s *speaker) hasSentRoutes(ctx context.Context) (sent bool) {
+	err := s.server.ListPeer(ctx, &api.ListPeerRequest{}, func(p *api.Peer) {
+		sent = p.GetState().GetSessionState() == api.PeerState_SESSION_STATE_ESTABLISHED && !p.GetGracefulRestart().GetLocalRestarting()
+	})
+	return err == nil && sent
+}
+
+// stop closes the connection. The peer keeps the routes, unless withdraw sends it a notification.
+func (s *speaker) stop(withdraw bool) error {
 	s.unwatch()
 	s.log.muted.Store(true)
-	err := s.server.StopBgp(context.Background(), &api.StopBgpRequest{AllowGracefulRestart: true})
+	err := s.server.StopBgp(context.Background(), &api.StopBgpRequest{AllowGracefulRestart: !withdraw})
 	s.server.Stop() // ends the goroutines that StopBgp leaves
 	s.serving.Wait()
 	return err

@@ -3,10 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
+	"kvnet/cluster/gossip"
+	"kvnet/cmd/internal/bgp"
 	"kvnet/model/state"
 )
 
@@ -71,4 +74,19 @@ func countGateways(db state.Snapshot, generation uint64) (own, other int) {
 		}
 	}
 	return own, other
+}
+
+// suppliesKind asks another server whether a BGP peer has routes from it. Servers up to v0.6.0 do not know it.
+const suppliesKind = "bgp/supplies"
+
+func (s *server) suppliedElsewhere(ctx context.Context, supply bgp.Supply) bool {
+	return s.anyOtherServer(ctx, suppliesKind, supply)
+}
+
+func (s *server) serveSupplies(_ context.Context, _ gossip.Member, payload []byte) ([]byte, error) {
+	var supply bgp.Supply
+	if err := json.Unmarshal(payload, &supply); err != nil {
+		return nil, fmt.Errorf("read a request about a BGP peer: %w", err)
+	}
+	return json.Marshal(s.bgp.Supplies(supply))
 }

@@ -56,8 +56,13 @@ func (s *server) serveHears(ctx context.Context, _ gossip.Member, payload []byte
 // heardElsewhere reports whether another server hears a switch. It returns true at the
 // first server that does, and false when all have answered or ctx is done.
 func (s *server) heardElsewhere(ctx context.Context, d model.DPID) bool {
+	return s.anyOtherServer(ctx, hearsKind, d)
+}
+
+// anyOtherServer sends a request to all other servers, and reports whether one responds with true.
+func (s *server) anyOtherServer(ctx context.Context, kind string, request any) bool {
 	g := s.node.Gossip()
-	payload, err := json.Marshal(d)
+	payload, err := json.Marshal(request)
 	if g == nil || err != nil {
 		return false
 	}
@@ -71,7 +76,7 @@ func (s *server) heardElsewhere(ctx context.Context, d model.DPID) bool {
 		asked++
 		go func() {
 			heard := false
-			b, err := g.Call(ctx, m.Name, hearsKind, payload)
+			b, err := g.Call(ctx, m.Name, kind, payload)
 			_ = err == nil && json.Unmarshal(b, &heard) == nil // who can't say hears nothing
 			select {
 			case answers <- heard:

@@ -104,11 +104,12 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		Leading:  func() bool { return s.leading.Load() != nil },
 		Handlers: map[string]gossip.Handler{
 			hearsKind: s.serveHears, passedKind: s.servePassed, selfCheckKind: s.serveSelfCheck, addressProbeKind: s.serveAddressProbe,
+			suppliesKind: s.serveSupplies,
 		},
 		AddressHolder: s.addressHolder,
 	})
 	s.gauges = stats.NewGauges(s.db)
-	if s.bgp, err = bgp.New(c.BGP, bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm}); err != nil {
+	if s.bgp, err = bgp.New(c.BGP, bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm, SuppliedElsewhere: s.suppliedElsewhere}); err != nil {
 		return fmt.Errorf("--bgp: %w", err)
 	}
 	registry.MustRegister(collector{s}, s.gauges, s.bgp)
@@ -168,7 +169,20 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 		g.Go(func() error { return s.serveAgents(life) })
 	}
 	g.Go(func() error { s.load.Run(life); return nil })
-	g.Go(func() error { s.bgp.Run(life); return nil })
+	// BGP asks the other servers when it stops, so it does that before this one leaves the cluster.
+	leave := make(chan struct{})
+	g.Go(func() error {
+		announcing, cancel := context.WithCancel(life)
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
+		s.bgp.Run(announcing)
+		select {
+		case <-ctx.Done():
+			close(leave)
+		case <-life.Done():
+		}
+		return nil
+	})
 	g.Go(func() error { return s.followTerm(life) })
 	g.Go(func() error { return s.watchOwnership(life) })
 	g.Go(func() error {
@@ -180,7 +194,7 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 	})
 	g.Go(func() error {
 		defer stop()
-		return s.takePart(life, ctx.Done())
+		return s.takePart(life, leave)
 	})
 	if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err

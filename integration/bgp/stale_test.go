@@ -1,0 +1,84 @@
+package bgp
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/server"
+)
+
+// waitAllSupply waits until the peer has these routes from all servers.
+func (s *site) waitAllSupply(list ...routes) {
+	s.t.Helper()
+	for _, srv := range s.Servers {
+		s.waitLog(srv, "the BGP peer has been sent all routes")
+	}
+	s.expectRoutes("with all servers", list...)
+}
+
+func (s *site) waitLog(srv *server.Server, want string) {
+	s.t.Helper()
+	s.Eventually("the log of "+srv.Name, func() error {
+		text, err := os.ReadFile(srv.LogFile())
+		if err == nil && !strings.Contains(string(text), want) {
+			err = fmt.Errorf("it does not have %q", want)
+		}
+		return err
+	})
+}
+
+func TestAServerThatStopsWithdrawsItsRoutesUnlessItIsTheLast(t *testing.T) {
+	t.Parallel()
+	forEachSuite(t, options{servers: 3, restartTime: "1h"}, func(s *site) {
+		s.addTenants(red, blue)
+		s.waitAllSupply(red.routes(), blue.routes())
+		s.withoutLosingRoutes("a stop of one server", func() { s.must(s.Servers[2].Stop()) })
+		s.remove("router", blue.name())
+		s.expectRoutes("without the deleted router", red.routes())
+
+		s.withoutLosingRoutes("a stop of the others at once", func() {
+			var stops errgroup.Group
+			stops.Go(s.Servers[0].Stop)
+			stops.Go(s.Servers[1].Stop)
+			s.must(stops.Wait())
+			s.startServers(s.Servers...)
+		})
+	})
+}
+
+func TestTheRoutesOfACrashedServerHideNoNewOwner(t *testing.T) {
+	t.Parallel()
+	forEachSuite(t, options{servers: 3, restartTime: "1h"}, func(s *site) {
+		s.addTenants(green)
+		s.waitAllSupply(green.routes())
+		s.must(s.Servers[2].Kill())
+		s.must(s.Server.Write(s.ctx, http.MethodDelete, server.ObjectPath("router", green.name()), nil))
+
+		wide := blue.network()
+		wide.CIDR = "10.64.2.0/23" // with green's prefix
+		s.Create(s.ctx, "network", wide.Body())
+		router := blue.routerFor(blue)
+		delete(router, "routeExternal6")
+		s.Create(s.ctx, "router", router)
+		ip := green.network().Address(11)
+		guest := wide.Guest("heir", "02:00:00:00:02:11", ip.String())
+		s.Create(s.ctx, "port", testbed.PortBody(guest.Name, wide.ID, guest.MAC, ip.String(), "w1"))
+		harness.ServeTCP(s.t, s.PlugVM(s.ctx, "w1", wide.Bridge(), guest).NS, netip.AddrPortFrom(ip, servicePort))
+		// The routers of a gateway share a MAC, so the former next hop works while the peer remembers it.
+		s.must(s.upstream.NS.IP(s.ctx, "neigh", "flush", "dev", "eth0"))
+		s.connect(s.upstream, ip)
+		// Green's IPv6 route shows that the peer still has those of the crashed server.
+		s.expectRoutes("with the new owner", green.routes(), routes{
+			netip.MustParsePrefix(wide.CIDR):            blue.externalIP(),
+			netip.MustParsePrefix(green.network().CIDR): blue.externalIP(),
+		})
+	})
+}
