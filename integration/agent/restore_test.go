@@ -22,6 +22,12 @@ import (
 // backUp returns a function that restores the backup.
 func (s *site) backUp() (restore func()) {
 	s.t.Helper()
+	return s.backUpAndEdit(func() {})
+}
+
+// backUpAndEdit is backUp with a function that changes the restored data before the server starts.
+func (s *site) backUpAndEdit(edit func()) (restore func()) {
+	s.t.Helper()
 	status, backup, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/cluster/backup", nil)
 	if err != nil || status != http.StatusOK {
 		s.t.Fatalf("back up: status %d, %v", status, err)
@@ -36,6 +42,7 @@ func (s *site) backUp() (restore func()) {
 		if out, err := command.CombinedOutput(); err != nil {
 			s.t.Fatalf("restore: %v: %s", err, out)
 		}
+		edit()
 		s.must(s.Server.Start(s.ctx))
 	}
 }

@@ -249,7 +249,7 @@ func (a *agent) checkHost(ctx context.Context) {
 	if settings.ManagementIP.IsValid() {
 		if databaseErr == nil {
 			purgeErr = a.megaflows.purge(ctx, a.guard.Switch)
-			conntrackErr = a.limitZones(ctx, settings.Zones)
+			conntrackErr = a.limitZones(ctx, settings.Zones, settings.Namespaces)
 			databaseErr = stateErr // Open vSwitch needs the files
 		}
 		if databaseErr == nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -9,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
+	"slices"
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
@@ -161,12 +164,32 @@ func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials
 	if err := json.Unmarshal(resp.body, &settings); err != nil {
 		return "", fmt.Errorf("the server's response: %w", err)
 	}
-	if old := a.settings.Load(); old != nil && len(settings.NodeAddresses) == 0 {
-		// An empty store must not open the tunnel filter: the switches still forward.
-		settings.NodeAddresses = old.NodeAddresses
-		settings.TunnelUDPPorts = old.TunnelUDPPorts
+	// Servers up to v0.6.0 do not say that their store is provisional, but an empty one is.
+	if old := a.settings.Load(); old != nil && (settings.Provisional || len(settings.NodeAddresses) == 0) {
+		keepProtections(&settings, old)
 	}
 	a.settings.Store(&settings)
 	a.signalChange()
 	return resp.etag, nil
+}
+
+// keepProtections adds the former tunnel filter and conntrack limits to settings, because the switches still forward by the former rules.
+func keepProtections(s, former *protocol.Settings) {
+	s.NodeAddresses = union(s.NodeAddresses, former.NodeAddresses, netip.Addr.Compare)
+	s.TunnelTCPPorts = union(s.TunnelTCPPorts, former.TunnelTCPPorts, cmp.Compare)
+	s.Zones = union(s.Zones, former.Zones, cmp.Compare)
+	if former.Namespaces != nil { // a rebuilt store numbers the zones differently
+		s.Namespaces = former.Namespaces
+	}
+	// A new store names the standard ports until it has chosen some, and those may be the pod network's.
+	// On a node, the filter also has the ports of the switch.
+	if !s.ManagementIP.IsValid() {
+		s.TunnelUDPPorts = former.TunnelUDPPorts
+	}
+}
+
+func union[T comparable](a, b []T, compare func(T, T) int) []T {
+	all := slices.Concat(a, b)
+	slices.SortFunc(all, compare)
+	return slices.Compact(all)
 }

@@ -63,10 +63,17 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 	want.Egress.Helpers = true
 	want.EgressRouters = []protocol.EgressRouter{{Address: netip.MustParseAddr("169.254.192.10"), Created: 42}}
 
-	a := &agent{state: "testdata/format-1-v0.6.0", log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	a.loadState()
-	if got := a.settings.Load(); !reflect.DeepEqual(got, &want) {
-		t.Errorf("settings %+v, want %+v", got, want)
+	expect := func(dir stateDir) {
+		a := &agent{state: dir, log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+		a.loadState()
+		if got := a.settings.Load(); !reflect.DeepEqual(got, &want) {
+			t.Errorf("%s: settings %+v, want %+v", dir, got, want)
+		}
 	}
+	expect("testdata/format-1-v0.6.0")
+
+	want.Namespaces = map[string]protocol.Namespace{"red": {Zones: want.Zones, EgressRouters: []netip.Addr{want.EgressRouters[0].Address}}}
+	want.Provisional = true
+	expect("testdata/format-1-v0.7.0")
 	testsample.RequireAllFields(t, want)
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"kvnet/cmd/internal/agent/conntrack"
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/internal/externalids"
 )
 
@@ -22,9 +23,15 @@ type conntrackReport struct {
 	series   [][2]string // label values of the metrics
 }
 
+func (r *conntrackReport) addBlocked(namespaces []string) {
+	for _, name := range namespaces {
+		r.problems = append(r.problems, fmt.Sprintf("namespace %s has more entries than the nearly full conntrack table has left, so its new connections fail", name))
+	}
+}
+
 // limitZones holds kvnet's zones to their share in every datapath. It compares with the switch each
 // time, because a restarted ovs-vswitchd has lost its limits.
-func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
+func (a *agent) limitZones(ctx context.Context, zones []uint16, namespaces conntrack.Namespaces) error {
 	var report conntrackReport
 	defer func() { a.replaceConntrackReport(report) }()
 	var limited []uint16
@@ -34,7 +41,10 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 	}
 	if a.c.ZoneLimit.Value == 0 {
 		zones = nil
+		namespaces = nil
 	}
+	a.guard.WatchNamespaces(namespaces)
+	report.addBlocked(a.guard.BlockedNamespaces())
 	former := slices.DeleteFunc(limited, func(zone uint16) bool {
 		_, current := slices.BinarySearch(zones, zone)
 		return current
@@ -57,7 +67,7 @@ func (a *agent) limitZones(ctx context.Context, zones []uint16) error {
 		zones = slices.Concat(zones, slices.Sorted(maps.Keys(busy)))
 	}
 	for _, datapath := range datapaths {
-		if err := a.limitDatapath(ctx, vswitchd, datapath, zones, &report); err != nil {
+		if err := a.limitDatapath(ctx, vswitchd, datapath, zones, namespaces, &report); err != nil {
 			return err
 		}
 		if err := vswitchd.DeleteLimits(ctx, datapath, former); err != nil {
@@ -108,7 +118,7 @@ func (a *agent) zoneUsage(ctx context.Context, vswitchd conntrack.Switch, datapa
 	return vswitchd.Zones(ctx, datapath, zones)
 }
 
-func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, datapath string, zones []uint16, report *conntrackReport) error {
+func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, datapath string, zones []uint16, namespaces conntrack.Namespaces, report *conntrackReport) error {
 	observe := func(zone, subject string, u conntrack.Usage) (percent uint64) {
 		a.metrics.entries.WithLabelValues(datapath, zone).Set(float64(u.Entries))
 		a.metrics.limit.WithLabelValues(datapath, zone).Set(float64(u.Limit))
@@ -134,16 +144,36 @@ func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, da
 	if err != nil {
 		return err
 	}
-	var wrong []uint16
+	var blocked conntrack.Blocked
+	if !conntrack.InKernel(datapath) { // there the Guard does it
+		blocked = namespaces.Block(table, func(n protocol.Namespace) (entries uint32) {
+			for _, zone := range n.Zones {
+				entries += usage[zone].Entries
+			}
+			return entries
+		})
+		report.addBlocked(blocked.Names)
+	}
+	wrong := map[uint32][]uint16{} // by the limit that they need
 	for _, zone := range zones {
 		u := usage[zone]
-		if u.Limit != limit {
-			wrong = append(wrong, zone)
-		} else if u.Entries > 0 {
-			observe(strconv.Itoa(int(zone)), fmt.Sprintf(externalids.FullZone, zone), u)
+		want := limit
+		if blocked.Zones[zone] {
+			want = min(limit, max(u.Entries, 1)) // 0 is no limit
+		}
+		if u.Limit != want {
+			wrong[want] = append(wrong[want], zone)
+		}
+		if u.Entries > 0 {
+			observe(strconv.Itoa(int(zone)), fmt.Sprintf(externalids.FullZone, zone), conntrack.Usage{Entries: u.Entries, Limit: limit})
 		}
 	}
-	return vswitchd.SetLimits(ctx, datapath, wrong, limit)
+	for want, list := range wrong {
+		if err := vswitchd.SetLimits(ctx, datapath, list, want); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // replaceConntrackReport also drops the metrics of zones that are no longer in use.

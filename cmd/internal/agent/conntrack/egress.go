@@ -74,6 +74,8 @@ type egressUsage struct {
 	routers map[ipv4]count
 	flows   map[flow]uint32
 	servers map[endpoint]uint32
+	// blocked are the routers of blocked namespaces.
+	blocked map[ipv4]bool
 }
 
 func newEgressUsage(e Egress) *egressUsage {
@@ -86,6 +88,15 @@ func (u *egressUsage) add(e entry) {
 		u.routers[f.router] = u.routers[f.router].with(e)
 		u.flows[f]++
 		u.servers[f.server]++
+	}
+}
+
+func (u *egressUsage) block(routers []netip.Addr) {
+	u.blocked = map[ipv4]bool{}
+	for _, router := range routers {
+		if router.Is4() {
+			u.blocked[router.As4()] = true
+		}
 	}
 }
 
@@ -110,7 +121,7 @@ func (u *egressUsage) evict(e entry) bool {
 		return false
 	}
 	half := func(share uint32) uint32 { return share / 2 }
-	if e.closed && u.exceeds(f, half) || e.status&statusAssured == 0 && u.exceeds(f, whole) {
+	if e.closed && (u.blocked[f.router] || u.exceeds(f, half)) || e.status&statusAssured == 0 && u.exceeds(f, whole) {
 		u.routers[f.router] = count{all: u.routers[f.router].all - 1}
 		u.flows[f]--
 		u.servers[f.server]--
@@ -121,7 +132,7 @@ func (u *egressUsage) evict(e entry) bool {
 
 func (u *egressUsage) needsEviction() bool {
 	for f := range u.flows {
-		if u.exceeds(f, whole) || u.routers[f.router].closed > 0 && u.exceeds(f, near) {
+		if u.exceeds(f, whole) || u.routers[f.router].closed > 0 && (u.blocked[f.router] || u.exceeds(f, near)) {
 			return true
 		}
 	}
@@ -129,8 +140,11 @@ func (u *egressUsage) needsEviction() bool {
 }
 
 func (u *egressUsage) exhausted() (list []filter.Exhausted) {
+	for router := range u.blocked {
+		list = append(list, filter.Exhausted{Router: router.addr()})
+	}
 	for router, c := range u.routers {
-		if u.share > 0 && c.all >= u.share {
+		if u.share > 0 && c.all >= u.share && !u.blocked[router] {
 			list = append(list, filter.Exhausted{Router: router.addr()})
 		}
 	}

@@ -26,7 +26,7 @@ const (
 // Guard holds zones to a share of the kernel's table. A limit there makes each new connection walk
 // all others of its zone, and does not count closed ones. So a zone has none while it is below its
 // share. Near it, its closed connections are deleted; at it, new ones are refused. It does the same
-// for the routers of the node egress, on both datapaths.
+// for the routers of the node egress, on both datapaths, and for namespaces in a nearly full table.
 type Guard struct {
 	Switch Switch
 
@@ -35,6 +35,9 @@ type Guard struct {
 	changed bool
 	counts  map[uint16]count
 	err     error
+
+	namespaces        Namespaces
+	blockedNamespaces []string
 
 	egress    Egress
 	stale     staleEntries
@@ -55,6 +58,23 @@ func (g *Guard) Watch(datapath string, zones []uint16, share uint32) {
 	defer g.mu.Unlock()
 	g.changed = g.changed || share != g.want.share || !slices.Equal(zones, g.want.zones)
 	g.want = guarded{datapath, slices.Clone(zones), share}
+}
+
+// WatchNamespaces replaces the namespaces, from the next count on.
+func (g *Guard) WatchNamespaces(namespaces Namespaces) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.namespaces = namespaces
+}
+
+// BlockedNamespaces returns those that the last count has blocked.
+func (g *Guard) BlockedNamespaces() []string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(g.blockedNamespaces), func(name string) bool {
+		_, watched := g.namespaces[name] // without zones, nothing is counted any more
+		return !watched
+	})
 }
 
 // WatchEgress replaces the description of the node egress.
@@ -136,6 +156,7 @@ func (g *Guard) Run(ctx context.Context) error {
 		g.mu.Lock()
 		changed := g.changed
 		egress := g.egress
+		namespaces := g.namespaces
 		want, g.changed = g.want, false
 		g.mu.Unlock()
 		if len(want.zones) == 0 && !egress.Address.IsValid() {
@@ -148,7 +169,7 @@ func (g *Guard) Run(ctx context.Context) error {
 
 		began := time.Now()
 		var full bool
-		headroom, full = g.count(ctx, want, egress)
+		headroom, full = g.count(ctx, want, egress, namespaces)
 		pause := 50 * time.Since(began)
 		if full {
 			pause /= 10
@@ -161,16 +182,23 @@ func (g *Guard) Run(ctx context.Context) error {
 
 // count reads the table and acts on it. It returns by how much the table may grow before somebody is near a share,
 // and whether somebody is blocked.
-func (g *Guard) count(ctx context.Context, want guarded, egress Egress) (headroom uint32, full bool) {
+func (g *Guard) count(ctx context.Context, want guarded, egress Egress, namespaces Namespaces) (headroom uint32, full bool) {
 	staleErr := g.deleteStale(egress)
-	usage := newEgressUsage(egress)
-	counts, countErr := countZones(usage.add)
+	found, countErr := takeCensus(egress, namespaces)
+	counts := found.zones
+	g.mu.Lock()
+	g.blockedNamespaces = found.blocked.Names
+	g.mu.Unlock()
+	full = len(found.blocked.Names) > 0
 	headroom = math.MaxUint32
+	if len(namespaces) > 0 && found.table.Limit > 0 {
+		headroom = found.table.headroom()
+	}
 	if egress.Address.IsValid() { // first, because it does not wait for the switch
 		before, failed := g.Exhausted()
-		exhausted, err := usage.enforce(len(before) > 0 || failed != nil)
-		headroom = usage.headroom()
-		full = len(exhausted) > 0
+		exhausted, err := found.egress.enforce(len(before) > 0 || failed != nil)
+		headroom = min(headroom, found.egress.headroom())
+		full = full || len(exhausted) > 0
 		g.mu.Lock()
 		g.exhausted = exhausted
 		g.egressErr = errors.Join(staleErr, countErr, err)
@@ -181,7 +209,7 @@ func (g *Guard) count(ctx context.Context, want guarded, egress Egress) (headroo
 	}
 	err := countErr
 	if err == nil {
-		err = g.enforce(ctx, want, counts)
+		err = g.enforce(ctx, want, counts, found.blocked)
 	} else {
 		counts = nil
 	}
@@ -211,15 +239,15 @@ func (g *Guard) deleteStale(egress Egress) error {
 func near(share uint32) uint32 { return share - share/4 }
 
 // enforce acts on the counts of the zones, and updates them.
-func (g *Guard) enforce(ctx context.Context, want guarded, counts map[uint16]count) error {
-	full := func(zone uint16) bool { return counts[zone].all >= want.share }
+func (g *Guard) enforce(ctx context.Context, want guarded, counts map[uint16]count, namespaces Blocked) error {
+	full := func(zone uint16) bool { return counts[zone].all >= want.share || namespaces.Zones[zone] }
 	var block []uint16
 	crowded := map[uint16]bool{}
 	for _, zone := range want.zones {
 		if full(zone) {
 			block = append(block, zone)
 		}
-		if c := counts[zone]; c.all >= near(want.share) && c.closed > 0 {
+		if c := counts[zone]; (c.all >= near(want.share) || full(zone)) && c.closed > 0 {
 			crowded[zone] = true
 		}
 	}

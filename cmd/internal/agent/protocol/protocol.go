@@ -79,6 +79,17 @@ type Settings struct {
 	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
 	// Zones are the conntrack zones that the node may use, ascending. Servers up to v0.3.0 send those of all nodes.
 	Zones []uint16 `json:"zones,omitempty"`
+	// Namespaces say whose the Zones and EgressRouters are. Servers up to v0.6.0 send none.
+	Namespaces map[string]Namespace `json:"namespaces,omitempty"`
+
+	// Provisional says that no switch has accepted the server's store yet. It may be the wrong one, or partly rebuilt.
+	Provisional bool `json:"provisional,omitempty"`
+}
+
+// Namespace says where a Kubernetes namespace has conntrack entries on a node.
+type Namespace struct {
+	Zones         []uint16     `json:"zones,omitempty"`
+	EgressRouters []netip.Addr `json:"egressRouters,omitempty"`
 }
 
 // EgressRouter is a router on the node egress.

@@ -34,12 +34,16 @@ func (s *Service) watchState(ctx context.Context) {
 	sub, snap := s.c.DB.Subscribe()
 	defer sub.Close()
 	var changes []model.Change
+	provisional := true
 	for {
+		provisional = provisional && !hasOwnSwitch(snap)
 		if snap.Complete() {
 			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
 		}
-		if old := s.shared.Load(); snap.Complete() && (old == nil || slices.ContainsFunc(changes, affectsSettings)) {
-			s.shared.Store(&sharedSettings{s.sharedOf(snap), make(chan struct{})})
+		if old := s.shared.Load(); snap.Complete() && (old == nil || old.Provisional != provisional || slices.ContainsFunc(changes, affectsSettings)) {
+			settings := s.sharedOf(snap)
+			settings.Provisional = provisional
+			s.shared.Store(&sharedSettings{settings, make(chan struct{})})
 			if old != nil {
 				close(old.replaced)
 			}
@@ -56,6 +60,15 @@ func (s *Service) watchState(ctx context.Context) {
 			return
 		}
 	}
+}
+
+func hasOwnSwitch(snap state.Snapshot) bool {
+	for sw := range snap.Switches() {
+		if sw.Connected && !sw.Foreign {
+			return true
+		}
+	}
+	return false
 }
 
 func affectsSettings(c model.Change) bool {
@@ -138,6 +151,7 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 		}
 		settings, zones := withNode(shared.Settings, snap.Node(id.Node)), s.zones.of(id.Node)
 		settings.Zones = zones.zones
+		settings.Namespaces = zones.namespaces
 		if settings.Egress != nil {
 			settings.EgressRouters = zones.egressRouters
 		}

@@ -1,6 +1,8 @@
 package service
 
 import (
+	"maps"
+	"reflect"
 	"slices"
 	"sync"
 
@@ -10,66 +12,115 @@ import (
 	"kvnet/model/state"
 )
 
-// zonesOn returns the conntrack zones that a node may use, ascending. They include those that it is about to use: a migration target
+// zoneOwners has the namespace of each zone, or "" for an object without one.
+type zoneOwners map[uint16]string
+
+func (z zoneOwners) addRouter(zone uint16, namespace string) {
+	if zone == 0 {
+		return
+	}
+	for _, each := range model.RouterZones(zone) {
+		z[each] = namespace
+	}
+}
+
+// zonesOn returns the conntrack zones that a node may use. They include those that it is about to use: a migration target
 // has the networks of the VM before the VM runs there, and a gateway has all routers, because any may fail over to it.
-func zonesOn(db state.View, n *model.Node) (zones []uint16) {
+func zonesOn(db state.View, n *model.Node) zoneOwners {
+	zones := zoneOwners{}
 	if n.IsGateway() {
-		for _, stored := range routerZones.Of(db, struct{}{}) {
-			if zone := stored.ZoneOn(n); zone != 0 {
-				zones = append(zones, model.RouterZones(zone)...)
-			}
+		for _, r := range routerZones.Of(db, struct{}{}) {
+			zones.addRouter(r.Stored.ZoneOn(n), r.Namespace)
 		}
 	}
 	if !n.IsDedicatedGateway() {
 		for _, id := range handlers.NetworksOn(db, n.Hostname) {
-			zones = append(zones, workerZones.Of(db, id)...)
+			maps.Copy(zones, workerZones.Of(db, id))
 		}
 	}
-	slices.Sort(zones)
-	return slices.Compact(zones)
+	return zones
 }
 
-// routerZones are the stored zones of all routers, without the rest of their statuses.
-var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []model.RouterStatus) {
-	for r := range db.RouterStatuses() {
-		if r.Zone != 0 {
-			zones = append(zones, model.RouterStatus{Zone: r.Zone, CombinedZone: r.CombinedZone})
+// routerZone has the stored zones of a router, without the rest of its status.
+type routerZone struct {
+	Stored    model.RouterStatus
+	Namespace string
+}
+
+var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []routerZone) {
+	for st := range db.RouterStatuses() {
+		if st.Zone == 0 {
+			continue
 		}
+		zone := routerZone{Stored: model.RouterStatus{Zone: st.Zone, CombinedZone: st.CombinedZone}}
+		if r := db.Router(st.Name); r != nil {
+			zone.Namespace = r.Origin.Namespace
+		}
+		zones = append(zones, zone)
 	}
 	return zones
 })
 
 // workerZones are those of a worker with a port in a network. It balances load in the zones of the network's routers.
-var workerZones = state.NewFact(func(db state.View, network string) (zones []uint16) {
-	if zone := handlers.ZoneOf(db, network); zone != 0 {
-		zones = append(zones, zone)
+var workerZones = state.NewFact(func(db state.View, network string) zoneOwners {
+	zones := zoneOwners{}
+	n := db.Network(network)
+	if zone := handlers.ZoneOf(db, network); zone != 0 && n != nil {
+		zones[zone] = n.Origin.Namespace
 	}
 	for r := range db.RoutersByInternal(network) {
-		if st := db.RouterStatus(r.Name); st != nil && st.Zone != 0 {
-			zones = append(zones, model.RouterZones(st.Zone)...)
+		if st := db.RouterStatus(r.Name); st != nil {
+			zones.addRouter(st.Zone, r.Origin.Namespace)
 		}
 	}
 	return zones
 })
 
-// egressRoutersOn returns the routers that have entries in the host's own zone. It is never nil.
-func egressRoutersOn(db state.View, n *model.Node) []protocol.EgressRouter {
-	routers := []protocol.EgressRouter{}
+// egressRoutersOn returns the routers that have entries in the host's own zone.
+func egressRoutersOn(db state.View, n *model.Node) (routers []*model.Router) {
 	if !n.HasNodeEgress() {
-		return routers
+		return nil
 	}
 	for name := range db.RoutersByGateway(n.Hostname) {
 		if r := db.Router(name); r != nil && r.External != nil && db.Network(r.External.NetworkID).IsNodeEgress() {
-			routers = append(routers, protocol.EgressRouter{Address: r.SNATIP(), Created: r.Created})
+			routers = append(routers, r)
 		}
 	}
 	return routers
 }
 
-// nodeZones are the zones of one node.
-type nodeZones struct {
+// conntrackUsers are the fields of protocol.Settings that say who has entries on a node.
+type conntrackUsers struct {
 	zones         []uint16
 	egressRouters []protocol.EgressRouter
+	namespaces    map[string]protocol.Namespace
+}
+
+func conntrackUsersOn(db state.View, n *model.Node) conntrackUsers {
+	owners := zonesOn(db, n)
+	u := conntrackUsers{
+		zones:         slices.Sorted(maps.Keys(owners)),
+		egressRouters: []protocol.EgressRouter{}, // nil would say that they are not known
+		namespaces:    map[string]protocol.Namespace{},
+	}
+	for _, zone := range u.zones {
+		namespace := u.namespaces[owners[zone]]
+		namespace.Zones = append(namespace.Zones, zone)
+		u.namespaces[owners[zone]] = namespace
+	}
+	for _, r := range egressRoutersOn(db, n) {
+		u.egressRouters = append(u.egressRouters, protocol.EgressRouter{Address: r.SNATIP(), Created: r.Created})
+		namespace := u.namespaces[r.Origin.Namespace]
+		namespace.EgressRouters = append(namespace.EgressRouters, r.SNATIP())
+		u.namespaces[r.Origin.Namespace] = namespace
+	}
+	delete(u.namespaces, "")
+	return u
+}
+
+// nodeZones are the zones of one node.
+type nodeZones struct {
+	conntrackUsers
 	// replaced is closed when they change. It is nil for a host that is no node.
 	replaced chan struct{}
 }
@@ -95,7 +146,7 @@ func (t *zoneTracker) update(db state.View, changes []model.Change) {
 		if !u.Gone() {
 			t.follower.Run(u, func(db state.View) {
 				if n := db.Node(u.Key); n != nil {
-					t.set(u.Key, zonesOn(db, n), egressRoutersOn(db, n))
+					t.set(u.Key, conntrackUsersOn(db, n))
 				}
 			})
 		} else if db.Node(u.Key) == nil {
@@ -104,11 +155,11 @@ func (t *zoneTracker) update(db state.View, changes []model.Change) {
 	}
 }
 
-func (t *zoneTracker) set(node string, zones []uint16, routers []protocol.EgressRouter) {
+func (t *zoneTracker) set(node string, users conntrackUsers) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if old, ok := t.nodes[node]; ok {
-		if slices.Equal(old.zones, zones) && slices.Equal(old.egressRouters, routers) {
+		if reflect.DeepEqual(old.conntrackUsers, users) {
 			return
 		}
 		close(old.replaced)
@@ -116,7 +167,7 @@ func (t *zoneTracker) set(node string, zones []uint16, routers []protocol.Egress
 	if t.nodes == nil {
 		t.nodes = map[string]nodeZones{}
 	}
-	t.nodes[node] = nodeZones{zones, routers, make(chan struct{})}
+	t.nodes[node] = nodeZones{users, make(chan struct{})}
 }
 
 // remove wakes nobody: the shared settings change with every node.

@@ -1,9 +1,11 @@
 package service
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 
+	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -72,4 +74,29 @@ func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
 	both := slices.Concat(model.RouterZones(8192), ofWorker, []uint16{zone + 1})
 	slices.Sort(both)
 	step("a worker becomes a gateway too", map[string][]uint16{"w2": both}, combined)
+}
+
+func TestZonesBelongToTheNamespaceOfTheirNetworkOrRouter(t *testing.T) {
+	in := func(namespace string) model.Written { return model.Written{Origin: model.Origin{Namespace: namespace}} }
+	worker := &model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: model.DeviceID(model.DPID(1).String())}
+	gateway := &model.Node{Hostname: "gw1", Type: model.NodeGateway}
+	db := state.New()
+	if err := db.Replace(1, []model.Object{
+		worker, gateway,
+		&model.Network{Written: in("red"), ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.NetworkStatus{ID: "n", Zone: model.ZoneNetworks},
+		&model.Port{MAC: model.MAC{2}, NetworkID: "n", DeviceID: worker.IntegrationBridge},
+		&model.Router{Written: in("red"), Name: "r", Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Zone: 1},
+		&model.Router{Written: in("blue"), Name: "b"}, &model.RouterStatus{Name: "b", Zone: 2},
+		&model.Router{Name: "rest"}, &model.RouterStatus{Name: "rest", Zone: 3},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for n, want := range map[*model.Node]map[string]protocol.Namespace{
+		worker:  {"red": {Zones: append(model.RouterZones(1), model.ZoneNetworks)}},
+		gateway: {"red": {Zones: model.RouterZones(1)}, "blue": {Zones: model.RouterZones(2)}},
+	} {
+		if got := conntrackUsersOn(db.Snapshot().View, n).namespaces; !reflect.DeepEqual(got, want) {
+			t.Errorf("%s has %v, want %v", n.Hostname, got, want)
+		}
+	}
 }
