@@ -91,7 +91,7 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	if h := b.host; h != nil && (h.SharedUplink || h.Managed && h.Settled) { // else what is stored stays
 		next.SharedUplink = h.SharedUplink
 	}
-	if h := b.host; h != nil && h.Managed && (len(h.MACs) > 0 || h.Settled) {
+	if h := b.host; h != nil && (h.Managed || h.LockedOut) && (len(h.MACs) > 0 || h.Settled) {
 		next.HostMACs = h.MACs
 	}
 	if h := b.host; h != nil && h.Datapath != "" {

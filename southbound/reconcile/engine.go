@@ -132,6 +132,12 @@ func New(c Config) *Engine {
 // Planned reports whether the engine has computed the rules of the whole state once.
 func (e *Engine) Planned() bool { return e.progress.Load() != nil }
 
+// HasPlanned reports whether the rules that switches get follow a revision of the store, or a later one.
+func (e *Engine) HasPlanned(revision int64) bool {
+	p := e.progress.Load()
+	return p != nil && p.revision >= revision
+}
+
 // Run works until ctx ends. It may be called once.
 func (e *Engine) Run(ctx context.Context) error {
 	now := make(chan struct{})

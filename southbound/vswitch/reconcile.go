@@ -35,6 +35,9 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	h.EgressFault = v.egressFault()
 	h.TunnelPorts = model.TunnelPorts{VXLAN: udpPort("vxlan", v.interfaces["vxlan"]), Geneve: udpPort("geneve", v.interfaces["geneve"])}
 	h.LockedOut = standing == fenceLost || standing == fenceForeign
+	if wanted.revision == 0 || h.LockedOut {
+		readAttachedUplinks(&h, v)
+	}
 	if standing == fenceForeign && len(wanted.bridges) > 0 {
 		k.publish(h)
 		return adoptionInterval, k.adoptHost(ctx, s, v.root)

@@ -50,6 +50,28 @@ func resolveUplinks(h *Host, m marker, v *view, want []bridges.Bridge) ([]bridge
 	return append(out, r.hostBridges...), r.problems
 }
 
+// readAttachedUplinks notes in h what the uplinks that any kvnet has attached say of the host. It is for a host whose
+// uplinks cannot be resolved yet, because its switch may get rules as soon as its interfaces are known.
+func readAttachedUplinks(h *Host, v *view) {
+	r := &uplinkResolver{view: v}
+	for bridge := range v.bridges {
+		if v.contains(bridge, uplinks.Patch(bridge).Outer) {
+			r.hostBridges = append(r.hostBridges, bridges.Bridge{Name: bridge})
+			r.shared = true
+		}
+	}
+	for port := range v.ports {
+		r.shared = r.shared || uplinks.IsVeth(port)
+	}
+	for intf, report := range v.uplinkReports() {
+		hasUplink := func(bridge *ovsdb.Record) bool { return v.contains(name(bridge), intf) }
+		r.shared = r.shared || report.Shared && v.exists(intf) || slices.ContainsFunc(v.addressedBridges(), hasUplink)
+	}
+	slices.SortFunc(r.hostBridges, func(a, b bridges.Bridge) int { return strings.Compare(a.Name, b.Name) })
+	h.SharedUplink = r.shared
+	h.MACs = r.hostMACs()
+}
+
 // maxHostMACs bounds the rules that one host can cause on the others.
 const maxHostMACs = 16
 

@@ -27,6 +27,7 @@ import (
 type leading struct {
 	term       store.Term
 	engine     *reconcile.Engine
+	gate       *hostGate
 	kubernetes *kubernetes.Watcher
 
 	addressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
@@ -99,7 +100,9 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		DefaultLoadBalancer: s.c.DefaultLoadBalancer,
 		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 
-	s.leading.Store(&leading{t, engine, watcher, services.AddressHolder})
+	gate := newHostGate(s, engine)
+	defer gate.close()
+	s.leading.Store(&leading{t, engine, gate, watcher, services.AddressHolder})
 	defer s.leading.Store(nil)
 	s.askMaster(t)
 	defer s.askSlave(t, true)
@@ -196,13 +199,13 @@ type events struct{ s *server }
 
 func (e events) MasterUp(x *openflow.Session) {
 	if l := e.s.leading.Load(); l != nil {
-		l.engine.MasterUp(x)
+		l.gate.masterUp(x)
 	}
 }
 
 func (e events) SessionDown(x *openflow.Session, err error) {
 	if l := e.s.leading.Load(); l != nil {
-		l.engine.SessionDown(x, err)
+		l.gate.sessionDown(x, err)
 	}
 }
 

@@ -85,7 +85,7 @@ func (s *server) atNode(d model.DPID, address netip.Addr) bool {
 	if n == nil { // a network's own bridge
 		n = db.Node(handlers.Bridges(db.View)[d].Node)
 	}
-	return n != nil && address.IsValid() && (n.ManagementIP.Unmap() == address || n.DataIP.Unmap() == address)
+	return n != nil && connectsFrom(address, n)
 }
 
 // ownsHost is hosts.Config.Adopted.

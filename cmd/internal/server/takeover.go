@@ -32,7 +32,7 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		}
 	}
 	hosts, warnings := a.s.lockedHosts(ctx, r.Switch)
-	out.Warnings = slices.Concat(warnings, a.s.missingNodes())
+	out.Warnings = slices.Concat(warnings, a.s.missingNodes(), a.s.unreadHosts())
 	for _, h := range hosts {
 		out.Hosts = append(out.Hosts, h.node.Hostname)
 	}

@@ -1,0 +1,188 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"kvnet/internal/pause"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	"kvnet/southbound/openflow"
+	"kvnet/southbound/reconcile"
+)
+
+const (
+	// gateTimeout is longer than a bridge waits between two connections.
+	gateTimeout  = 10 * time.Second
+	gateInterval = 20 * time.Millisecond
+)
+
+// hostGate passes sessions on to the engine of one term. Port bindings and the protection of a shared uplink come from a
+// host's OVSDB, which a rebuilt or restored store may not have read. A host that has such rules keeps all its rules until then.
+// Other hosts do not wait, because kvnet may never reach their OVSDB.
+type hostGate struct {
+	s       *server
+	engine  *reconcile.Engine
+	waiting sync.WaitGroup
+
+	mu sync.Mutex
+	// held ends the wait of each session. It is nil after close.
+	held map[*openflow.Session]context.CancelFunc
+}
+
+func newHostGate(s *server, engine *reconcile.Engine) *hostGate {
+	return &hostGate{s: s, engine: engine, held: map[*openflow.Session]context.CancelFunc{}}
+}
+
+func (g *hostGate) close() {
+	g.mu.Lock()
+	for _, cancel := range g.held {
+		cancel()
+	}
+	g.held = nil
+	g.mu.Unlock()
+	g.waiting.Wait()
+}
+
+func (g *hostGate) masterUp(x *openflow.Session) {
+	db := g.s.db.Snapshot()
+	n := nodeOfSession(db, x)
+	// A node that has yet to come up may have been read so recently that the engine does not know.
+	if !g.s.readsHost(n) || wasRead(db, n) && db.NodeState(n.Hostname) != model.NodeInit {
+		g.engine.MasterUp(x)
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.held == nil || g.held[x] != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	g.held[x] = cancel
+	g.waiting.Go(func() {
+		defer cancel()
+		g.wait(ctx, n, x)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if ctx.Err() == nil {
+			delete(g.held, x)
+			g.engine.MasterUp(x)
+		}
+	})
+}
+
+func (g *hostGate) sessionDown(x *openflow.Session, err error) {
+	g.mu.Lock()
+	if cancel := g.held[x]; cancel != nil {
+		cancel()
+		delete(g.held, x)
+	}
+	g.mu.Unlock()
+	g.engine.SessionDown(x, err)
+}
+
+// wait returns when a switch of a node may be programmed, or ctx ends.
+func (g *hostGate) wait(ctx context.Context, n *model.Node, x *openflow.Session) {
+	known := func(db state.Snapshot) bool { return !g.s.readsHost(db.Node(n.Hostname)) || wasRead(db, n) }
+	// A host's bridges must change together, and br-int has most of the rules in question. It may never connect.
+	brief, cancel := context.WithTimeout(ctx, gateTimeout)
+	defer cancel()
+	_ = g.s.db.Wait(brief, func(db state.Snapshot) bool { return known(db) || g.s.of.Session(n.IntegrationDPID()) != nil })
+
+	for ctx.Err() == nil && !known(g.s.db.Snapshot()) {
+		switch protected, err := g.isProtected(ctx, n, x); {
+		case err != nil:
+			g.s.log.Debug("cannot read the rules of a host; retrying", "node", n.Hostname, "error", err)
+			pause.For(ctx, time.Second)
+		case protected:
+			g.s.log.Warn("the switch keeps its rules until its host's OVSDB has been read", "switch", x.DPID(), "node", n.Hostname)
+			_ = g.s.db.Wait(ctx, known) // it fails only with ctx
+		default:
+			return
+		}
+	}
+	if st := g.s.db.Snapshot().NodeStatus(n.Hostname); st != nil {
+		for ctx.Err() == nil && !g.engine.HasPlanned(st.Modified) {
+			pause.For(ctx, gateInterval)
+		}
+	}
+}
+
+// isProtected reports whether a switch, or another of its node, has rules that need the host's OVSDB.
+// A node may have hundreds of per-network bridges, so those do not read each other.
+func (g *hostGate) isProtected(ctx context.Context, n *model.Node, x *openflow.Session) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
+	defer cancel()
+	perNetwork := !slices.Contains(state.NodeBridges(n), x.DPID())
+	for _, other := range g.s.of.Sessions() {
+		if other != x && other.DPID() != n.IntegrationDPID() && (perNetwork || !connectsFrom(remoteIP(other), n)) {
+			continue
+		}
+		for _, table := range []uint8{flow.TableClassify, flow.TableServices} {
+			rules, err := other.Flows(ctx, openflow.FlowQuery{Table: table, Cookie: flow.CookieMark, Mask: flow.CookieMask})
+			if err != nil {
+				return false, err
+			}
+			if slices.ContainsFunc(rules, needsOVSDB) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// needsOVSDB recognises the rule that binds an interface to a port, and one of those that protect a shared uplink.
+func needsOVSDB(e openflow.FlowEntry) bool {
+	const ethType8021AD = 0x88a8
+	if e.Table == flow.TableClassify {
+		return e.Rule.Match.InPort != flow.Port{} && e.Rule.Goto == flow.TablePortSecurity
+	}
+	return e.Rule.Match.EthType == ethType8021AD
+}
+
+// readsHost reports whether the rules of a node's VMs follow its OVSDB. The node may be nil.
+func (s *server) readsHost(n *model.Node) bool { return s.c.ManageBridges && n != nil && n.RunsVMs() }
+
+func wasRead(db state.Snapshot, n *model.Node) bool {
+	st := db.NodeStatus(n.Hostname)
+	return st != nil && st.InterfacesKnown
+}
+
+// unreadHosts warns of the hosts that an adoption cannot complete.
+func (s *server) unreadHosts() (warnings []string) {
+	db := s.db.Snapshot()
+	for n := range db.Nodes() {
+		if s.readsHost(n) && !wasRead(db, n) {
+			warnings = append(warnings, fmt.Sprintf("the OVSDB of node %s has not been read; if it has bound ports or a shared uplink, it keeps its rules until then", n.Hostname))
+		}
+	}
+	return warnings
+}
+
+// nodeOfSession finds the node of a per-network bridge by its address, because the store may not know that bridge yet.
+func nodeOfSession(db state.Snapshot, x *openflow.Session) *model.Node {
+	if n := db.NodeByBridge(x.DPID()); n != nil {
+		return n
+	}
+	ip := remoteIP(x)
+	for n := range db.Nodes() {
+		if connectsFrom(ip, n) {
+			return n
+		}
+	}
+	return nil
+}
+
+func remoteIP(x *openflow.Session) netip.Addr {
+	address, _ := netip.ParseAddrPort(x.RemoteAddr()) // a Unix socket has none
+	return address.Addr().Unmap()
+}
+
+func connectsFrom(ip netip.Addr, n *model.Node) bool {
+	return ip.IsValid() && (n.ManagementIP.Unmap() == ip || n.DataIP.Unmap() == ip)
+}
