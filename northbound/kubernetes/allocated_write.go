@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -113,16 +114,26 @@ func (v *views) annotate(ctx context.Context, o *object, record team.Allocated) 
 	switch {
 	case err == nil || apierrors.IsConflict(err) || apierrors.IsNotFound(err):
 		return nil // the informer brings what has changed
-	case apierrors.IsForbidden(err):
+	case apierrors.IsForbidden(err) && strings.Contains(err.Error(), "cannot patch resource"): // by RBAC, and not by admission
 		v.forbiddenWarning.Do(warn)
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		maps.DeleteFunc(v.forbidden, func(_ string, at time.Time) bool { return time.Since(at) > forbiddenPause })
 		v.forbidden[o.Namespace] = time.Now()
+	case errors.As(err, new(*apierrors.StatusError)):
+		return &refusal{o, transient{notRecorded(err)}}
 	case ctx.Err() == nil:
 		v.warning.Do(warn)
 	}
 	return errViewPending
+}
+
+// codeNotRecorded is the reason of the event about an annotation that the API server refuses.
+const codeNotRecorded model.ProblemCode = "AllocationNotRecorded"
+
+func notRecorded(err error) *model.Problem {
+	return model.Problemf(codeNotRecorded, model.Ref{}, "kvnet cannot write the annotation %s, so a restore of Kubernetes would change its addresses. "+
+		"If a webhook changes or refuses the write, update the object once yourself, or exempt kvnet's service account from that webhook: %v", team.AllocatedAnnotation, err)
 }
 
 func (v *views) isForbidden(namespace string) bool {

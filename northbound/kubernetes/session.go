@@ -435,7 +435,7 @@ func (s *session) refused() (out []Refused) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for x, why := range s.said {
-		out = append(out, Refused{Object: x.String(), Reason: why.text, Edit: why.edit})
+		out = append(out, Refused{Object: x.String(), Reason: why.text, Warning: x.kind == allocatedKind, Edit: why.edit})
 	}
 	slices.SortFunc(out, func(a, b Refused) int {
 		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Reason, b.Reason))

@@ -1,4 +1,4 @@
-{{- /* RBAC cannot limit a patch to one annotation. */ -}}
+{{- /* RBAC cannot limit a patch to one annotation. The policy also sees what the webhooks of KubeVirt and KubeMacPool add to it. */ -}}
 {{- if .Values.admissionPolicy.enabled }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -19,13 +19,26 @@ spec:
   variables:
   - {name: after, expression: "object.metadata.?annotations.orValue({})"}
   - {name: before, expression: "oldObject.metadata.?annotations.orValue({})"}
+  - {name: isVM, expression: "request.resource.resource == 'virtualmachines'"}
+  - {name: writable, expression: "['kvnet.io/allocated'] + (variables.isVM ? ['kubemacpool.io/transaction-timestamp'] : [])"}
+  - {name: spec, expression: "dyn(object).spec"}
+  - {name: oldSpec, expression: "dyn(oldObject).spec"}
+  - {name: volumes, expression: "variables.spec.?dataVolumeTemplates.orValue([])"}
+  - {name: oldVolumes, expression: "variables.oldSpec.?dataVolumeTemplates.orValue([])"}
+  - name: onlyEncodedAgain
+    expression: >-
+      {{ include "kvnet.equalExcept" (list "variables.spec" "variables.oldSpec" "key in ['template', 'dataVolumeTemplates']") }} &&
+      {{ include "kvnet.equalTemplates" (list "variables.spec.template" "variables.oldSpec.template") }} &&
+      variables.volumes.map(v, v.metadata.name) == variables.oldVolumes.map(v, v.metadata.name) &&
+      variables.volumes.all(v, variables.oldVolumes.all(old, v.metadata.name != old.metadata.name || {{ include "kvnet.equalTemplates" (list "v" "old") }}))
   validations:
   - expression: >-
-      {{- range list "?spec" "?status" "metadata.?labels" "metadata.?finalizers" "metadata.?ownerReferences" "metadata.?generateName" }}
+      (dyn(object).?spec == dyn(oldObject).?spec || variables.isVM && variables.onlyEncodedAgain) &&
+      {{- range list "?status" "metadata.?labels" "metadata.?finalizers" "metadata.?ownerReferences" "metadata.?generateName" }}
       dyn(object).{{ . }} == dyn(oldObject).{{ . }} &&
       {{- end }}
       variables.before.all(key, key in variables.after) &&
-      variables.after.all(key, key == 'kvnet.io/allocated' || key in variables.before && variables.before[key] == variables.after[key])
+      variables.after.all(key, key in variables.writable || key in variables.before && variables.before[key] == variables.after[key])
     message: kvnet may change only the annotation kvnet.io/allocated
 ---
 apiVersion: admissionregistration.k8s.io/v1
