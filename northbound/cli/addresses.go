@@ -135,6 +135,9 @@ func addressesOf(n *model.Network, used map[netip.Addr][]string) (out []address)
 	var free netipx.IPSetBuilder
 	free.AddRange(netipx.IPRangeFrom(decide.PoolRange(n)))
 	free.AddRange(netipx.IPRangeFrom(n.FloatingPool.Start, n.FloatingPool.End))
+	for _, ip := range n.DNSes {
+		free.Remove(ip)
+	}
 	for ip, users := range used {
 		free.Remove(ip)
 		out = append(out, address{Network: n.ID, First: ip, Last: ip, UsedBy: users})

@@ -352,6 +352,9 @@ func (m *mirror) noteObstacles(r *portRequest, p *model.Port) {
 	if why := effect.DeclinedAddress(db.View, cmp.Or(db.Port(p.MAC), p)); why != "" {
 		r.note("%s", why)
 	}
+	if w := team.DNSServerWarning(db.View, r.vm.Namespace, team.Claim{Network: p.NetworkID, Address: p.IP}); w != "" && r.attachment.confined {
+		r.note("%s", w)
+	}
 	for _, id := range readiness.MissingGroups(db, p) {
 		r.notes = append(r.notes, transient{fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))})
 	}

@@ -111,6 +111,9 @@ func (t Translator) Translate(o *Object) Result {
 		if err := model.CheckLimits(t.DB.Get(key.Kind, key.ID), r.Objects[key]); err != nil {
 			return Result{Keep: true, Problems: []*model.Problem{problem(model.CodeInvalid, "%v", inSpecTerms(err))}}
 		}
+		if w := DNSServerWarning(t.DB, o.Namespace, ClaimOf(r.Objects[key])); w != "" {
+			r.warn("%s", w)
+		}
 	}
 	for _, objects := range []map[Key]model.Object{r.Objects, r.Fallbacks} {
 		for _, x := range objects {

@@ -1,0 +1,17 @@
+package team
+
+import (
+	"fmt"
+	"slices"
+
+	"kvnet/model/state"
+)
+
+// DNSServerWarning is for an object of a namespace whose address is a DNS server of somebody else's network. Otherwise it is empty.
+func DNSServerWarning(db state.View, namespace string, c Claim) string {
+	n := db.Network(c.Network)
+	if n == nil || n.Origin.Namespace == namespace || !slices.Contains(n.DNSes, c.Address) {
+		return ""
+	}
+	return fmt.Sprintf("its address %s is a DNS server of network %s: unless it is that server, request another address", c.Address, n.ID)
+}
