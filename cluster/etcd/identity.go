@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/google/renameio/v2"
 )
@@ -30,6 +31,8 @@ type Identity struct {
 	// Epoch the least that the epoch has to become; see Server.Bind.
 	Previous string `json:"previous,omitempty"`
 	Epoch    uint32 `json:"epoch,omitempty"`
+	// BackupTime is when that data was current. It is zero after a recovery, whose member may have been behind.
+	BackupTime time.Time `json:"backupTime,omitzero"`
 }
 
 const identitySchema = 1
@@ -170,6 +173,7 @@ func (e *Server) Bind(stored string, adopt func(Identity) error) error {
 			return err
 		}
 		id.Previous, id.Epoch = "", 0
+		id.BackupTime = time.Time{}
 	case id.Cluster.ID != stored:
 		return fmt.Errorf("%w: the members belong to cluster %s, but this server expects %s", ErrOtherCluster, stored, id.Cluster.ID)
 	case id.Started && id.Name == e.c.Name:

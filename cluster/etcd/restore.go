@@ -91,6 +91,7 @@ func Restore(ctx context.Context, r io.Reader, c RestoreConfig, firstEpoch Epoch
 		return out, errors.Join(err, os.RemoveAll(path))
 	}
 	id := newIdentity(c.Name, plan, out.Backup, firstEpoch)
+	id.BackupTime = out.Backup.Time
 	if err := unpack(file, path, c, id); err != nil {
 		return out, errors.Join(err, os.RemoveAll(path))
 	}

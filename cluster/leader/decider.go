@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"net/netip"
 	"reflect"
 	"slices"
 	"time"
@@ -56,6 +57,9 @@ type DeciderConfig struct {
 	// OtherPorts adds to the stored connections of a router whose port SNAT has changed what has
 	// been heard of them since. A router that moves needs it. Nil: there is nothing to add.
 	OtherPorts func(router string, stored []model.OtherPort) []model.OtherPort
+	// RouteReserved is decide.PrefixClaims.Reserved, and RoutesReleased receives when it may have become false. Both may be nil.
+	RouteReserved  func(*model.Router, netip.Prefix) bool
+	RoutesReleased <-chan struct{}
 	// Grace is how long a new leader waits for a bridge to connect before it treats the
 	// bridge as lost, unless its node is known to serve. Default: 10 s.
 	Grace time.Duration
@@ -217,6 +221,9 @@ func (d *Decider) Run(ctx context.Context) error {
 					d.networks[st.ID] = struct{}{}
 				}
 			}
+		case <-d.c.RoutesReleased:
+			refresh()
+			d.markEach(snap.RoutersWithRouteExternal())
 		case <-retry.C:
 		case <-settled.C:
 		}
@@ -497,6 +504,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			d.routers[gateways.Leaving] = struct{}{}
 		}
 		prefixes := decide.NewPrefixClaims(snap.View)
+		prefixes.Reserved = d.c.RouteReserved
 		for _, name := range byAge(snap, model.KindRouter, d.routers) {
 			ds = d.add(ds, snap, model.KindRouterStatus, name, func() model.Object {
 				r := snap.Router(name)

@@ -52,6 +52,8 @@ type Allocation struct {
 	Granted func(namespace string) bool
 	// Avoid reports whether a free address or prefix of a network should be allocated last. It may be nil.
 	Avoid func(network string, value netip.Prefix) bool
+	// Reserved reports whether one must not be allocated at all. It may be nil.
+	Reserved func(network string, value netip.Prefix) bool
 	// Restoring says that the object has had the values that it asks for, so they may have left their pool since.
 	Restoring bool
 }
@@ -61,8 +63,15 @@ const maxAvoided = 1024
 
 func (a Allocation) grants(namespace string) bool { return a.Granted == nil || a.Granted(namespace) }
 
-// choose returns the first value from next that is not to be avoided, or else the very first. next returns each value once.
-func (a Allocation) choose(network string, next func() (netip.Prefix, bool)) (netip.Prefix, bool) {
+// choose returns the first unreserved value that is not to be avoided, or else the very first. free returns each value once.
+func (a Allocation) choose(network string, free func() (netip.Prefix, bool)) (netip.Prefix, bool) {
+	next := func() (netip.Prefix, bool) {
+		for {
+			if value, ok := free(); !ok || a.Reserved == nil || !a.Reserved(network, value) {
+				return value, ok
+			}
+		}
+	}
 	first, ok := next()
 	value := first
 	for i := 0; ok && a.Avoid != nil && i < maxAvoided; i++ {
@@ -259,6 +268,11 @@ func freePrefix(db state.View, n *model.Network, a Allocation) (netip.Prefix, er
 	if provider == nil {
 		return netip.Prefix{}, &AllocationError{Network: n.CIDR6From, Reason: fmt.Sprintf("network %s does not exist", n.CIDR6From)}
 	}
+	if a.Restoring && n.CIDR6.IsValid() && !slices.ContainsFunc(slices.Collect(db.NetworksByCIDR6(n.CIDR6)), func(other *model.Network) bool {
+		return other.CIDR6From != "" || other.Origin.Namespace == ""
+	}) {
+		return n.CIDR6, nil // what a backup routes, or a team has written, does not count against a grant
+	}
 	var used, routable []netip.Prefix
 	for other := range db.Networks() {
 		if !other.CIDR6.IsValid() || other.ID == n.ID {
@@ -346,6 +360,7 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		}
 		return netip.Addr{}, refuse(true, "all addresses in %s, are in use", name)
 	case a.Restoring && decide.Usable(n, requested):
+	case a.Restoring && obj.Kind() == model.KindFloatingIP && !n.Prefix().Contains(requested): // it has left the floatingPool
 	case floating && n.FloatingPool.Contains(requested):
 	case !decide.InPool(n, requested):
 		return netip.Addr{}, refuse(false, "address %s is outside %s", requested, name)

@@ -13,6 +13,7 @@
 //	                                         a FLAT (id 0) or VLAN network has that subnet
 //	/kvnet/v1/ref/segment/<id>/<who>         a tunnel network has that segment id
 //	/kvnet/v1/ref/mac/<mac>/<who>            a router has that MAC
+//	/kvnet/v1/note/<name>                    what a leader leaves for its successors
 //	/kvnet/v1/fence/<server>                 written to end its unanswered writes
 //	/kvnet/v1/leader                         the term that is in force
 //	/kvnet/v1/meta                           cluster id, time of creation, epoch

@@ -94,6 +94,9 @@ func (s *Store) adoptMeta(ctx context.Context, id Identity) error {
 		}
 		m.FirstID, m.ClusterID = cmp.Or(m.FirstID, m.ClusterID), id.Cluster.ID
 		p := s.newPlan()
+		if err := p.note(FreshnessNote, Freshness{Restored: true, BackupTime: id.BackupTime}); err != nil {
+			return err
+		}
 		if err := s.putEpoch(ctx, p, m, modified, max(id.Epoch, nextEpoch(m.Epoch, time.Unix(0, 0)))); err != nil {
 			return err
 		}

@@ -222,7 +222,7 @@ spec:
               floatingPool:
                 description: |-
                   For an external network: a range outside cidr, from which new FloatingIPs and Services get their addresses instead of pool.
-                  The upstream router needs a route for each, as from BGP. An address that leaves the range is replaced.
+                  The upstream router needs a route for each, as from BGP. An address that leaves the range stays with its object, but carries no traffic.
                 properties:
                   end:
                     description: The last address.

@@ -108,6 +108,9 @@ func whyNotClaimable(db state.View, r *model.Router, n *model.Network) string {
 
 // PrefixClaims decides which prefixes routers route. One value serves all routers that are decided on one snapshot.
 type PrefixClaims struct {
+	// Reserved reports whether a router must not begin to route a prefix, although no other does. It may be nil.
+	Reserved func(*model.Router, netip.Prefix) bool
+
 	db     state.View
 	claims map[string][]prefixClaim // those made here, by ipam.PrefixKeys
 }
@@ -119,7 +122,11 @@ type prefixClaim struct {
 
 // NewPrefixClaims starts from the stored statuses.
 func NewPrefixClaims(db state.View) *PrefixClaims {
-	return &PrefixClaims{db.In(model.IPv4), map[string][]prefixClaim{}}
+	return &PrefixClaims{db: db.In(model.IPv4), claims: map[string][]prefixClaim{}}
+}
+
+func (c *PrefixClaims) isReserved(r *model.Router, p netip.Prefix) bool {
+	return c.Reserved != nil && c.Reserved(r, p)
 }
 
 func (c *PrefixClaims) add(r *model.Router, p netip.Prefix) {
@@ -176,7 +183,7 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	}
 	var wanted []netip.Prefix
 	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil && whyNotClaimable(db, r, n) == "" && c.holder(r, n.Prefix()).router == nil {
+		if n := db.Network(id); n != nil && whyNotClaimable(db, r, n) == "" && c.holder(r, n.Prefix()).router == nil && !c.isReserved(r, n.Prefix()) {
 			wanted = append(wanted, n.Prefix())
 		}
 	}

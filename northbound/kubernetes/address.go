@@ -105,7 +105,7 @@ func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
 	if rival, ok := decide.AddressRival(db, r.holder(next.IP, ipam.Port), r.owns); ok {
 		return fmt.Errorf("its address %s is %s", next.IP, r.describe(db, rival))
 	}
-	if err := m.teams.checkRequest(r.vm, team.Claim{Network: next.NetworkID, Address: next.IP}); err != nil {
+	if err := m.teams.checkRequest(r.vm, team.Claim{Network: next.NetworkID, Address: next.IP}); err != nil && !r.restoring {
 		return err
 	}
 	if n == nil || !r.attachment.confined {
@@ -114,7 +114,8 @@ func (m *mirror) checkAddress(r *portRequest, next *model.Port) error {
 	if n.ExternalIPv4 && !decide.Usable(n, next.IP) {
 		return fmt.Errorf("its address %s is not a host address of network %s (%s), or is its gateway", next.IP, n.ID, n.Prefix())
 	}
-	anywhere := (r.restoring || n.ExternalIPv4) && decide.Usable(n, next.IP)
+	held := m.teams.reservations.Held(string(r.vm.UID), team.Claim{Network: n.ID, Address: next.IP})
+	anywhere := (r.restoring || held || n.ExternalIPv4) && decide.Usable(n, next.IP)
 	if !anywhere && !decide.InPool(n, next.IP) {
 		return fmt.Errorf("its address %s is outside of the pool of network %s, which does not belong to this namespace", next.IP, n.ID)
 	}

@@ -15,6 +15,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/reservation"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -26,7 +27,7 @@ const reasonValueChanged = "AllocationChanged"
 var errStrongerClaim = errors.New("it belongs to another object")
 
 // returnPeriod is how long a network that is created again keeps its addresses from the requests of others.
-const returnPeriod = time.Minute
+const returnPeriod = reservation.Period
 
 // reportLost writes the event about a former value that an object does not get.
 func (m *mirror) reportLost(o *object, value string, why error) {
@@ -103,7 +104,7 @@ const (
 
 func (t *teams) rank(o *object, c team.Claim) claimRank {
 	switch {
-	case t.history.hasHeld(o, c):
+	case t.history.hasHeld(o, c), t.reservations.Held(string(o.UID), c):
 		return seenHeld
 	case o.allocated.Namespace == o.Namespace:
 		return fromAnnotation
@@ -122,6 +123,9 @@ func (t *teams) claimants(c team.Claim) (out []*object) {
 
 // isOutranked reports whether an object must leave a value to another one.
 func (t *teams) isOutranked(o *object, c team.Claim) bool {
+	if t.isReserved(o, c) {
+		return true
+	}
 	own := t.rank(o, c)
 	return slices.ContainsFunc(t.claimants(c), func(other *object) bool {
 		// VMs record the prefix of their Network, and Services share addresses.
@@ -133,8 +137,12 @@ func (t *teams) isOutranked(o *object, c team.Claim) bool {
 // checkRequest refuses an address that another object held until its network was deleted. Otherwise a request
 // that has been waiting for it would race with the holder when the network returns.
 func (t *teams) checkRequest(o *object, c team.Claim) error {
+	reserved := &store.AllocationError{Network: c.Network, Reason: c.String() + " is reserved for the object that had it before the network was deleted"}
+	if t.isReserved(o, c) {
+		return reserved
+	}
 	ref, ok := team.RefOf(team.Key{Kind: model.KindNetwork, ID: c.Network})
-	if !ok || !c.Address.IsValid() || t.history.hasHeld(o, c) {
+	if !ok || !c.Address.IsValid() || t.rank(o, c) == seenHeld {
 		return nil
 	}
 	network := teamCluster{t.mirror}.object(ref)
@@ -143,7 +151,7 @@ func (t *teams) checkRequest(o *object, c team.Claim) error {
 	}
 	for _, other := range t.claimants(c) {
 		if heldIn, ok := t.history.lookup(other, c); ok && (network == nil || heldIn != network.UID) {
-			return &store.AllocationError{Network: c.Network, Reason: c.String() + " is reserved for the object that had it before the network was deleted"}
+			return reserved
 		}
 	}
 	return nil
@@ -177,6 +185,9 @@ func (t *teams) formerValue(o *object, next model.Object) (team.Claim, *object) 
 
 // allocateAsBefore is allocate, with the object's former value if that is available.
 func (t *teams) allocateAsBefore(ctx context.Context, o *object, old, next model.Object) error {
+	if returned, err := t.takeBackReserved(ctx, o, old, next); returned {
+		return err // the write queues the object again, and then its request is read
+	}
 	needed := team.ClaimOf(next)
 	if needed != team.ClaimOf(old) {
 		if err := t.checkRequest(o, needed); err != nil {

@@ -1,7 +1,6 @@
 package kubernetes
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -52,14 +52,10 @@ func (l *teamLab) wantIdentity(when, namespace, vm, want string) {
 
 // loseStore writes all statuses, empties the store, and starts a new leader.
 func (l *teamLab) loseStore() {
-	for name, k := range teamKinds {
-		for _, o := range l.objects[k].in("") {
-			o.rawStatus = json.RawMessage(l.status(name, o.path()))
-		}
-	}
+	l.writeStatuses()
 	emptyStore(l.t)
 	l.teams = newTeams(l.mirror)
-	if err := l.restore(l.t.Context()); err != nil {
+	if err := restore(l.t.Context(), l.mirror, store.Freshness{}); err != nil {
 		l.t.Fatal(err)
 	}
 	l.restart()

@@ -19,7 +19,8 @@
 //
 // # What kvnet has chosen
 //
-// It outlives the store by statuses (restore.go), and a backup by an annotation (allocated.go). mac.go makes guests keep their MACs.
+// It outlives the store by statuses (restore.go, internal/record), a ProviderNetwork by internal/reservation,
+// and a backup by an annotation (allocated.go). mac.go makes guests keep their MACs.
 //
 // # Who owns what
 //

@@ -93,6 +93,9 @@ func (m *mirror) infrastructureWith(db state.Snapshot, r *portRequest) string {
 func (m *mirror) addressesOf(r *portRequest) addressing {
 	vm, current := r.vm.vm, r.current()
 	asked := nth(vm.addresses[r.network], r.index)
+	if r.restoring { // what else it requests may be another's
+		return addressing{ip: asked.ip, macs: r.grantedMACs}
+	}
 	allowed, refused := m.granted(r.vm, r.attachment, asked.allowed, current)
 	for _, p := range refused {
 		if r.attachment.legacy {

@@ -54,6 +54,9 @@ func (m *mirror) checkFreeMAC(r portRequest, mac model.MAC) error {
 // macAwaitsOtherVM reports whether a MAC belongs to another VM that has no port now, as while its Network is deleted.
 // Within a namespace a running VM goes first. Across namespaces that would let anybody take the MAC of a stopped one.
 func (m *mirror) macAwaitsOtherVM(r *portRequest) bool {
+	if !r.restoring && m.teams.reservations.BlocksMAC(string(r.vm.UID), r.mac) {
+		return true
+	}
 	if !r.vm.isStarted() && slices.ContainsFunc(m.objects[instances].by(byMAC, r.mac.String()), func(o *object) bool {
 		return o.Namespace == r.vm.Namespace && o.vm.phase == phaseRunning && o.Name != r.vm.Name && !r.restoring
 	}) {

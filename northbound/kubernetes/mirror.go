@@ -206,7 +206,7 @@ func (m *mirror) put(ctx context.Context, w ...store.Write) error {
 	var rev int64
 	var err error
 	if a, ok := m.store.(allocator); ok {
-		rev, err = a.PutWith(ctx, m.term, w, store.Allocation{Avoid: m.teams.isClaimed})
+		rev, err = a.PutWith(ctx, m.term, w, m.teams.allocationFor(w[len(w)-1].New))
 	} else {
 		rev, err = m.store.PutUnder(ctx, m.term, w)
 	}

@@ -47,6 +47,8 @@ type object struct {
 	// spec and rawStatus are set for the kinds of teams.
 	spec      *team.Object
 	rawStatus json.RawMessage
+	// written is when kvnet last wrote such an object or a Port. It is zero if that is unknown.
+	written time.Time
 	// service is set for a Service that is not of kvnet's class.
 	service *ordinaryService
 	// allocated is what counts of team.AllocatedAnnotation, and allocatedSum the hash of its text.
@@ -69,6 +71,7 @@ func (k *kind) read(raw []byte) (*object, error) {
 	o.readAllocated(m.Annotations)
 	if k.parse != nil {
 		o.Labels, o.OwnerReferences, o.rawStatus = m.Labels, m.OwnerReferences, head.Status
+		o.written = lastWrite(m.ManagedFields)
 		o.err = k.parse(o, raw)
 		return o, nil
 	}
@@ -102,6 +105,15 @@ func (k *kind) read(raw []byte) (*object, error) {
 		}
 	}
 	return o, nil
+}
+
+func lastWrite(entries []metav1.ManagedFieldsEntry) (last time.Time) {
+	for _, e := range entries {
+		if e.Manager == "kvnet" && e.Time != nil && e.Time.After(last) {
+			last = e.Time.Time
+		}
+	}
+	return last
 }
 
 func (o *object) readAllocated(annotations map[string]string) {

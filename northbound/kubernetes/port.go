@@ -30,6 +30,8 @@ type portRequest struct {
 	former    team.Interface
 	restoring bool
 	lost      []lostValue
+	// grantedMACs are the allowed MACs that the Port shows.
+	grantedMACs []model.MAC
 	// notes say what the VM asks for and does not get, although it has a port.
 	notes []error
 }

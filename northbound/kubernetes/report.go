@@ -256,6 +256,9 @@ type statusInput struct {
 // statusPatch returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
 func (r *reporter) statusPatch(o *object, in statusInput) (patch any, ready *metav1.Condition) {
 	if o.kind.parse != nil {
+		if o.spec != nil && !r.gate.isOpen() {
+			return nil, nil // the status may be the only record of its values
+		}
 		return r.teams.status(o, in)
 	}
 	var waits []*model.Problem

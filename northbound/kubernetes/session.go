@@ -55,6 +55,8 @@ type session struct {
 	informers map[*kind]cache.SharedIndexInformer
 	gate      restoreGate
 	views     *views
+	// prepared is called when the gate has opened.
+	prepared func()
 
 	queue, definitionQueue *queue.Fair[subject]
 
@@ -99,7 +101,7 @@ func sessionFor(m mirror) *session {
 		mirror: m, reach: &reach{log: m.log, fault: map[*kind]string{}}, informers: map[*kind]cache.SharedIndexInformer{},
 		queue: queue.NewFair[subject](namespaceWorkers), definitionQueue: queue.NewFair[subject](namespaceDefinitionWorkers),
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
-		touched: map[types.UID]*kind{}, reconciled: map[subject]bool{},
+		touched: map[types.UID]*kind{}, reconciled: map[subject]bool{}, prepared: func() {},
 	}
 	s.views = newViews(s)
 	return s

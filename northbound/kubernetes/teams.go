@@ -13,6 +13,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/reservation"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -73,10 +74,14 @@ type teams struct {
 
 	waiters *addressWaiters
 	history claimHistory
+
+	reservations   *reservation.Table
+	routesReleased chan<- struct{}
 }
 
 func newTeams(m *mirror) *teams {
-	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, waiters: newAddressWaiters(), history: claimHistory{held: map[objectPath]heldClaims{}}}
+	return &teams{mirror: m, outcomes: map[team.Ref]*outcome{}, waiters: newAddressWaiters(), history: claimHistory{held: map[objectPath]heldClaims{}},
+		reservations: newReservations(m)}
 }
 
 func (t *teams) translator() team.Translator {
@@ -201,6 +206,12 @@ func (t *teams) look(ctx context.Context, s subject) error {
 	if err != nil {
 		return &refusal{o, err}
 	}
+	if ref.Kind == team.KindProviderNetwork && t.db.Snapshot().Network(ref.ID()) != nil {
+		if result.Expires, err = t.reservations.Returned(ctx, ref.ID(), time.Now()); err != nil {
+			return err
+		}
+		notify(t.routesReleased)
+	}
 	t.record(ref, &outcome{source.UID, source.Generation, result.Problems, result.Warnings, result.Exposure, result.Expires}, starved)
 	var errs []error
 	for _, p := range result.Problems {
@@ -243,7 +254,7 @@ func (t *teams) apply(ctx context.Context, from team.Translator, o *object, r *t
 
 // allocate is write for an object that may lack what the store allocates.
 func (t *teams) allocate(ctx context.Context, old, next model.Object) error {
-	return t.allocateWith(ctx, old, next, store.Allocation{Avoid: t.isClaimed})
+	return t.allocateWith(ctx, old, next, t.allocationFor(next))
 }
 
 func (t *teams) allocateWith(ctx context.Context, old, next model.Object, how store.Allocation) error {
@@ -288,6 +299,14 @@ func (t *teams) remove(ctx context.Context, ref team.Ref) error {
 	}
 	if err := t.definitions.defined(ctx, teamKinds[ref.Kind]); err != nil {
 		return fmt.Errorf("is kept: %w", err)
+	}
+	if n := db.Network(ref.ID()); ref.Kind == team.KindProviderNetwork && n != nil {
+		switch err := t.reservations.Reserve(ctx, db.View, n); {
+		case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrNotLeader):
+			return err
+		case err != nil: // a full store must still accept deletions
+			t.log.Warn("only this leader knows who had the addresses of a deleted network", "network", n.ID, "error", err)
+		}
 	}
 	if ref.Kind == team.KindRouter { // the store deletes no router that is in use
 		for f := range db.FloatingIPsByRouter(ref.ID()) {

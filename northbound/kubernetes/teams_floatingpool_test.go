@@ -21,7 +21,7 @@ func (l *teamLab) wantExternalAddresses(namespace, start string) {
 	l.wantStatus(team.KindService, namespace+"/web", `"ip":"`+start)
 }
 
-func TestTeamsHoldAddressesOfAFloatingPoolWhileItGrantsThem(t *testing.T) {
+func TestTeamsUseAddressesOfAFloatingPoolWhileItGrantsThem(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("red", 1)
 	l.offerFloatingPool(10, 19, "")
@@ -36,11 +36,22 @@ func TestTeamsHoldAddressesOfAFloatingPoolWhileItGrantsThem(t *testing.T) {
 	l.wantStatus(team.KindProviderNetwork, "outside", "floatingPool starts at 198.18.0.29, after its end")
 	l.wantExternalAddresses("blue", "198.18.0.1")
 
-	l.offerFloatingPool(20, 29, "")
-	l.wantExternalAddresses("blue", "198.18.0.2")
+	before := l.holdings()
+	for _, slip := range []string{
+		"  floatingPool: {start: 198.18.0.20, end: 198.18.0.29}\n",
+		"",
+		"  routerBandwidth: {ingress: 2T}\n", // an invalid spec revokes too
+	} {
+		l.apply("", example(t, "provider-network.yaml")+slip)
+		l.wantStatus(team.KindFloatingIP, "blue/web-1", "no longer in the floatingPool", `"router":null`)
+		l.wantHoldings(before)
+		l.offerFloatingPool(10, 19, "")
+		l.wantStatus(team.KindFloatingIP, "blue/web-1", `"router":"edge"`)
+	}
 
-	l.apply("", example(t, "provider-network.yaml")+"  routerBandwidth: {ingress: 2T}\n") // an invalid spec revokes too
-	l.wantExternalAddresses("blue", "203.0.113.")
+	l.offerFloatingPool(20, 29, "")
+	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1, externalAddress: 198.18.0.25}"))
+	l.wantStatus(team.KindFloatingIP, "blue/web-1", `"externalAddress":"198.18.0.25"`, `"router":"edge"`)
 }
 
 func TestATeamRequestsOnlyAddressesOfThePools(t *testing.T) {

@@ -55,6 +55,11 @@ type Watcher struct {
 	now atomic.Pointer[attempt]
 	// retry is the interval at which unusable settings are read again.
 	retry time.Duration
+
+	// holdsRules says that somebody waits for corrected to be closed.
+	holdsRules     atomic.Bool
+	corrected      chan struct{}
+	routesReleased chan struct{}
 }
 
 // attempt is what has become of the present settings.
@@ -67,7 +72,7 @@ type attempt struct {
 // New makes a Watcher.
 func New(c Config) *Watcher {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
-	return &Watcher{c: c, retry: lookAgain}
+	return &Watcher{c: c, retry: lookAgain, corrected: make(chan struct{}), routesReleased: make(chan struct{}, 1)}
 }
 
 // Report tells how the watch gets on.
@@ -92,6 +97,14 @@ type Refused struct {
 
 // Report tells how the watch gets on.
 func (w *Watcher) Report() Report {
+	out := w.report()
+	if w.holdsRules.Load() {
+		out.Refused = append(out.Refused, Refused{Object: "the restored store", Reason: "no rule changes and no router fails over until Kubernetes has been read"})
+	}
+	return out
+}
+
+func (w *Watcher) report() Report {
 	a := w.now.Load()
 	switch {
 	case a == nil:
@@ -137,6 +150,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 	config, err := clientConfig(w.c.Kubeconfig, settings)
 	if errors.Is(err, errNoServer) {
 		w.now.Store(&attempt{problem: err})
+		w.acceptBackup(ctx)
 		<-ctx.Done()
 		return nil
 	}
@@ -158,6 +172,8 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 	}
 	w.c.Logger.Info("watching Kubernetes", "server", config.Host)
 	s := newSession(w.c, client, meta)
+	s.prepared = w.release
+	s.teams.routesReleased = w.routesReleased
 	w.now.Store(&attempt{server: config.Host, session: s})
 	return s.run(ctx)
 }

@@ -75,11 +75,18 @@ func (s *server) takePart(life context.Context, leave <-chan struct{}) error {
 // work leads under a term until ctx ends, which it does with the term, or a part fails.
 func (s *server) work(ctx context.Context, t store.Term, planner *standby) error {
 	engine := planner.engine
+	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
+		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, OVSRunDir: s.c.CNIOVSRunDir, ServersBefore: s.node.ServersBefore,
+		DefaultLoadBalancer: s.c.DefaultLoadBalancer,
+		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
+	corrected := watcher.Correction(ctx)
 	// The decider and the services call each other, but not before they run.
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(), NoHelpers: s.c.NoHelpers,
 		HoldDownZones:    true,
+		RouteReserved:    watcher.RouteReserved,
+		RoutesReleased:   watcher.RoutesReleased(),
 		Slack:            s.node.Grace,
 		UnmanagedBridges: !s.c.ManageBridges,
 		KernelDatapath:   s.c.DatapathType == "system",
@@ -95,10 +102,6 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		SubscribePackets: engine.SubscribePackets,
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
-	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
-		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, OVSRunDir: s.c.CNIOVSRunDir, ServersBefore: s.node.ServersBefore,
-		DefaultLoadBalancer: s.c.DefaultLoadBalancer,
-		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 
 	gate := newHostGate(s, engine)
 	defer gate.close()
@@ -108,7 +111,12 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	defer s.askSlave(t, true)
 
 	parts := []part{
-		{"reconcile switch rules", planner.run},
+		{"reconcile switch rules", func(ctx context.Context) error {
+			if corrected != nil {
+				s.awaitBindings(ctx)
+			}
+			return planner.run(ctx)
+		}},
 		{"update object status", decider.Run},
 		{"end hold-downs", func(ctx context.Context) error {
 			engine.EndHoldDowns(ctx, func(ctx context.Context, holds []*model.HoldDown) (int64, error) {
@@ -118,12 +126,19 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		}},
 		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t, watcher) }},
 		{"read counters of switches", counters.Run},
-		{"watch Kubernetes", func(ctx context.Context) error { return s.watchKubernetes(ctx, watcher) }},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
 	}
-	for _, l := range services.Loops {
-		parts = append(parts, part{l.Does, l.Run})
+	// The watcher needs the policy, which only the decider can add to a backup from the first release.
+	if corrected != nil && s.db.Snapshot().Policy() != nil {
+		s.log.Info("the store was restored; the switches keep their rules until Kubernetes has been read")
+		for i, p := range parts {
+			parts[i] = p.after(corrected, nil)
+		}
 	}
+	for _, l := range services.Loops {
+		parts = append(parts, part{l.Does, l.Run}.after(corrected, time.After(serviceTimeout)))
+	}
+	parts = append(parts, part{"watch Kubernetes", func(ctx context.Context) error { return s.watchKubernetes(ctx, watcher) }})
 	return runAll(ctx, parts)
 }
 

@@ -30,6 +30,8 @@ type Allocated struct {
 	VIP Claim `json:"vip,omitzero"`
 	// External is the address of a Router, FloatingIP or Service, or the prefix of a Network, from a ProviderNetwork.
 	External Claim `json:"external,omitzero"`
+	// FromFloatingPool says that this address came from the floatingPool, which may have changed since.
+	FromFloatingPool bool `json:"fromFloatingPool,omitempty"`
 
 	// The defaults that were decided at the object's creation. An older record lacks a later one, so its zero
 	// value must be what older objects have.
@@ -71,6 +73,14 @@ func (c Claim) String() string {
 		return "MAC " + c.MAC.String()
 	}
 	return ""
+}
+
+// Prefix returns the prefix, or the address as one of full length. It is invalid for a MAC.
+func (c Claim) Prefix() netip.Prefix {
+	if c.Address.IsValid() {
+		return netip.PrefixFrom(c.Address, c.Address.BitLen())
+	}
+	return c.CIDR6
 }
 
 // HasValue reports whether the claim names more than a network.
@@ -203,6 +213,9 @@ func (a Allocated) WithStored(db state.View, ref Ref) (_ Allocated, ok bool) {
 			a.VIP = ClaimOf(lb)
 			a.HealthCheck = lb.CheckedByDefault
 		} else if c := ClaimOf(o); c.HasValue() {
+			if n := db.Network(c.Network); n != nil && key.Kind == model.KindFloatingIP && (c != a.External || n.FloatingPool.Contains(c.Address)) {
+				a.FromFloatingPool = !n.Prefix().Contains(c.Address)
+			}
 			a.External = c
 		}
 	}

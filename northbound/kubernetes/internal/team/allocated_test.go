@@ -19,9 +19,12 @@ const format1WithDNS = `{"kind":"VirtualMachine","namespace":"blue","name":"vm",
 	`"vip":{"network":"blue/app","address":"10.10.0.6"},"external":{"network":"kvnet.io/outside","address":"203.0.113.100"},` +
 	`"mtu":1450,"hostName":true,"noDefaultDns":true,"healthCheck":true,"dnsDomain":true,"inheritsDns":true}`
 
+const format1WithFloatingPool = `{"kind":"VirtualMachine","namespace":"blue","name":"vm",` +
+	`"external":{"network":"kvnet.io/outside","address":"198.18.0.10"},"fromFloatingPool":true}`
+
 func TestAnAnnotationOfFormat1IsReadWhole(t *testing.T) {
 	var all []Allocated
-	for _, sample := range []string{format1, format1WithDNS} {
+	for _, sample := range []string{format1, format1WithDNS, format1WithFloatingPool} {
 		a := ParseAllocated(sample, "VirtualMachine", "blue", "vm")
 		if got, err := json.Marshal(a); err != nil || string(got) != sample {
 			t.Errorf("%s is read as %s: %v", sample, got, err)

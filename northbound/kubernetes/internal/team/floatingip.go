@@ -2,6 +2,7 @@ package team
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -115,6 +116,16 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 		return
 	}
 	switch stays := next.NetworkName == old.NetworkName; {
+	case stays && t.hasLeftFloatingPool(o, old):
+		// The pool may be mistyped, so the address stays the object's. It is no longer granted, so it carries no traffic.
+		r.Problems = slices.Insert(r.Problems, 0, problem(model.CodeAddressUnavailable,
+			"address %s is no longer in the floatingPool of ProviderNetwork %s, and works again when it is; for another one, request it or create the object again",
+			old.FloatingIP, nameOf(old.NetworkName)))
+		if old.ShareKey == shareKey && (!requested.IsValid() || requested == old.FloatingIP) {
+			r.store(Detached(old))
+			return
+		}
+		r.fallBackTo(Detached(old))
 	case stays && !t.hasUsableAddress(old):
 		r.dropUnusable(old.FloatingIP, old.NetworkName)
 		return
@@ -141,6 +152,18 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 func (t Translator) hasUsableAddress(f *model.FloatingIP) bool {
 	n := t.DB.Network(f.NetworkName)
 	return decide.Usable(n, f.FloatingIP) || n.FloatingPool.Contains(f.FloatingIP)
+}
+
+// hasLeftFloatingPool tells a change of the floatingPool from one of the network's prefix.
+func (t Translator) hasLeftFloatingPool(o *Object, f *model.FloatingIP) bool {
+	n := t.DB.Network(f.NetworkName)
+	switch {
+	case t.hasUsableAddress(f) || n.Prefix().Contains(f.FloatingIP) || f.Origin.UID != string(o.UID):
+		return false
+	case o.Allocated.External == ClaimOf(f):
+		return o.Allocated.FromFloatingPool
+	}
+	return n.HasFloatingPool()
 }
 
 // dropUnusable says why an object is not stored: its network has another prefix or gateway now. The deletion

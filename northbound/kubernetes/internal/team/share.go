@@ -58,6 +58,19 @@ func (t Translator) leavesAddress(old, next *model.FloatingIP) bool {
 	return false
 }
 
+// WithGrant is WithClaim for a value that the object has had. A Service that no longer wants to share its router's
+// address does so until it gets another.
+func (t Translator) WithGrant(o model.Object, c Claim) model.Object {
+	out := WithClaim(o, c)
+	if f, ok := out.(*model.FloatingIP); ok && !f.ShareAddress && f.Origin.Kind == KindService.Origin() {
+		if r := t.DB.Router(f.RouterName); r != nil && r.SNATIP() == c.Address {
+			f.ShareAddress = true
+			f.ShareKey = shareWithRouter
+		}
+	}
+	return out
+}
+
 // sharersOf returns the Services that may follow the address of a changed floating IP.
 func (t Translator) sharersOf(namespace string, c model.Change) (out []Ref) {
 	for _, f := range model.Versions[*model.FloatingIP](c) {

@@ -18,6 +18,10 @@ type Shown struct {
 	RouterMAC model.MAC
 	// Attached says that a FloatingIP forwards to something.
 	Attached bool
+	// HasIPv6 says that a Network has a cidr6, from a pool or not.
+	HasIPv6 bool
+	// Routed are the prefixes that a Router routes without NAT.
+	Routed []netip.Prefix
 }
 
 // ReadShown is the reverse of Status. port is the Port of a Service, or zero. The result is zero if nothing is shown.
@@ -31,6 +35,7 @@ func (t Translator) ReadShown(o *Object, status []byte, port PortStatus) Shown {
 		n := decode[NetworkStatus](status)
 		s.MTU = orZero(n.MTU)
 		s.Segment = orZero(n.SegmentID)
+		s.HasIPv6 = n.CIDR6 != nil
 		if spec.DHCPOptions.HostName == nil {
 			s.HostName = orZero(n.DHCPHostName)
 		}
@@ -45,6 +50,9 @@ func (t Translator) ReadShown(o *Object, status []byte, port PortStatus) Shown {
 	case *RouterSpec:
 		r := decode[RouterStatus](status)
 		s.RouterMAC = orZero(r.MAC)
+		for _, route := range r.UpstreamRoutes {
+			s.Routed = append(s.Routed, route.Destination)
+		}
 		s.External = Claim{Network: defaults.ID(defaults.ProviderScope, spec.External), Address: orZero(r.ExternalAddress)}
 	case *FloatingIPSpec:
 		f := decode[FloatingIPStatus](status)
@@ -85,7 +93,20 @@ func (t Translator) externalClaim(o *Object, ip netip.Addr) Claim {
 			return Claim{Network: provider.ID(), Address: ip}
 		}
 	}
+	if o.Allocated.FromFloatingPool && o.Allocated.External.Address == ip { // it has left that pool
+		return o.Allocated.External
+	}
 	return Claim{}
+}
+
+// NetworkOf returns the id of the network that a Port in a namespace shows.
+func (t Translator) NetworkOf(namespace string, s PortStatus) string {
+	for _, ref := range []Ref{{KindNetwork, namespace, s.Network}, {KindProviderNetwork, "", s.Network}} {
+		if t.Cluster.Get(ref) != nil {
+			return ref.ID()
+		}
+	}
+	return s.Network
 }
 
 // ReadPort decodes the status of a Port.

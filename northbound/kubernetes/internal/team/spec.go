@@ -255,7 +255,7 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes"`
 	// For an external network: a range outside cidr, from which new FloatingIPs and Services get their addresses instead of pool.
-	// The upstream router needs a route for each, as from BGP. An address that leaves the range is replaced.
+	// The upstream router needs a route for each, as from BGP. An address that leaves the range stays with its object, but carries no traffic.
 	FloatingPool Pool `json:"floatingPool"`
 	// For an external network: destinations that no VM reaches through it. Its own dnsServers stay reachable on port 53. At most 256.
 	// +kubebuilder:validation:MaxItems=256

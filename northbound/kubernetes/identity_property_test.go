@@ -1,0 +1,261 @@
+package kubernetes
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/internal/testseed"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+var rivalTeams = []string{"blue", "green", "red"}
+
+// holding is a value that an incarnation of a Kubernetes object has.
+type holding struct {
+	model.Origin
+	value string
+}
+
+// holdings reads all values that have one owner from the store.
+func (l *teamLab) holdings() (out []holding) {
+	db := l.db.Snapshot()
+	for _, kind := range model.WantedKinds {
+		for o := range db.Objects(kind) {
+			add := func(value ...any) { out = append(out, holding{originOf(o), fmt.Sprint(value...)}) }
+			if c := team.ClaimOf(o); c.HasValue() {
+				add(c)
+			}
+			switch o := o.(type) {
+			case *model.Network:
+				if o.Type.IsTunnel() {
+					add("segment ", o.SegmentID)
+				}
+			case *model.Router:
+				add("MAC ", o.MAC)
+				for _, route := range decide.UpstreamRoutes(db.View, o) {
+					add("route to ", route.Destination)
+				}
+			case *model.Port:
+				if n := db.Network(o.NetworkID); !l.alive(o.Origin) || n == nil || !decide.Usable(n, o.IP) {
+					continue // it does not work, and is kept only while a request is refused
+				}
+				add(team.Claim{Network: o.NetworkID, Address: o.IP})
+				add("MAC ", o.MAC)
+				for _, mac := range o.AllowedMACs {
+					add("MAC ", mac)
+				}
+			}
+		}
+	}
+	return out
+}
+
+// wantHoldings requires that the values have their owners, and that no value has two.
+func (l *teamLab) wantHoldings(want []holding) {
+	l.t.Helper()
+	got := l.holdings()
+	owners := map[string]model.Origin{}
+	for _, h := range got {
+		if other, ok := owners[h.value]; ok && other.Namespace != h.Namespace {
+			l.t.Errorf("both %s and %s have %s", other.Path(), h.Path(), h.value)
+		}
+		owners[h.value] = h.Origin
+	}
+	for _, h := range want {
+		if !slices.Contains(got, h) {
+			l.t.Errorf("%s %s has lost %s, which belongs to %q now", h.Kind, h.Path(), h.value, owners[h.value].Path())
+		}
+	}
+	if l.t.Failed() {
+		l.t.Fatal(l.events())
+	}
+}
+
+// contest has teams that compete for pools which are too small for all.
+type contest struct {
+	*restoreLab
+	random  *rand.Rand
+	backups [][]byte
+}
+
+func drawOne[T any](c *contest, list ...T) T { return list[c.random.IntN(len(list))] }
+
+const contestFloatingPool = "floatingPool: {start: 198.18.0.10, end: 198.18.0.13}"
+
+func (c *contest) applyProviders(floatingPool string) {
+	c.apply("", officeYAML(""), teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true,
+		namespaceSelector: {}, routedPrefixes: [10.10.0.0/16, '2001:db8:1::/63'], pool: {start: 203.0.113.100, end: 203.0.113.103}, `+floatingPool+"}"))
+}
+
+// sometimes returns a text or nothing.
+func (c *contest) sometimes(format string, args ...any) string {
+	return drawOne(c, "", fmt.Sprintf(format, args...))
+}
+
+// drawMAC returns a MAC that is often in use.
+func (c *contest) drawMAC() string {
+	return drawOne(c, macOf(1), macOf(2), drawOne(c, append(c.db.Snapshot().Keys(model.KindPort), macOf(3))...))
+}
+
+func (c *contest) drawVM() string {
+	if c.random.IntN(3) == 0 {
+		return stoppedYAML(drawOne(c, "a", "b"), drawOne(c, "app", "office"))
+	}
+	return drawOne(c,
+		instanceYAML("c", "office", c.drawMAC(), true, addressAnnotation("office", fmt.Sprint("198.51.100.", 100+c.random.IntN(3)))),
+		hypervisorYAML("app", 10+c.random.IntN(80), `["`+c.drawMAC()+`"]`),
+		instanceYAML("hyper", "app", c.drawMAC(), true, webLabel))
+}
+
+// drawLeaf returns an object on which no value of another depends.
+func (c *contest) drawLeaf() string {
+	address := drawOne(c, "198.18.0.10", "198.18.0.11", "203.0.113.100")
+	return drawOne(c, c.drawVM(), c.drawVM(),
+		teamYAML(team.KindFloatingIP, drawOne(c, "x", "y"), "{vm: "+drawOne(c, "a", "b", "hyper")+c.sometimes(", externalAddress: %s", address)+"}"),
+		serviceYAML("web", c.sometimes("kvnet.io/share-address: router"), "selector: {app: web}, ports: [{port: 80}]"+c.sometimes(", loadBalancerIP: %s", address)))
+}
+
+func (c *contest) drawNetwork() string {
+	return teamYAML(team.KindNetwork, "app", fmt.Sprintf("{cidr: 10.10.%d.0/29, cidr6From: outside}", c.random.IntN(2)))
+}
+
+func (c *contest) drawRouter() string {
+	return teamYAML(team.KindRouter, "edge",
+		"{networks: [app], external: outside, routeExternal: true"+c.sometimes(", externalAddress: 203.0.113.10%d", c.random.IntN(4))+"}")
+}
+
+// isRefused reports whether the holder of a value has asked for another one in vain.
+func (c *contest) isRefused(h holding) bool {
+	subjects := []subject{{model.KindPort, h.Path()}, {model.Kind(strings.TrimSuffix(h.Kind, "."+team.Group)), h.Path()}}
+	if team.SharesAddress(teamObject(c.objects[teamKinds[team.KindService]].uid(h.UID))) {
+		subjects = append(subjects, subject{model.Kind(team.KindRouter), h.Namespace + "/edge"})
+	}
+	return slices.ContainsFunc(subjects, func(x subject) bool {
+		why := fmt.Sprint(c.errs[x])
+		return strings.Contains(why, "in use") || strings.Contains(why, "are taken")
+	})
+}
+
+// settledHoldings leaves out the objects that move on as soon as another gives up its value.
+func (c *contest) settledHoldings() []holding { return slices.DeleteFunc(c.holdings(), c.isRefused) }
+
+// change has a team apply an object, delete it, or create it again.
+func (c *contest) change(text string) {
+	o := manifestIn(c.t, drawOne(c, rivalTeams...), text)[0]
+	isLeaf := o.Name != "app" && o.Name != "edge"
+	want := slices.DeleteFunc(c.settledHoldings(), func(h holding) bool { return h.Namespace == o.Namespace && (h.Name == o.Name || !isLeaf) })
+	deletes := c.random.IntN(3) > 0
+	applies := !deletes || !isLeaf || c.random.IntN(3) > 0
+	c.t.Logf("%s: delete %t, apply %t: %s", o, deletes, applies, strings.Join(strings.Fields(text), " "))
+	if deletes {
+		c.delete(o.kind, o.path())
+		c.converge()
+	}
+	if applies {
+		c.set(o)
+		c.converge()
+	}
+	c.wantHoldings(want)
+}
+
+// rollBackKubernetes makes changes that only the store remembers. It returns the values of the other objects.
+func (c *contest) rollBackKubernetes() []holding {
+	rollBack := c.backUpKubernetes()
+	for range 8 {
+		c.change(c.drawLeaf())
+	}
+	want := c.settledHoldings()
+	c.backups = [][]byte{c.backUp()}
+	unchanged := rollBack()
+	return slices.DeleteFunc(want, func(h holding) bool { return !unchanged[h.UID] })
+}
+
+// disasters return the values that must have lasted.
+func (c *contest) disasters() map[string]func() []holding {
+	keepsAll := func(disaster func()) func() []holding {
+		return func() []holding {
+			want := c.holdings()
+			disaster()
+			return want
+		}
+	}
+	return map[string]func() []holding{
+		"a new leader":    keepsAll(c.changeLeader),
+		"an empty store":  keepsAll(func() { c.replaceStore(nil) }),
+		"an old backup":   keepsAll(func() { c.replaceStore(drawOne(c, c.backups...)) }),
+		"the last backup": keepsAll(func() { c.replaceStore(c.backups[len(c.backups)-1]) }),
+		"a leader that fails during a restore": keepsAll(func() {
+			c.openStore(drawOne(c, c.backups...))
+			c.leadFor(c.random.IntN(12))
+			c.changeLeader()
+		}),
+		"an old Kubernetes": func() []holding {
+			want := c.rollBackKubernetes()
+			c.changeLeader()
+			return want
+		},
+		"a Kubernetes that is older than the backup": func() []holding {
+			want := c.rollBackKubernetes()
+			c.replaceStore(c.backups[0])
+			return want
+		},
+		"deleted ProviderNetworks": func() []holding {
+			// A VM gets no new port while its request is refused.
+			want := slices.DeleteFunc(c.holdings(), func(h holding) bool { return h.Part != "" && c.isRefused(h) })
+			c.delete(teamKinds[team.KindProviderNetwork], "office")
+			c.delete(teamKinds[team.KindProviderNetwork], "outside")
+			drawOne(c, c.converge, c.changeLeader)()
+			c.applyProviders(contestFloatingPool)
+			c.converge()
+			c.endReturnPeriod()
+			return want
+		},
+		"a mistyped floatingPool": keepsAll(func() {
+			c.applyProviders(c.sometimes("floatingPool: {start: 198.19.0.10, end: 198.19.0.10}"))
+			c.converge()
+			drawOne(c, c.changeLeader, func() { c.replaceStore(nil) })()
+			c.applyProviders(contestFloatingPool)
+		}),
+	}
+}
+
+func TestEveryValueKeepsItsOwner(t *testing.T) {
+	rounds := 4
+	if testing.Short() {
+		rounds = 1
+	}
+	c := &contest{restoreLab: newRestoreLab(t), random: rand.New(rand.NewPCG(testseed.Get(t), 0))}
+	c.applyProviders(contestFloatingPool)
+	for _, name := range rivalTeams {
+		c.apply("", namespaceYAML(name, "{}"))
+		c.apply(name, c.drawNetwork(), c.drawRouter())
+		for range 8 {
+			c.apply(name, c.drawLeaf())
+		}
+	}
+	c.converge()
+	disasters := c.disasters()
+	names := slices.Repeat(slices.Sorted(maps.Keys(disasters)), rounds)
+	for _, i := range c.random.Perm(len(names)) {
+		c.backups = append(c.backups, c.backUp())
+		c.change(drawOne(c, c.drawNetwork(), c.drawRouter()))
+		for range 8 {
+			c.change(c.drawLeaf())
+		}
+		t.Log("DISASTER:", names[i])
+		before := c.holdings()
+		settled := c.settledHoldings()
+		want := disasters[names[i]]()
+		c.converge()
+		// Only its leader keeps a MAC for a VM without a port, so the next one may grant a request for it.
+		c.wantHoldings(slices.DeleteFunc(want, func(h holding) bool {
+			return h.Part != "" && slices.Contains(before, h) && !slices.Contains(settled, h) && !c.isRefused(h)
+		}))
+	}
+}
