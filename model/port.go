@@ -30,6 +30,9 @@ type Port struct {
 	NetworkNamespace string `json:"networkNamespace,omitempty" rules:"-"`
 	// ForeignInterfaces names some interfaces of the VM that kvnet does not attach, and so does not filter. No client sets it.
 	ForeignInterfaces []string `json:"foreignInterfaces,omitempty" rules:"-"`
+	// Incarnation tells the port from earlier ones with its MAC. Unlike Created, which does so if it is zero, it outlives the store.
+	// No client sets it. An older server may drop it, which costs only the replies that the VM awaits then.
+	Incarnation uint32 `json:"incarnation,omitempty"`
 	// PortNumber is informative; nil: none.
 	PortNumber     *uint32  `json:"portNumber,omitempty" rules:"-"`
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates

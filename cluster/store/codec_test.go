@@ -132,7 +132,7 @@ func full() []model.Object {
 			External: &model.External{IPText: "x", NetworkID: "n", IP6: ip6}, Peer: &model.PeerRouter{IP: ip, IP6: ip6, MAC: mac, Write: 1 << 63},
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip, RouteExternal: true}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IP6: ip6, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
-			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team", Bandwidth: bandwidth,
+			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team", Incarnation: 7, Bandwidth: bandwidth,
 			ForeignInterfaces: []string{"default"}, AllowedMACs: []model.MAC{{2, 9}}},
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true, ShareAddress: true, ShareKey: text},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, VIP6: model.DerivedVIP6, NetworkID: "n", Members: []netip.Addr{ip},

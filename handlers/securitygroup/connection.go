@@ -1,6 +1,7 @@
 package securitygroup
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
 	"net/netip"
@@ -133,7 +134,7 @@ func errorsAboutReplies(f model.Family, p *model.Port, ip netip.Addr) (rules []f
 // markOf is the conntrack mark of a port. It is never 0, and another one for a later port with the MAC.
 func markOf(p *model.Port) uint32 {
 	h := fnv.New32a()
-	h.Write(binary.BigEndian.AppendUint64(slices.Clone(p.MAC[:]), uint64(p.Created)))
+	h.Write(binary.BigEndian.AppendUint64(slices.Clone(p.MAC[:]), cmp.Or(uint64(p.Incarnation), uint64(p.Created))))
 	return max(h.Sum32(), 1)
 }
 

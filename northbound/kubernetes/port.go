@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"path"
 	"slices"
 
@@ -316,6 +317,9 @@ func (m *mirror) wantedPort(r *portRequest) (*model.Port, error) {
 	next.ForeignInterfaces = m.interfacesOutside(r.vm.vm, isKvnets)
 	next.Origin = r.vm.origin()
 	next.Origin.Part = r.name
+	if r.old == nil { // a stored port keeps its own, because its connections are marked with it
+		next.Incarnation = crc32.ChecksumIEEE([]byte(r.vm.UID))
+	}
 	if macs := m.allowedMACsOf(r, next, addresses.macs); len(macs) > 0 {
 		next.AllowedMACs = macs
 	}

@@ -90,8 +90,14 @@ func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
 	old.restart(t, "node3")
 	old.migrate(t, "node1")
 	c.Run(t, "kubectl delete events --all -A") // of the earlier release
+	c.Apply(t, testcluster.Manifest("web-3", "app", "{}"))
+	const storedPorts = testcluster.Kvnet + "get ports | grep -c web-"
+	c.Until(t, storedPorts, "2")
 	backup := filepath.Join(t.TempDir(), "kvnet.backup")
-	c.Run(t, testcluster.Kvnet+"cluster backup - >"+backup) // which lacks the next VM
+	c.Run(t, testcluster.Kvnet+"cluster backup - >"+backup) // which lacks web-2, and has the first web-3
+	c.Run(t, "kubectl delete virtualmachine web-3")
+	c.Until(t, storedPorts, "1")
+	recreated := newCloudVM(t, c, "web-3", "node2")
 	recent := newCloudVM(t, c, "web-2", "node1")
 	recent.restart(t, "node2")
 	recent.migrate(t, "node3")
@@ -99,9 +105,18 @@ func TestAGuestThatKeepsItsDiskKeepsItsNetwork(t *testing.T) {
 	const addresses = "kubectl get kport -o custom-columns=:.status.mac,:.status.addresses,:.status.externalAddresses"
 	before := c.Run(t, addresses)
 	for _, section := range []string{"From a backup", "Without a backup"} {
+		var pings []*testcluster.Traffic
+		if section == "From a backup" {
+			for _, vm := range []*cloudVM{recent, recreated} {
+				pings = append(pings, testcluster.StartTraffic(t, vm.NS, testcluster.ExternalIP))
+			}
+		}
 		followRestore(t, c, section, filepath.Dir(backup))
 		c.WaitComplete(t)
-		old.restart(t, "node2")
+		old.restart(t, "node2") // so the switches follow the new store
+		for _, traffic := range pings {
+			traffic.RequireNoLoss(t)
+		}
 		recent.restart(t, "node1")
 		c.Until(t, addresses, before)
 		c.Run(t, "kubectl delete events --field-selector reason=NetworkNotReady") // the agents have rightly missed the servers
