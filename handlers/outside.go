@@ -102,6 +102,9 @@ func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 			return waitfor.Another(model.KindRouter, r.Name, "external.ip", "another external address for router %s, because the older %s has %s", r.Name, model.NameFor(r, f), ip)
 		}
 	}
+	if h := db.AddressHoldDown(r, r.External.NetworkID, ip); h != nil {
+		return waitfor.AddressHoldDown(r, h)
+	}
 	return nil
 }
 
@@ -148,6 +151,9 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 		if o.ip == f.FloatingIP && (!f.ShareAddress || o.upstream || o.router != f.RouterName) {
 			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, o.nameFor(f))
 		}
+	}
+	if h := db.AddressHoldDown(f, external, f.FloatingIP); h != nil {
+		return waitfor.AddressHoldDown(f, h)
 	}
 	if f.ShareAddress {
 		// Only the oldest counts, so that one which has lost the address keeps nobody from sharing it.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -37,7 +38,7 @@ type DeciderConfig struct {
 	// ZoneBase is the number below the first conntrack zone: zones are given out
 	// from ZoneBase+1 up to model.ZoneSNATMax. See FirstZone for a base above that range.
 	ZoneBase uint16
-	// HoldDownZones stores a model.HoldDown for each conntrack zone that loses its holder. The leader must end them.
+	// HoldDownZones stores a model.HoldDown for each conntrack zone and routed prefix that loses its holder. The leader must end them.
 	HoldDownZones bool
 	// SecurityGroups and Guard are what this server's settings say about the traffic of VMs;
 	// empty and nil: nothing.
@@ -374,6 +375,9 @@ func (d *Decider) changed(snap state.Snapshot, c model.Change) {
 		}
 	case model.KindHoldDown:
 		d.followHoldDown(c)
+		if h, ok := c.Old.(*model.HoldDown); ok && netid.Parse(h.Identifier).IsExternal() {
+			d.markClaimants(snap, netid.Parse(h.Identifier).Prefix)
+		}
 	case model.KindNetworkStatus:
 		follow(d.tracks, c, func(s *model.NetworkStatus) uint32 { return uint32(s.Zone) }, snap.NetworkStatus(c.Key) != nil)
 		d.networks[c.Key] = struct{}{}
@@ -416,15 +420,18 @@ func (d *Decider) routedChanged(snap state.Snapshot, c model.Change) {
 	}
 	for _, st := range model.Versions[*model.RouterStatus](c) {
 		for _, p := range st.Routed {
-			for r := range snap.RoutersNear(p) {
+			d.markClaimants(snap, p)
+		}
+	}
+}
+
+// markClaimants marks the routers that want to route a part of a prefix.
+func (d *Decider) markClaimants(snap state.Snapshot, p netip.Prefix) {
+	d.markEach(snap.RoutersNear(p))
+	for n := range snap.NetworksNear(p) {
+		for r := range snap.RoutersByInternal(n.ID) {
+			if r.RouteExternal && p.Overlaps(n.Prefix()) || r.RouteExternal6 && p.Overlaps(n.CIDR6) {
 				d.routers[r.Name] = struct{}{}
-			}
-			for n := range snap.NetworksNear(p) {
-				for r := range snap.RoutersByInternal(n.ID) {
-					if r.RouteExternal && p.Overlaps(n.Prefix()) || r.RouteExternal6 && p.Overlaps(n.CIDR6) {
-						d.routers[r.Name] = struct{}{}
-					}
-				}
 			}
 		}
 	}

@@ -182,3 +182,27 @@ func TestAZoneIsNotGivenOutWhileItIsHeldDown(t *testing.T) {
 		expect("after the hold-down", model.ZoneSNATMax)
 	})
 }
+
+func TestAPrefixIsNotRoutedWhileItIsHeldDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{db: state.New()}
+		if err := l.db.Replace(1, nil); err != nil {
+			t.Fatal(err)
+		}
+		run(t, leader.DeciderConfig{DB: l.db, Store: l, HoldDownZones: true})
+		l.settled(&model.Network{ID: "ext", Type: model.NetworkFLAT, CIDR: "172.16.0.0/24"})
+		for _, n := range []*model.Network{{ID: "former", CIDR: "10.0.0.0/24"}, {ID: "next", CIDR: "10.0.0.0/23"}} {
+			l.settled(n, &model.Router{Name: n.ID, RouteExternal: true, Internal: []string{n.ID}, External: &model.External{NetworkID: "ext"}})
+		}
+		l.remove(model.KindRouter, "former")
+		if routed := l.settled().RouterStatus("next").Routed; len(routed) > 0 {
+			t.Errorf("the next router routes %v at once", routed)
+		}
+		for _, key := range l.settled().Keys(model.KindHoldDown) {
+			l.remove(model.KindHoldDown, key)
+		}
+		if len(l.settled().RouterStatus("next").Routed) == 0 {
+			t.Error("it routes nothing after the hold-down")
+		}
+	})
+}

@@ -33,6 +33,11 @@ func (s *Store) giveAddress(ctx context.Context, obj model.Object, a Allocation)
 	if !ok || !p.AwaitsIP() {
 		return nil
 	}
+	a = s.awaitChoice(ctx, a, func(db state.View, a Allocation) (_ model.Object, err error) {
+		chosen := *p
+		chosen.IP, err = freeAddress(db, p, a)
+		return &chosen, err
+	})
 	var err error
 	if p.IP, err = freeAddress(s.db.Snapshot().View, p, a); err == nil {
 		return nil
@@ -68,7 +73,7 @@ func freeAddress(db state.View, p *model.Port, a Allocation) (netip.Addr, error)
 	if pool.Size() == 0 {
 		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "its ipPool has no IPv4 address inside of its cidr"}
 	}
-	ip, ok := a.chooseAddress(n.ID, pool, place.Sum64())
+	ip, ok := a.chooseAddress(db, p, n.ID, pool, place.Sum64())
 	if !ok {
 		return netip.Addr{}, &NoAddressError{Network: n.ID, Full: true, Reason: fmt.Sprintf("all addresses of its ipPool, %s to %s, are taken", n.IPPool.Start, n.IPPool.End)}
 	}

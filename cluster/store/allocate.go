@@ -15,15 +15,10 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"kvnet/internal/ipam"
+	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
-)
-
-// The segment ids that are allocated: the upper half of 24 bits, away from those that people pick.
-const (
-	firstSegment = 1 << 23
-	segmentCount = 1 << 23
 )
 
 // AllocationError says why an object did not get an address or a segment id. Nothing was stored.
@@ -56,6 +51,9 @@ type Allocation struct {
 	Reserved func(network string, value netip.Prefix) bool
 	// Restoring says that the object has had the values that it asks for, so they may have left their pool since.
 	Restoring bool
+
+	// anticipates says that the hold-downs that end soon do not count.
+	anticipates bool
 }
 
 // maxAvoided bounds the values that one allocation passes, because tenants can name them.
@@ -83,13 +81,18 @@ func (a Allocation) choose(network string, free func() (netip.Prefix, bool)) (ne
 	return first, first.IsValid()
 }
 
-func (a Allocation) chooseAddress(network string, pool decide.AddressPool, from uint64) (netip.Addr, bool) {
+func (a Allocation) chooseAddress(db state.View, o model.Object, network string, pool decide.AddressPool, from uint64) (netip.Addr, bool) {
 	value, ok := a.choose(network, func() (netip.Prefix, bool) {
-		ip, ok := pool.Next(from)
-		if ok {
+		for {
+			ip, ok := pool.Next(from)
+			if !ok {
+				return netip.Prefix{}, false
+			}
 			pool.Use(ip)
+			if !a.excludes(db, db.AddressHoldDown(o, network, ip)) {
+				return netip.PrefixFrom(ip, ip.BitLen()), true
+			}
 		}
-		return netip.PrefixFrom(ip, ip.BitLen()), ok
 	})
 	return value.Addr(), ok
 }
@@ -125,6 +128,9 @@ func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object
 
 // allocate completes and stores w.New. The values that trusted has are not checked. guard adds conditions.
 func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, a Allocation, guard func(*plan)) (model.Object, int64, error) {
+	a = s.awaitChoice(ctx, a, func(db state.View, a Allocation) (model.Object, error) {
+		return complete(db, Write{Old: trusted, New: w.New}, a)
+	})
 	for attempt := 0; ; attempt++ {
 		next, err := s.completeProbed(ctx, Write{Old: trusted, New: w.New}, a)
 		if err != nil { // the tables may not know yet what was freed
@@ -140,6 +146,9 @@ func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, a A
 			return nil, 0, err
 		}
 		guard(p)
+		if a.Restoring {
+			p.overruleHoldDowns(next)
+		}
 		p.requireExclusive(trusted, next)
 		rev, err := s.commit(ctx, p, clientWrite)
 		var taken *claimedError
@@ -179,8 +188,7 @@ func (p *plan) requireExclusive(old, next model.Object) {
 // that follows from the object's key: concurrent writers seldom want the same value, and an object that
 // is created again gets its former one if that is free.
 func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.Object, error) {
-	sum := sha256.Sum256([]byte(claimant(w.New.Kind(), w.New.Key())))
-	from := binary.BigEndian.Uint64(sum[:])
+	from := startOf(w.New, "")
 	address := func(network string, ip netip.Addr) (netip.Addr, error) {
 		if ip.IsValid() && slices.Contains(claimsOf(w.Old), addressClaim(network, ip)) {
 			return ip, nil
@@ -192,7 +200,7 @@ func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.
 	case *model.Network:
 		n := *o
 		if n.Type.IsTunnel() && n.SegmentID == "" {
-			n.SegmentID, err = freeSegment(db, n.ID, from)
+			n.SegmentID, err = freeSegment(db, n, segmentStart(db, &n), a)
 		}
 		old, _ := w.Old.(*model.Network)
 		keepsPrefix := n.CIDR6.IsValid() && old != nil && old.CIDR6 == n.CIDR6
@@ -203,7 +211,7 @@ func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.
 	case *model.Router:
 		r := *o
 		if r.MAC.IsZero() {
-			r.MAC = freeMAC(db, r.Name, from)
+			r.MAC = freeMAC(db, r, from, a)
 		}
 		if r.External != nil {
 			var ip netip.Addr
@@ -246,14 +254,28 @@ func joinsAddress(db state.View, f *model.FloatingIP) (joins bool) {
 	return joins
 }
 
-func freeSegment(db state.View, network string, from uint64) (string, error) {
-	for i := range uint64(segmentCount) {
-		id := firstSegment + (from+i)%segmentCount
-		if db.NetworkBySegment(uint32(id)) != nil {
-			continue
-		}
-		n := &model.Network{ID: network, Type: model.NetworkVXLAN, SegmentID: strconv.FormatUint(id, 10)}
-		if !db.SegmentHeldDown(n, func(*model.Network) bool { return true }) {
+func startOf(o model.Object, salt string) uint64 {
+	sum := sha256.Sum256([]byte(claimant(o.Kind(), o.Key()) + salt))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// segmentStart depends on the name alone only for REST, whose networks must get their segments back when the store is
+// rebuilt from files. Kubernetes records those of teams, and during a survey an unread node may have that of any name.
+func segmentStart(db state.View, n *model.Network) uint64 {
+	switch {
+	case n.IsTeams():
+		return startOf(n, n.Origin.UID)
+	case db.Survey() != nil:
+		return startOf(n, rand.Text())
+	}
+	return startOf(n, "")
+}
+
+func freeSegment(db state.View, n model.Network, from uint64, a Allocation) (string, error) {
+	for i := range uint64(netid.AllocatedSegments) {
+		id := netid.FirstAllocatedSegment + (from+i)%netid.AllocatedSegments
+		n.SegmentID = strconv.FormatUint(id, 10)
+		if db.NetworkBySegment(uint32(id)) == nil && !a.excludes(db, db.HoldDownsAgainst(&n)...) {
 			return n.SegmentID, nil
 		}
 	}
@@ -288,6 +310,12 @@ func freePrefix(db state.View, n *model.Network, a Allocation) (netip.Prefix, er
 			used, routable = append(used, st.Routed...), append(routable, st.Routed...)
 		}
 	}
+	for o := range db.Objects(model.KindHoldDown) { // a network with such a prefix would not be routed for long
+		h := o.(*model.HoldDown)
+		if p := netid.Parse(h.Identifier).Prefix; p.Addr().Is6() && !h.IsFor(n) && !endsSoon(db, h) {
+			used = append(used, p)
+		}
+	}
 	if n.CIDR6.IsValid() {
 		inPool := slices.ContainsFunc(provider.RoutedPrefixes, func(p netip.Prefix) bool { return p.Bits() <= n.CIDR6.Bits() && p.Overlaps(n.CIDR6) })
 		if !inPool && !a.Restoring || slices.ContainsFunc(routable, n.CIDR6.Overlaps) {
@@ -320,11 +348,13 @@ func hasRouterFor6(db state.View, n *model.Network) bool {
 }
 
 // freeMAC returns a locally administered unicast address that no port or router has.
-func freeMAC(db state.View, router string, from uint64) model.MAC {
+func freeMAC(db state.View, r model.Router, from uint64, a Allocation) model.MAC {
+	r.External = nil // a hold-down of its address says nothing about a MAC
 	for ; ; from++ {
-		mac := model.MAC(binary.BigEndian.AppendUint64(nil, from)[2:])
-		if mac[0] = 0x6e; db.HolderOfMAC(mac) == nil && db.PortWithMAC(mac) == nil && !db.MACHeldDown(mac, router) {
-			return mac
+		r.MAC = model.MAC(binary.BigEndian.AppendUint64(nil, from)[2:])
+		r.MAC[0] = 0x6e
+		if db.HolderOfMAC(r.MAC) == nil && db.PortWithMAC(r.MAC) == nil && !a.excludes(db, db.HoldDownsAgainst(&r)...) {
+			return r.MAC
 		}
 	}
 }
@@ -355,7 +385,7 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		for _, ip := range slices.Concat(peersOf(obj), inUse) {
 			pool.Use(ip)
 		}
-		if ip, ok := a.chooseAddress(network, pool, from); ok {
+		if ip, ok := a.chooseAddress(db, obj, network, pool, from); ok {
 			return ip, nil
 		}
 		return netip.Addr{}, refuse(true, "all addresses in %s, are in use", name)
@@ -369,6 +399,9 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		if holder := db.HolderObject(h); holder.Kind() != obj.Kind() || holder.Key() != obj.Key() {
 			return netip.Addr{}, refuse(false, "address %s of network %s is in use: it is %s", requested, network, h.Describe(network))
 		}
+	}
+	if !a.Restoring && a.excludes(db, db.AddressHoldDown(obj, network, requested)) {
+		return netip.Addr{}, refuse(false, "address %s of network %s is in use: a gateway may still have the rules of its previous holder", requested, network)
 	}
 	return requested, nil
 }

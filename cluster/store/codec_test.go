@@ -161,7 +161,8 @@ func full() []model.Object {
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true,
 			TunnelPorts: model.TunnelPorts{VXLAN: 14789, Geneve: 16081}, TunnelPortsPending: true, NodeEgressUsed: true, FloatingIPsByAge: true},
 		&model.HoldDown{Identifier: "VLAN 7", Holder: "red", Life: 3, Segment: 4, Name: "n",
-			PhysicalNetwork: "lan", Strict: true, NetworkZone: 1, RouterZone: 2, CombinedZone: 3},
+			PhysicalNetwork: "lan", Strict: true, NetworkZone: 1, RouterZone: 2, CombinedZone: 3,
+			Router: "r", RouterLife: 2, Listed: true, Identifiers: "VLAN 7,zone 1"},
 	}
 	for _, o := range objects {
 		if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {

@@ -53,7 +53,7 @@ type Config struct {
 	// writes are refused. The engine allocates its log in pieces of 16 MiB and
 	// can't go on when it doesn't get one. Default 128 MiB; negative: no check.
 	MinFree int64
-	// HoldDowns stores a model.HoldDown for each segment id, VLAN id and router MAC that changes hands. The leader must end them.
+	// HoldDowns stores a model.HoldDown for each segment id, VLAN id, router MAC and external address that changes hands. The leader must end them.
 	HoldDowns bool
 	// ServersBefore names the servers whose rules version is lower than the given one. A write that sets a field
 	// which they do not know is refused. It must not block; nil: there are none.

@@ -16,6 +16,8 @@
 //	/kvnet/v1/note/<name>                    what a leader leaves for its successors
 //	/kvnet/v1/fence/<server>                 written to end its unanswered writes
 //	/kvnet/v1/leader                         the term that is in force
+//	/kvnet/v1/keeper                         written with each term whose leader
+//	                                         knows all kinds of hold-downs
 //	/kvnet/v1/meta                           cluster id, time of creation, epoch
 //	/kvnet/v1/ownership                      the epochs by which the cluster knows
 //	                                         its switches

@@ -2,11 +2,15 @@ package store
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"kvnet/cluster/etcd"
+	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
 // holdDownsSince is the first rules version whose leaders end stored hold-downs.
@@ -14,6 +18,9 @@ const holdDownsSince = 19
 
 // holdDownTime is how long the hold-downs last that are not stored.
 const holdDownTime = 3 * time.Second
+
+// holdDownWait bounds how long a write waits for the end of a hold-down.
+const holdDownWait = 3 * time.Second
 
 // storesHoldDowns is false during an upgrade: an older leader would give an identifier away, and a newer one take it back.
 func (s *Store) storesHoldDowns() bool {
@@ -23,19 +30,127 @@ func (s *Store) storesHoldDowns() bool {
 // holdDown adds the hold-downs of a write to its transaction, so that no later leader can miss them.
 func (p *plan) holdDown(w Write) error {
 	for _, h := range p.db.HoldDownsFor(w.Old, w.New) {
-		key, _ := objectKey(h.Kind(), h.Key())
-		if p.objects[key] {
-			continue
-		}
-		p.objects[key] = true
-		value, err := encodeObject(h, p.maxValue)
-		if err != nil {
+		if err := p.putHoldDown(h); err != nil {
 			return err
 		}
-		// It does not count as a put, because a full store must still accept deletions.
-		p.ops = append(p.ops, clientv3.OpPut(key, string(value)))
 	}
 	return nil
+}
+
+func (p *plan) putHoldDown(h *model.HoldDown) error {
+	key, _ := objectKey(h.Kind(), h.Key())
+	if p.objects[key] {
+		return nil
+	}
+	p.objects[key] = true
+	value, err := encodeObject(h, p.maxValue)
+	if err != nil {
+		return err
+	}
+	// It does not count as a put, because a full store must still accept deletions.
+	p.ops = append(p.ops, clientv3.OpPut(key, string(value)))
+	return nil
+}
+
+// overruleHoldDowns deletes the hold-downs against an object that takes back what it was granted after the store's backup.
+// The installed rules are its own.
+func (p *plan) overruleHoldDowns(o model.Object) {
+	network, ip := externalAddress(o)
+	first := p.db.AddressHoldDown(o, network, ip)
+	if first == nil {
+		return
+	}
+	for record := range p.db.Objects(model.KindHoldDown) { // several objects may have shared the address
+		key, _ := objectKey(record.Kind(), record.Key())
+		if h := record.(*model.HoldDown); h.Identifier == first.Identifier && h.Name == first.Name && !p.objects[key] {
+			p.objects[key] = true
+			p.delete(key)
+		}
+	}
+}
+
+// commitTerm commits the plan that takes a term. A leader of an older release may have given away the addresses and
+// prefixes that are held down, and has not followed absent nodes, so those records go.
+func (s *Store) commitTerm(ctx context.Context, p *plan, afterOlderRelease bool) (int64, error) {
+	if !s.c.HoldDowns {
+		return s.commit(ctx, p, leaderWrite)
+	}
+	p.put(keeperKey, nil)
+	if !afterOlderRelease {
+		return s.commit(ctx, p, leaderWrite)
+	}
+	for _, kind := range []string{string(netid.KindAddress), string(netid.KindPrefix), model.HoldDownAbsence} {
+		keys, _ := objectKey(model.KindHoldDown, kind+" ")
+		p.ops = append(p.ops, clientv3.OpDelete(keys, clientv3.WithPrefix()))
+	}
+	revision, err := s.commit(ctx, p, leaderWrite)
+	if err != nil {
+		return 0, err
+	}
+	return revision, etcd.Classify(s.db.WaitRevision(ctx, revision)) // the first rules must not follow those records
+}
+
+// endsSoon reports whether a hold-down waits only for connected nodes, as far as the store knows.
+func endsSoon(db state.View, h *model.HoldDown) bool {
+	return h.Stored() && !h.HolderUnknown() && !slices.ContainsFunc(db.Absences(), func(absence *model.HoldDown) bool {
+		return absence.MayHave(h.Identifier, h.Life)
+	})
+}
+
+func (s *Store) isSandbox() bool {
+	_, ok := s.engine.(*sandboxEngine)
+	return ok
+}
+
+// awaitHoldDowns gives the hold-downs against an object time to end. So a script that deletes and creates objects
+// gets what it would get without them.
+func (s *Store) awaitHoldDowns(ctx context.Context, objects ...model.Object) {
+	timeout := holdDownWait
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for len(objects) > 0 && !s.isSandbox() {
+		db := s.db.Snapshot()
+		if !slices.ContainsFunc(db.HoldDownsAgainst(objects[0]), func(h *model.HoldDown) bool { return endsSoon(db.View, h) }) {
+			objects = objects[1:]
+		} else if s.db.WaitRevision(ctx, db.Revision()+1) != nil {
+			return
+		}
+	}
+}
+
+// newClaimants returns the objects that writes create, or give another external address.
+func newClaimants(writes ...Write) (objects []model.Object) {
+	for _, w := range writes {
+		_, had := externalAddress(w.Old)
+		if _, has := externalAddress(w.New); w.Old == nil || has.IsValid() && has != had {
+			objects = append(objects, w.New)
+		}
+	}
+	return objects
+}
+
+// awaitChoice is awaitHoldDowns for the object that choose makes if the hold-downs that end soon do not count.
+// It returns the allocation to go on with.
+func (s *Store) awaitChoice(ctx context.Context, a Allocation, choose func(state.View, Allocation) (model.Object, error)) Allocation {
+	hopeful := a
+	hopeful.anticipates = true
+	if s.isSandbox() {
+		return hopeful // nothing ends there
+	}
+	if db := s.db.Snapshot(); !a.Restoring && db.Len(model.KindHoldDown) > 0 {
+		if o, err := choose(db.View, hopeful); err == nil {
+			s.awaitHoldDowns(ctx, o)
+		}
+	}
+	return a
+}
+
+// excludes reports whether one of some hold-downs, which may be nil, keeps a value from being allocated.
+func (a Allocation) excludes(db state.View, holds ...*model.HoldDown) bool {
+	return slices.ContainsFunc(holds, func(h *model.HoldDown) bool { return h != nil && (!a.anticipates || !endsSoon(db, h)) })
 }
 
 // EndHoldDowns deletes hold-downs, if t is in force and none has been written again.

@@ -16,6 +16,7 @@ const (
 	statusPrefix = prefix + "status/"
 	refPrefix    = prefix + "ref/"
 	leaderKey    = prefix + "leader"
+	keeperKey    = prefix + "keeper"
 	metaKey      = prefix + "meta"
 	ownershipKey = prefix + "ownership"
 	fencePrefix  = prefix + "fence/"

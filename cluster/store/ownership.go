@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"kvnet/cluster/etcd"
+	"kvnet/model"
 )
 
 // Ownership is what tells this cluster's switches from those of other clusters. It is
@@ -129,6 +130,11 @@ func (s *Store) putEpoch(ctx context.Context, p *plan, m meta, modified int64, e
 	}
 	p.requireRevision(metaKey, modified, func(*mvccpb.KeyValue) error { return ErrConflict })
 	p.put(metaKey, value)
+	if s.c.HoldDowns { // a store needs another epoch when switches have had a leader that it does not know
+		if err := p.putHoldDown(&model.HoldDown{Identifier: model.HoldDownSurvey}); err != nil {
+			return err
+		}
+	}
 	return p.putOwnership(o, known)
 }
 

@@ -43,7 +43,7 @@ func (s *Store) TakeTermAfter(ctx context.Context, name, instance string, seen T
 func (s *Store) takeTerm(ctx context.Context, name, instance string, after *Term) (t Term, err error) {
 	doing := fmt.Sprintf("take a term for %q", name)
 	take := func(ctx context.Context) (int64, error) {
-		resp, err := s.client.Txn(ctx).Then(clientv3.OpGet(leaderKey), clientv3.OpGet(metaKey)).Commit()
+		resp, err := s.client.Txn(ctx).Then(clientv3.OpGet(leaderKey), clientv3.OpGet(metaKey), clientv3.OpGet(keeperKey)).Commit()
 		if err != nil {
 			return 0, etcd.Classify(err)
 		}
@@ -73,7 +73,9 @@ func (s *Store) takeTerm(ctx context.Context, name, instance string, after *Term
 		p.requireRevision(leaderKey, seen, conflict)
 		p.requireRevision(metaKey, kvs[0].ModRevision, conflict)
 		p.put(leaderKey, value)
-		return s.commit(ctx, p, leaderWrite)
+		keeper := resp.Responses[2].GetResponseRange().GetKvs()
+		afterOlderRelease := seen != 0 && (len(keeper) == 0 || keeper[0].ModRevision != seen)
+		return s.commitTerm(ctx, p, afterOlderRelease)
 	}
 	_, err = s.op(ctx, OpTerm, doing, func(ctx context.Context) (int64, error) {
 		rev, err := take(ctx)

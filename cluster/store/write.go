@@ -22,6 +22,7 @@ import (
 func (s *Store) Create(ctx context.Context, obj model.Object) (int64, error) {
 	doing := fmt.Sprintf("create %s %q", obj.Kind(), obj.Key())
 	return s.op(ctx, OpCreate, doing, func(ctx context.Context) (int64, error) {
+		s.awaitHoldDowns(ctx, obj)
 		port, _ := obj.(*model.Port)
 		waits := port != nil && port.AwaitsIP()
 		for attempt := 0; ; attempt++ {
@@ -75,6 +76,7 @@ func (s *Store) Update(ctx context.Context, kind model.Kind, key string, f func(
 			if old, err = objectOf(kind, key, kv); err != nil {
 				return nil, err
 			}
+			s.awaitHoldDowns(ctx, newClaimants(Write{Old: old, New: next})...)
 			p, err := s.planWrites([]Write{{Old: old, New: next}})
 			if err == nil && p.writesOnly(kv) {
 				return nil, nil
@@ -119,6 +121,7 @@ func (s *Store) Put(ctx context.Context, changes []Write) (int64, error) {
 		if len(changes) == 0 {
 			return s.revision(ctx)
 		}
+		s.awaitHoldDowns(ctx, newClaimants(changes...)...)
 		p, err := s.planWrites(changes)
 		if err != nil {
 			return 0, err

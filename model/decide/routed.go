@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvnet/internal/ipam"
+	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -155,9 +156,23 @@ func (c *PrefixClaims) holder(r *model.Router, p netip.Prefix) (first prefixClai
 	return first
 }
 
+// heldDown reports whether gateways may still route a part of p for another tenant. A status that is about to
+// lose a prefix counts too, because the hold-down is stored only with that change.
+func (c *PrefixClaims) heldDown(r *model.Router, p netip.Prefix) bool {
+	for st := range c.db.RouterStatusesNear(p) {
+		coming := model.HoldDown{Meta: st.Meta, Identifier: netid.Prefix(p).String(), Holder: st.Name, Life: st.Life}
+		if slices.ContainsFunc(st.Routed, p.Overlaps) && !coming.IsFor(r) {
+			return true
+		}
+	}
+	return c.db.PrefixHoldDown(r, p) != nil
+}
+
 // whyTaken names the router other than r that routes an address of p; empty: there is none.
 func (c *PrefixClaims) whyTaken(r *model.Router, p netip.Prefix) string {
 	switch other := c.holder(r, p); {
+	case other.router == nil && c.heldDown(r, p):
+		return "a gateway may still route it for the previous router"
 	case other.router == nil:
 		return ""
 	case r.IsTeams(): // a team does not see the names of others
@@ -183,7 +198,7 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 	}
 	var wanted []netip.Prefix
 	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil && whyNotClaimable(db, r, n) == "" && c.holder(r, n.Prefix()).router == nil && !c.isReserved(r, n.Prefix()) {
+		if n := db.Network(id); n != nil && whyNotClaimable(db, r, n) == "" && c.whyTaken(r, n.Prefix()) == "" && !c.isReserved(r, n.Prefix()) {
 			wanted = append(wanted, n.Prefix())
 		}
 	}

@@ -35,7 +35,7 @@ func (c *PrefixClaims) claimStatic(db state.View, r *model.Router) (routed []net
 	held := RoutedPrefixes(db, r)
 	for _, p := range staticPrefixes(db, r) {
 		other := c.holder(r, p).router
-		if slices.Contains(held, p) && (other == nil || model.Older(r, other)) || other == nil && whyNotStatic(db, r, p) == "" && !c.isReserved(r, p) {
+		if slices.Contains(held, p) && (other == nil || model.Older(r, other)) || other == nil && !c.heldDown(r, p) && whyNotStatic(db, r, p) == "" && !c.isReserved(r, p) {
 			routed = append(routed, p)
 			c.add(r, p)
 		}

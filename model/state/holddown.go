@@ -2,30 +2,44 @@ package state
 
 import (
 	"cmp"
-	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/cilium/statedb"
 
 	"kvnet/internal/dedup"
+	"kvnet/internal/netid"
 	"kvnet/model"
 )
 
-var holdDownByIdentifier = by("identifier", func(h *model.HoldDown) []string { return one(h.Identifier) })
-
-func macIdentifier(mac model.MAC) string { return "MAC " + mac.String() }
-
-func segmentIdentifier(n *model.Network) string {
+func segmentOf(n *model.Network) netid.ID {
 	if id, _ := n.Segment(); n.Type.IsTunnel() {
-		return fmt.Sprint("segment ", id)
+		return netid.Segment(id)
 	}
-	return fmt.Sprint("VLAN ", n.VLAN())
+	return netid.VLAN(n.VLAN())
 }
 
 // HoldDownsFor returns the hold-downs that must accompany the edit of an object, or with a nil next its deletion. They cover what it
 // gives up, and what it asks for, because the older of two objects takes an identifier from the younger.
-func (v View) HoldDownsFor(old, next model.Object) (holds []*model.HoldDown) {
+func (v View) HoldDownsFor(old, next model.Object) []*model.HoldDown {
+	return v.renewed(slices.Concat(v.idHoldDowns(old, next), v.addressHoldDowns(old, next), statusHoldDowns(old, next)))
+}
+
+// renewed keeps the holders of the hold-downs that exist already. A later object of the same name was only waiting.
+func (v View) renewed(holds []*model.HoldDown) []*model.HoldDown {
+	for _, h := range holds {
+		if earlier, ok := v.Get(model.KindHoldDown, h.Key()).(*model.HoldDown); ok {
+			h.Life = min(h.Life, earlier.Life)
+			h.Router = earlier.Router
+			h.RouterLife = earlier.RouterLife
+		}
+	}
+	return dedup.By(holds, (*model.HoldDown).Key)
+}
+
+// idHoldDowns covers segment ids, VLAN ids and router MACs.
+func (v View) idHoldDowns(old, next model.Object) (holds []*model.HoldDown) {
 	switch old := old.(type) {
 	case *model.Router:
 		edited, _ := next.(*model.Router)
@@ -34,11 +48,11 @@ func (v View) HoldDownsFor(old, next model.Object) (holds []*model.HoldDown) {
 		}
 		active := v.ActiveRouterMAC(old)
 		if !active.IsZero() {
-			holds = append(holds, &model.HoldDown{Identifier: macIdentifier(active), Holder: old.Name, Life: old.Created})
+			holds = append(holds, &model.HoldDown{Identifier: netid.MAC(active).String(), Holder: old.Name, Life: old.Created})
 		}
 		if edited != nil && !edited.MAC.IsZero() {
 			if r := v.RouterByMAC(edited.MAC); r != nil {
-				holds = append(holds, &model.HoldDown{Identifier: macIdentifier(edited.MAC), Holder: r.Name, Life: r.Created})
+				holds = append(holds, &model.HoldDown{Identifier: netid.MAC(edited.MAC).String(), Holder: r.Name, Life: r.Created})
 			}
 		}
 	case *model.Network:
@@ -51,17 +65,79 @@ func (v View) HoldDownsFor(old, next model.Object) (holds []*model.HoldDown) {
 			holds = append(holds, v.segmentHoldDowns(edited)...)
 		}
 	}
-	for _, h := range holds {
-		if earlier, ok := v.Get(model.KindHoldDown, h.Key()).(*model.HoldDown); ok {
-			h.Life = min(h.Life, earlier.Life)
+	return holds
+}
+
+// externalAddress is an address that a router serves in an external network.
+type externalAddress struct {
+	network, router string
+	ip              netip.Addr
+}
+
+func (v View) externalAddressOf(o model.Object) externalAddress {
+	switch o := o.(type) {
+	case *model.Router:
+		return externalAddress{externalOf(o), o.Name, o.SNATIP()}
+	case *model.FloatingIP:
+		return externalAddress{cmp.Or(externalOf(v.Router(o.RouterName)), o.NetworkName), o.RouterName, o.FloatingIP}
+	}
+	return externalAddress{}
+}
+
+func (v View) addressHoldDowns(old, next model.Object) []*model.HoldDown {
+	had := v.externalAddressOf(old)
+	has := v.externalAddressOf(next)
+	if !had.ip.Is4() || had.network == "" || has.ip == had.ip && has.network == had.network {
+		return nil
+	}
+	f, floating := old.(*model.FloatingIP)
+	unused := floating && !f.FixedIP.IsValid()
+	for holder := range v.AddressHolders(had.network, had.ip) {
+		other := v.HolderObject(holder)
+		if a := v.externalAddressOf(other); a.ip == had.ip && a.router != had.router && (unused || model.Older(other, old)) {
+			return nil // the rules are those of a duplicate, which must keep them
 		}
 	}
-	return dedup.By(holds, (*model.HoldDown).Key)
+	h := &model.HoldDown{Identifier: netid.Address(had.ip).String(), Holder: old.Key(), Life: old.Revisions().Created, Name: had.network}
+	if r := v.Router(had.router); floating && r != nil {
+		h.Router = r.Name
+		h.RouterLife = r.Created
+	}
+	return []*model.HoldDown{h}
+}
+
+// statusHoldDowns covers conntrack zones and routed prefixes.
+func statusHoldDowns(old, next model.Object) (holds []*model.HoldDown) {
+	h := zonesOf(old)
+	if zone := h.NetworkZone | h.RouterZone; zone != 0 && h != zonesOf(next) {
+		h.Identifier = netid.Zone(zone).String()
+		holds = append(holds, new(h))
+	}
+	if old, ok := old.(*model.RouterStatus); ok {
+		next, _ := next.(*model.RouterStatus)
+		for _, p := range old.Routed {
+			if next == nil || next.Life != old.Life || !slices.Contains(next.Routed, p) {
+				holds = append(holds, &model.HoldDown{Identifier: netid.Prefix(p).String(), Holder: old.Name, Life: old.Life})
+			}
+		}
+	}
+	return holds
+}
+
+// zonesOf returns the zones in a status, and their holder.
+func zonesOf(status model.Object) model.HoldDown {
+	switch s := status.(type) {
+	case *model.NetworkStatus:
+		return model.HoldDown{Holder: s.ID, Life: s.Life, NetworkZone: s.Zone}
+	case *model.RouterStatus:
+		return model.HoldDown{Holder: s.Name, Life: s.Life, RouterZone: s.Zone, CombinedZone: s.CombinedZone}
+	}
+	return model.HoldDown{}
 }
 
 func changesSegment(old, next *model.Network) bool {
 	otherWire := old.VLAN() != 0 && (next.PhysicalNetwork != old.PhysicalNetwork || next.Name != old.Name)
-	return otherWire || segmentIdentifier(next) != segmentIdentifier(old)
+	return otherWire || segmentOf(next) != segmentOf(old)
 }
 
 // segmentHoldDowns reserves the segment id or VLAN id of n for those who may be using it: some networks, and those of the view.
@@ -69,12 +145,12 @@ func (v View) segmentHoldDowns(n *model.Network, users ...*model.Network) (holds
 	if id, ok := n.Segment(); ok && n.Type.IsTunnel() {
 		users = slices.AppendSeq(users, list(v, typed(v.t).networks, tunnelBySegment, segmentKey(id)))
 		if first := oldest(slices.Values(users)); first != nil {
-			holds = append(holds, &model.HoldDown{Identifier: segmentIdentifier(n), Holder: first.ID, Life: first.Created, Segment: id})
+			holds = append(holds, &model.HoldDown{Identifier: segmentOf(n).String(), Holder: first.ID, Life: first.Created, Segment: id})
 		}
 	} else if n.VLAN() != 0 {
 		for _, u := range slices.AppendSeq(users, v.NetworksByVLAN(n.VLAN())) {
 			holds = append(holds, &model.HoldDown{
-				Identifier: segmentIdentifier(n), Holder: u.ID, Life: u.Created, Name: u.Name, PhysicalNetwork: u.PhysicalNetwork, Strict: u.Strict,
+				Identifier: segmentOf(n).String(), Holder: u.ID, Life: u.Created, Name: u.Name, PhysicalNetwork: u.PhysicalNetwork, Strict: u.Strict,
 			})
 		}
 	}
@@ -91,7 +167,7 @@ func (d *DB) HoldDown(e Event, duration time.Duration) {
 		networks = r.Internal
 	}
 	hasPorts := func(network string) bool { return oldest(db.PortsByNetwork(network)) != nil }
-	for _, h := range db.HoldDownsFor(old, e.Object) {
+	for _, h := range db.renewed(db.idHoldDowns(old, e.Object)) {
 		earlier, _ := db.Get(model.KindHoldDown, h.Key()).(*model.HoldDown)
 		if earlier != nil && earlier.Stored() || e.Object == nil && !slices.ContainsFunc(networks, hasPorts) {
 			continue
@@ -117,28 +193,4 @@ func (d *DB) reserve(h *model.HoldDown, duration time.Duration) {
 			return d.apply(txn, Event{Kind: model.KindHoldDown, Key: h.Key()}, ch)
 		})
 	})
-}
-
-// holdDownsOf returns the hold-downs of an identifier. On each physical network, only the holder of the first may use it.
-func (v View) holdDownsOf(identifier string) []*model.HoldDown {
-	holds := list(v.In(model.IPv4), typed(v.t).holdDowns, holdDownByIdentifier, identifier)
-	return slices.SortedStableFunc(holds, func(a, b *model.HoldDown) int {
-		return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.Life, b.Life))
-	})
-}
-
-// SegmentHeldDown reports whether the segment id or VLAN id of n is reserved for another network on the same wire.
-func (v View) SegmentHeldDown(n *model.Network, sameWire func(*model.Network) bool) bool {
-	for _, h := range v.holdDownsOf(segmentIdentifier(n)) {
-		if sameWire(&model.Network{ID: h.Holder, Name: h.Name, Type: n.Type, SegmentID: n.SegmentID, PhysicalNetwork: h.PhysicalNetwork, Strict: h.Strict}) {
-			return h.Holder != n.ID
-		}
-	}
-	return false
-}
-
-// MACHeldDown reports whether a MAC is reserved for another router.
-func (v View) MACHeldDown(mac model.MAC, router string) bool {
-	holds := v.holdDownsOf(macIdentifier(mac))
-	return len(holds) > 0 && holds[0].Holder != router
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/netid"
 	"kvnet/model"
 )
 
@@ -34,7 +35,7 @@ func (v View) routerMAC(r *model.Router, active bool) model.MAC {
 		return r.MAC
 	}
 	for _, mac := range []model.MAC{r.MAC, r.SubstituteMAC()} {
-		if active && v.MACHeldDown(mac, r.Name) {
+		if active && v.holdDownAgainst(r, netid.MAC(mac), everywhere) != nil {
 			continue
 		}
 		if holder := v.HolderOfMAC(mac); holder == nil || !model.Older(holder, r) {

@@ -71,6 +71,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	c.gateways()
 	c.switches()
 	c.strays()
+	c.holdDowns(c.Engine.HoldDowns())
 	c.objects()
 	c.policy()
 	c.bindings()

@@ -152,6 +152,17 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 		"warning waiting: it does not exist | VM vm7, VM vm8")
 }
 
+func TestLongHoldDownsAreListedByNode(t *testing.T) {
+	c := checkerOf(t)
+	c.holdDowns(map[string][]string{"w2": {"VLAN 7", model.HoldDownSurvey, "zone 3"}})
+	got := fmt.Sprint(c.rootCauses())
+	for _, want := range []string{"node w2", "VLAN 7", "zone 3", "since the restore"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in %s", want, got)
+		}
+	}
+}
+
 func TestAReservedSegmentNamesTheNodeThatIsDown(t *testing.T) {
 	db := state.New()
 	blue := &model.Network{ID: "blue", Type: model.NetworkVXLAN, SegmentID: "7"}

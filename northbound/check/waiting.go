@@ -110,12 +110,11 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		}
 		return f.establishes(field)
 	case model.CodePending:
-		n, _ := c.DB.Get(p.Cause.Kind, p.Cause.Key).(*model.Network)
-		if n == nil || !c.DB.SegmentHeldDown(n, func(*model.Network) bool { return true }) {
+		if len(c.DB.HoldDownsAgainst(c.DB.Get(p.Cause.Kind, p.Cause.Key))) == 0 {
 			break
 		}
 		if down := diagnosis.UnreachableNodes(c.DB); down != "" {
-			return c.addFor(warning, "waiting", p.Cause, found, "choose another id, bring back "+down+", or shut such a node down and delete it")
+			return c.addFor(warning, "waiting", p.Cause, found, "choose another id or address, bring back "+down+", or shut such a node down and delete it")
 		}
 	case model.CodeBlocked:
 		return c.addFor(warning, "waiting", p.Cause, found, command("describe", p.Cause)+" says why").

@@ -13,6 +13,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/reconcile/internal/announce"
+	"kvnet/southbound/reconcile/internal/holddown"
 	"kvnet/southbound/reconcile/internal/plan"
 	"kvnet/southbound/reconcile/internal/switchsync"
 	"kvnet/southbound/reconcile/internal/waves"
@@ -27,6 +28,9 @@ type Config struct {
 	Metrics  *Metrics // nil: the counters are not published
 	// ShareRules lets handlers give a rule once for many switches. One that wraps others must then keep flow.Rule.Shared.
 	ShareRules bool
+	// AddHoldDowns stores new hold-downs and returns the store's revision. It needs EndHoldDowns to run.
+	// If it is nil, nothing is held down after a restore, and the next leader does not learn what a lost node has.
+	AddHoldDowns func(context.Context, []*model.HoldDown) (int64, error)
 
 	// AuditInterval is the time between two comparisons of cookies and groups of
 	// a switch, FullAuditInterval between two comparisons of what the rules do
@@ -74,25 +78,27 @@ type Engine struct {
 	syncers       switchsync.Config
 	announcer     *announce.Announcer
 	waves         *waves.Coordinator[*target]
+	holdDowns     *holddown.Keeper
 	subscriptions []subscription // not changed once switches come
 	running       sync.WaitGroup
 
 	// These belong to the goroutine of Run, except for the planner's catalog.
 	planner *plan.Planner
 	zones   *zones.Registry
+	// latest is the last state that the planner has taken, and awaited the next one to become the progress.
+	latest, awaited takenState
 
-	progress atomic.Pointer[progress] // nil until the engine leads
-	ledFrom  int64                    // the store's revision at that time
+	progress atomic.Pointer[holddown.Plan] // nil until the engine leads
 
 	mu      sync.RWMutex
 	ctx     context.Context // of the syncers; nil: none may run
 	targets map[model.DPID]*target
 }
 
-// progress says that the syncers have all rules for a revision of the store, in versions up to a number.
-type progress struct {
-	revision int64
-	version  uint64
+// takenState is a state, and the number of the planner's update that led to it.
+type takenState struct {
+	db     state.Snapshot
+	update uint64
 }
 
 const (
@@ -114,6 +120,7 @@ func New(c Config) *Engine {
 		DeleteHold: c.DeleteHold, AssembleHold: c.AssembleHold, RefusedBackoff: c.RefusedBackoff,
 		Messages: m.messages, Bundles: m.bundles, Refusals: m.refused, Repairs: m.repairs,
 	}
+	e.holdDowns = holddown.New(c.DB, confirmations{e}, c.AddHoldDowns, c.Logger)
 	e.waves = waves.New(c.WaveTimeout, e.waveEnded)
 	e.zones = zones.NewRegistry(func(d model.DPID) *zones.Tracker {
 		if t := e.existing(d); t != nil {
@@ -135,7 +142,7 @@ func (e *Engine) Planned() bool { return e.progress.Load() != nil }
 // HasPlanned reports whether the rules that switches get follow a revision of the store, or a later one.
 func (e *Engine) HasPlanned(revision int64) bool {
 	p := e.progress.Load()
-	return p != nil && p.revision >= revision
+	return p != nil && p.DB.Revision() >= revision
 }
 
 // Run works until ctx ends. It may be called once.
@@ -168,6 +175,7 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 		e.announcer.SetUnresponsive(sw.DPID, sw.Silent)
 	}
 	e.planner.Start(snap)
+	e.latest = takenState{snap, e.planner.Taken().Update}
 	for leads := false; ; {
 		for e.planner.Busy() && ctx.Err() == nil {
 			e.distribute(ctx, e.planner.Step())
@@ -189,8 +197,9 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 // lead runs the syncers, and plans in steps between which new changes are taken in.
 func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 	e.gatewaysFirst(ctx)
-	e.ledFrom = e.cfg.DB.Snapshot().Revision()
+	e.holdDowns.Lead(e.latest.db)
 	e.recordProgress()
+	e.holdDowns.Wake()
 	e.startSyncers(ctx)
 	defer e.stopSyncers()
 	e.cfg.Logger.Info("leading: rules computed", "objects", e.planner.Len(), "revision", e.planner.Taken().Revision)
@@ -236,6 +245,7 @@ func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 func (e *Engine) update(ctx context.Context, sub *state.Subscription) {
 	snap, changes := sub.Take()
 	published := e.planner.Update(snap, changes)
+	e.latest = takenState{snap, e.planner.Taken().Update}
 	if e.Planned() { // else the leader of that time flushes the zones, and a later flush would end new connections
 		e.zones.Follow(e.planner.Taken().Update, snap, changes)
 	}
@@ -265,6 +275,13 @@ func (e *Engine) notify(snap state.Snapshot, c model.Change) {
 		with(o.DPID, (*target).PortsChanged)
 	case *model.Switch:
 		with(o.DPID, e.forget)
+	case *model.HoldDown:
+		e.holdDowns.Wake()
+		if o.Identifier == model.HoldDownSurvey { // all switches take part
+			for _, t := range e.selected(0) {
+				t.Wake()
+			}
+		}
 	case *model.NodeStatus:
 		if n := snap.Node(o.Hostname); n != nil && o.Operable() { // that ends the hold on deletions
 			for _, d := range state.NodeBridges(n) {
@@ -312,7 +329,13 @@ func (e *Engine) distribute(ctx context.Context, p plan.Publication) {
 
 func (e *Engine) recordProgress() {
 	at, version := e.planner.Published()
-	e.progress.Store(&progress{at.Revision, version})
+	if at.Update >= e.latest.update {
+		e.awaited = e.latest
+	}
+	if at.Update >= e.awaited.update {
+		e.progress.Store(&holddown.Plan{DB: e.awaited.db, Version: version})
+		e.awaited = e.latest
+	}
 }
 
 func (e *Engine) waveEnded(late []*target) {

@@ -115,7 +115,7 @@ type OwnerProblem struct {
 func (e *Engine) Problems(f Filter) []OwnerProblem {
 	var out []OwnerProblem
 	if f.Switch == 0 {
-		out = pickProblems(e.planner.Catalog.Problems(), f)
+		out = e.pickProblems(e.planner.Catalog.Problems(), f)
 	}
 	for _, t := range e.selected(f.Switch) {
 		out = append(out, t.problems(f)...)

@@ -49,6 +49,7 @@ var (
 	tablesDesc    = prometheus.NewDesc("kvnet_table_rules", "kvnet rules installed on a switch, by table.", []string{"switch", "table"}, nil)
 	groupsDesc    = prometheus.NewDesc("kvnet_groups", "kvnet groups installed on a switch.", []string{"switch"}, nil)
 	conflictsDesc = prometheus.NewDesc("kvnet_conflicts", "Rules overridden by another owner's rule with the same match.", []string{"switch"}, nil)
+	holdDownsDesc = prometheus.NewDesc("kvnet_hold_downs", "Ids and addresses whose reuse has waited for a node for more than 10 s.", []string{"node"}, nil)
 	waitingDesc   = prometheus.NewDesc("kvnet_waiting_owners", "Rule owners with a missing dependency.", nil, nil)
 )
 
@@ -59,6 +60,7 @@ func (e *Engine) Describe(ch chan<- *prometheus.Desc) {
 	ch <- groupsDesc
 	ch <- conflictsDesc
 	ch <- waitingDesc
+	ch <- holdDownsDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -74,6 +76,9 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(rulesDesc, prometheus.GaugeValue, float64(status.Rules), d)
 		ch <- prometheus.MustNewConstMetric(groupsDesc, prometheus.GaugeValue, float64(status.Groups), d)
 		ch <- prometheus.MustNewConstMetric(conflictsDesc, prometheus.GaugeValue, float64(status.Conflicts), d)
+	}
+	for node, identifiers := range e.HoldDowns() {
+		ch <- prometheus.MustNewConstMetric(holdDownsDesc, prometheus.GaugeValue, float64(len(identifiers)), node)
 	}
 	waiting := map[flow.Owner]bool{}
 	for _, p := range e.planner.Catalog.Problems() {

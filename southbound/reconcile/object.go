@@ -14,7 +14,7 @@ import (
 func (e *Engine) Object(key string, picks func(flow.Owner) bool) (rules []RuleView, problems []OwnerProblem) {
 	f := Filter{Picks: picks, WithoutRemovals: true}
 	bySwitch, waiting := e.planner.Catalog.Object(key, func(r ruleset.Rule) bool { return f.owner(r.Owner()) })
-	problems = pickProblems(waiting, f)
+	problems = e.pickProblems(waiting, f)
 	for d, claims := range bySwitch {
 		t := e.existing(d)
 		if t == nil {

@@ -61,6 +61,11 @@ func (t *target) Urgent() bool {
 // Blocks implements switchsync.Environment.
 func (*target) Blocks(foreignCookies []uint64) string { return adopt.Needed(foreignCookies) }
 
+// Admits implements switchsync.Environment.
+func (t *target) Admits(connectedFor time.Duration) bool {
+	return t.engine.holdDowns.Admits(t.dpid, connectedFor, t.Contents)
+}
+
 // Wanted implements switchsync.Observer.
 func (t *target) Wanted(f *ruleset.Flow, wanted bool) {
 	t.responders.Wanted(f, wanted)
@@ -82,6 +87,7 @@ func (t *target) Read(ctx context.Context, c *switchsync.Conn, r switchsync.Read
 	} else {
 		t.responders.Disconnected()
 	}
+	t.Admits(0) // starts what the first changes may wait for, because the zones can take a second
 	return t.zones.Read(ctx, c, t.engine.cfg.DB.Snapshot(), r.Wanted, r.Markers)
 }
 

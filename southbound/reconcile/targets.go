@@ -51,6 +51,9 @@ func (e *Engine) selected(d model.DPID) []*target {
 
 // forget removes a target that has neither a session nor rules. Only the goroutine of Run may call it, so that no version is lost.
 func (e *Engine) forget(t *target) {
+	if n := e.cfg.DB.Snapshot().NodeByBridge(t.dpid); n != nil && n.HasRole() && n.TunnelDPID() == t.dpid && t.lostAt.Load() != 0 {
+		return // without tunnel networks br-tun needs no rules, but hold-downs depend on those that it still has
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if t.Connected() || !t.Version().Empty() {

@@ -39,10 +39,10 @@ func appendGroupViews(out []RuleView, s *switchsync.Snapshot, filter Filter) []R
 	return out
 }
 
-func pickProblems(all []plan.Problem, f Filter) (out []OwnerProblem) {
+func (e *Engine) pickProblems(all []plan.Problem, f Filter) (out []OwnerProblem) {
 	for _, p := range all {
 		if f.owner(p.Owner) {
-			out = append(out, OwnerProblem(p))
+			out = append(out, OwnerProblem{p.Owner, e.withAwaitedNodes(p.Problem)})
 		}
 	}
 	return out

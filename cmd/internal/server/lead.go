@@ -46,6 +46,7 @@ func (s *server) newStandby(life context.Context) *standby {
 	b := &standby{lead: make(chan struct{}), stop: func() { cancel(); running.Wait() }, engine: reconcile.New(reconcile.Config{
 		DB: s.db, Handlers: all.Handlers(), Logger: s.log, Metrics: s.metrics, ShareRules: true,
 		AuditInterval: s.c.AuditInterval, FullAuditInterval: s.c.FullAuditInterval,
+		AddHoldDowns: s.addHoldDowns,
 	})}
 	running.Go(func() { _ = b.engine.RunFrom(ctx, b.lead) }) // it ends only with ctx
 	return b
@@ -147,6 +148,20 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 func (s *server) watchKubernetes(ctx context.Context, watcher *kubernetes.Watcher) error {
 	_ = s.db.Wait(ctx, func(db state.Snapshot) bool { return db.Policy() != nil }) // it fails only with ctx, which ends the watcher too
 	return watcher.Run(ctx)
+}
+
+// addHoldDowns stores hold-downs under this server's term.
+func (s *server) addHoldDowns(ctx context.Context, holds []*model.HoldDown) (int64, error) {
+	l := s.leading.Load()
+	if l == nil {
+		return 0, s.node.NotLeading()
+	}
+	db := s.db.Snapshot()
+	decisions := make([]store.Decision, len(holds))
+	for i, h := range holds {
+		decisions[i] = store.Decision{Old: db.Get(h.Kind(), h.Key()), New: h}
+	}
+	return s.node.Store().Decide(ctx, l.term, decisions)
 }
 
 // problems lists what objects wait for. Old rules on a lost switch do not keep an object from working.

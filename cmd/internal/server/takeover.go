@@ -106,6 +106,9 @@ func (s *server) lockedHosts(ctx context.Context, only model.DPID) (hosts []lock
 // views which of them refuse. With all, the store then takes those for its own, too, that
 // the same kvnet has controlled and that connect later.
 func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow.Session, hosts []lockedHost, views []reconcile.AdoptView, all bool) error {
+	if err := s.beginSurvey(ctx); err != nil {
+		return fmt.Errorf("record that the switches have unknown rules: %w", err)
+	}
 	var newest uint64
 	var epochs []uint32
 	adopt := func(d model.DPID, g uint64) {
@@ -139,6 +142,15 @@ func (s *server) takeSwitches(ctx context.Context, l *leading, found []*openflow
 		return nil
 	}
 	return s.node.Store().AdoptEpochs(ctx, epochs...)
+}
+
+// beginSurvey keeps ids from getting new rules while an adopted switch may have another tenant's for them.
+func (s *server) beginSurvey(ctx context.Context) error {
+	revision, err := s.addHoldDowns(ctx, []*model.HoldDown{{Identifier: model.HoldDownSurvey}})
+	if err != nil {
+		return err
+	}
+	return s.db.WaitRevision(ctx, revision)
 }
 
 // awaitMaster waits until this server is MASTER of a switch.

@@ -1,230 +1,24 @@
 package isolation
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
-	"sync"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/test/bufconn"
-
-	"kvnet/handlers/all"
-	"kvnet/internal/pause"
+	"kvnet/handlers"
 	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
-	"kvnet/southbound/openflow"
-	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/trace"
 )
-
-// handover is a fabric whose rules come from a reconciler, while the tenants take each other's identifiers.
-type handover struct {
-	*fabric
-	t        *testing.T
-	timer    bool // hold-downs end after 3 s, as for the writes of an older server
-	server   *openflow.Server
-	listener *bufconn.Listener
-	switches map[model.DPID]*oftest.Switch
-	turn     chan struct{} // lets one bundle at a time be applied and traced
-	running  sync.WaitGroup
-	term     uint64
-	resign   func()
-
-	mu        sync.Mutex // also guards the writes of the state
-	engine    *reconcile.Engine
-	lag       map[model.DPID]time.Duration
-	downUntil map[model.DPID]time.Time
-	bundles   int
-	crossings []string
-}
-
-// laggingSession delays bundles, and has the fabric traced after each.
-type laggingSession struct {
-	*openflow.Session
-	h *handover
-}
-
-func (s laggingSession) Bundle(ctx context.Context, msgs []openflow.Message) error {
-	s.h.mu.Lock()
-	lag := s.h.lag[s.DPID()]
-	s.h.mu.Unlock()
-	if !pause.For(ctx, lag) {
-		return ctx.Err()
-	}
-	s.h.turn <- struct{}{}
-	defer func() { <-s.h.turn }()
-	defer s.h.traceAfterBundle(s.DPID())
-	return s.Session.Bundle(context.WithoutCancel(ctx), msgs)
-}
-
-func (h *handover) leader() *reconcile.Engine {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.engine
-}
-
-func (h *handover) MasterUp(s *openflow.Session) { h.leader().MasterUp(laggingSession{s, h}) }
-func (h *handover) SessionDown(s *openflow.Session, err error) {
-	h.leader().SessionDown(laggingSession{s, h}, err)
-}
-func (*handover) PacketIn(*openflow.Session, openflow.PacketIn)       {}
-func (*handover) FlowRemoved(*openflow.Session, openflow.FlowRemoved) {}
-func (*handover) Stale(*openflow.Session, uint64)                     {}
-
-var discard = slog.New(slog.DiscardHandler)
-
-func newHandover(t *testing.T, timer bool) *handover {
-	h := &handover{
-		fabric: newFabric(newCluster(t, layouts[1])), t: t, timer: timer, listener: bufconn.Listen(1 << 18), turn: make(chan struct{}, 1), resign: func() {},
-		switches: map[model.DPID]*oftest.Switch{}, lag: map[model.DPID]time.Duration{}, downUntil: map[model.DPID]time.Time{},
-	}
-	for st := range h.DB.Snapshot().NodeStatuses() {
-		edit(h.cluster, st, func(st *model.NodeStatus) { st.State = model.NodeComplete })
-	}
-	var objects []model.Object
-	for _, kind := range slices.Concat(model.WantedKinds, model.DecidedKinds) {
-		objects = slices.AppendSeq(objects, h.DB.Snapshot().Objects(kind))
-	}
-	if err := h.DB.Replace(h.DB.Snapshot().Revision(), objects); err != nil {
-		t.Fatal(err)
-	}
-	for d, b := range h.bridges {
-		h.switches[d] = oftest.New(d)
-		for _, p := range b.Ports {
-			h.switches[d].AddPort(p.Number, p.Name, true)
-		}
-	}
-	h.server = openflow.NewServer(openflow.Config{Observer: h.DB, Events: h, Logger: discard})
-	h.elect()
-	h.running.Go(func() { _ = h.server.Serve(t.Context(), h.listener) })
-	for _, s := range h.switches {
-		h.running.Go(func() { h.keepConnected(s) })
-	}
-	t.Cleanup(h.running.Wait)
-	t.Cleanup(func() { h.resign() })
-	time.Sleep(time.Minute)
-	return h
-}
-
-func (h *handover) keepConnected(s *oftest.Switch) {
-	for pause.For(h.t.Context(), 250*time.Millisecond) {
-		h.mu.Lock()
-		down := time.Now().Before(h.downUntil[s.DPID()])
-		h.mu.Unlock()
-		if down {
-			continue
-		}
-		if conn, err := h.listener.DialContext(h.t.Context()); err == nil {
-			_ = s.Serve(conn)
-		}
-	}
-}
-
-// elect replaces the leader by one that knows only the state.
-func (h *handover) elect() {
-	h.resign()
-	e := reconcile.New(reconcile.Config{DB: h.DB, Handlers: all.Handlers(), ShareRules: true, Logger: discard, AuditInterval: time.Hour})
-	h.mu.Lock()
-	h.engine = e
-	h.mu.Unlock()
-	ctx, cancel := context.WithCancel(h.t.Context())
-	var leading sync.WaitGroup
-	leading.Go(func() { _ = e.Run(ctx) })
-	leading.Go(func() { e.EndHoldDowns(ctx, h.endHoldDowns) })
-	h.resign = func() {
-		cancel()
-		leading.Wait()
-	}
-	h.term++
-	h.server.SetRole(openflow.Role{Master: true, Generation: h.term})
-}
-
-func (h *handover) endHoldDowns(_ context.Context, holds []*model.HoldDown) (int64, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	db := h.DB.Snapshot()
-	var events []state.Event
-	for _, x := range holds {
-		if db.Get(x.Kind(), x.Key()) != x {
-			return 0, errors.New("it was written again")
-		}
-		events = append(events, state.Event{Kind: x.Kind(), Key: x.Key()})
-	}
-	return db.Revision(), h.DB.Apply(db.Revision(), events)
-}
-
-// write stores an edit as the store does.
-func (h *handover) write(o model.Object, holds ...*model.HoldDown) {
-	db := h.DB.Snapshot()
-	objects := []model.Object{o}
-	if h.timer {
-		h.DB.HoldDown(state.Event{Kind: o.Kind(), Key: o.Key(), Object: o}, 3*time.Second)
-	} else {
-		holds = append(holds, db.HoldDownsFor(db.Get(o.Kind(), o.Key()), o)...)
-	}
-	for _, x := range holds {
-		objects = append(objects, x)
-	}
-	h.Put(objects...)
-}
-
-func (h *handover) routerMAC(n int) model.MAC {
-	mac := h.DB.Snapshot().Router("red").MAC
-	mac[5] = byte(n)
-	return mac
-}
-
-// assign gives a tenant the nth identifier of a kind.
-func (h *handover) assign(tenant, kind string, n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch db := h.DB.Snapshot(); kind {
-	case "front", "vlan":
-		network := *db.Network(tenant + "-" + kind)
-		network.SegmentID = fmt.Sprint(map[string]int{"front": 1000, "vlan": 100}[kind] + n)
-		h.write(&network)
-	case "MAC":
-		router := *db.Router(tenant)
-		router.MAC = h.routerMAC(n)
-		h.write(&router)
-	case "zone":
-		h.assignZone(db, tenant, uint16(n))
-	}
-}
-
-// assignZone takes a zone only if it is neither used nor held down, as the leader does.
-func (h *handover) assignZone(db state.Snapshot, tenant string, zone uint16) {
-	taken := db.RouterStatus("red").Zone == zone || db.RouterStatus("blue").Zone == zone
-	for o := range db.Objects(model.KindHoldDown) {
-		taken = taken || o.(*model.HoldDown).RouterZone == zone
-	}
-	if taken {
-		return
-	}
-	for d, s := range h.switches {
-		for _, r := range s.Rules() {
-			for a := range flow.Deep(r.Actions) {
-				if ct, ok := a.(flow.CT); ok && slices.Contains(model.RouterZones(zone), ct.Zone) {
-					h.t.Fatalf("zone %d is free while switch %s has %s", zone, d, r)
-				}
-			}
-		}
-	}
-	status := *db.RouterStatus(tenant)
-	hold := &model.HoldDown{Identifier: fmt.Sprint("zone ", status.Zone), Holder: tenant, Life: status.Life, RouterZone: status.Zone}
-	status.Zone = zone
-	h.write(&status, hold)
-}
 
 func (h *handover) exchange(family model.Family) *exchange {
 	x := &exchange{fabric: h.fabric, family: family}
@@ -248,37 +42,39 @@ func (h *handover) traceAfterBundle(d model.DPID) {
 	for own, other := range map[string]string{"red": "blue", "blue": "red"} {
 		for from, to := range map[string]string{"/client": "/remote", "/remote": "/client", "/vlan1": "/vlan2", "/vlan2": "/vlan1"} {
 			direct := x.tcp(own+from, x.port(other+to).IP.String()).toMAC(x.mac(other + to))
-			frames := []frame{direct, direct.broadcast()}
+			h.forbid(x, direct, other)
+			h.forbid(x, direct.broadcast(), other)
 			for n := 1; n <= poolSize; n++ {
-				frames = append(frames, x.tcp(own+from, "10.0.2.21").toMAC(h.routerMAC(n)))
-			}
-			for _, f := range frames {
-				for _, p := range x.tracer.Trace(f.entry.bridge, f.entry.port, f.Packet) {
-					if p.End == trace.Arrived && tenantOf(p.Port.Name) == other {
-						h.crossings = append(h.crossings, fmt.Sprintf("after bundle %d, %s of %s reaches %s", h.bundles, f.Packet, own+from, p.Port.Name))
-					}
-				}
+				h.forbid(x, x.tcp(own+from, "10.0.2.21").toMAC(h.routerMAC(n)), other)
 			}
 		}
 	}
 }
 
-// poolSize is how many identifiers of each kind the two tenants share.
-const poolSize = 3
-
-var identifierKinds = []string{"front", "vlan", "MAC", "zone"}
-
-// disturb makes the switches of a node slow or quick, or disconnects them for a while.
-func (h *handover) disturb(node string, lag, down time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for d, b := range h.bridges {
-		if b.Node != node {
-			continue
+func (h *handover) forbid(x *exchange, f frame, tenant string) {
+	for _, p := range x.tracer.Trace(f.entry.bridge, f.entry.port, f.Packet) {
+		if p.End == trace.Arrived && tenantOf(p.Port.Name) == tenant {
+			h.crossings = append(h.crossings, fmt.Sprintf("after bundle %d, %s of %s reaches %s", h.bundles, f.Packet, f.entry.port.Name, p.Port.Name))
 		}
-		h.lag[d] = lag
-		if h.downUntil[d] = time.Now().Add(down); down > 0 {
-			h.switches[d].Disconnect()
+	}
+}
+
+// traceFromOutside sends to the external addresses that kvnet reports as working.
+func (h *handover) traceFromOutside() {
+	db := h.DB.Snapshot().View
+	x := h.exchange(model.IPv4)
+	for own, other := range map[string]string{"red": "blue", "blue": "red"} {
+		addresses := []netip.Addr{handlers.SiteOf(db, own).SNATIP}
+		if f := db.FloatingIP(own + "2"); handlers.CheckFloatingAddress(db, f) == nil {
+			addresses = append(addresses, f.FloatingIP)
+		}
+		for _, p := range db.RouterStatus(own).Routed {
+			addresses = append(addresses, p.Addr().Next())
+		}
+		for _, a := range addresses {
+			if a.Is4() {
+				h.forbid(x, x.tcp(external, a.String()), other)
+			}
 		}
 	}
 }
@@ -286,45 +82,134 @@ func (h *handover) disturb(node string, lag, down time.Duration) {
 func (h *handover) crossed() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if !h.restored { // a backup does not know who had an address since
+		h.traceFromOutside()
+	}
 	return h.crossings
 }
 
-func TestReusedIdentifiersJoinNoTenants(t *testing.T) {
+func (h *handover) expectIsolation() {
+	h.t.Helper()
+	if crossings := h.crossed(); len(crossings) > 0 {
+		h.t.Fatalf("%d packets have crossed, the first %s", len(crossings), crossings[0])
+	}
+}
+
+// expectTraffic checks a routed path and a VLAN of each tenant.
+func (h *handover) expectTraffic() {
+	h.t.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x := h.exchange(model.IPv4)
+	for _, tenant := range tenants {
+		x.delivers(x.tcp(tenant+"/client", "10.0.2.21"), tenant+"/server")
+		x.delivers(x.tcp(tenant+"/vlan1", "10.0.3.32"), tenant+"/vlan2", lan)
+	}
+	if len(x.failures) > 0 {
+		h.t.Fatal(x.failures)
+	}
+}
+
+// expectHeld waits a minute, and compares the identifiers that are held down.
+func (h *handover) expectHeld(want ...string) {
+	h.t.Helper()
+	time.Sleep(time.Minute)
+	var got []string
+	for o := range h.DB.Snapshot().Objects(model.KindHoldDown) {
+		if id := o.(*model.HoldDown).Identifier; id != model.HoldDownAbsence {
+			got = append(got, id)
+		}
+	}
+	if !slices.Equal(got, want) {
+		h.t.Fatalf("held down: %q, want %q", got, want)
+	}
+}
+
+func withHandover(t *testing.T, run func(*handover)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		rnd := rand.New(rand.NewPCG(testseed.Get(t), 0))
 		h := newHandover(t, false)
-		switches := slices.Sorted(maps.Keys(h.switches))
-		for range 120 {
-			node := h.bridges[switches[rnd.IntN(len(switches))]].Node
-			switch rnd.IntN(10) {
-			case 0:
-				h.elect()
+		run(h)
+		h.expectIsolation()
+	})
+}
+
+func oneOf[T any](rnd *rand.Rand, values ...T) T { return values[rnd.IntN(len(values))] }
+
+// randomStep changes the objects, the leader or a node.
+func (h *handover) randomStep(rnd *rand.Rand) {
+	node := h.bridges[oneOf(rnd, slices.Sorted(maps.Keys(h.switches))...)].Node
+	switch rnd.IntN(16) {
+	case 0:
+		h.elect()
+	case 1:
+		h.disturb(node, time.Duration(rnd.IntN(3))*4*time.Second, 0)
+	case 2:
+		h.disturb(node, 0, time.Duration(rnd.IntN(40))*time.Second)
+	case 3:
+		h.refuse(node, oneOf(rnd, nil, new(flow.TableForward), new(flow.TableGwEntry)))
+	case 4:
+		h.swapNames(oneOf(rnd, "front", "vlan"))
+	default:
+		h.assign(oneOf(rnd, tenants...), oneOf(rnd, identifierKinds...), 1+rnd.IntN(poolSize))
+	}
+	time.Sleep(time.Duration(rnd.IntN(3)*rnd.IntN(4000)) * time.Millisecond)
+	h.expectIsolation()
+}
+
+// rotate moves both tenants to other identifiers of each kind, one of them to those of the other.
+func (h *handover) rotate(n int) {
+	// Addresses go first, because a gateway's outdated rules lead nowhere once the segments have changed.
+	for _, kinds := range [][]string{externalKinds, internalKinds} {
+		for _, kind := range kinds {
+			h.assign("blue", kind, 1+(n+1)%poolSize)
+			h.assign("red", kind, 1+n%poolSize)
+		}
+		time.Sleep(5 * time.Second)
+		h.expectIsolation()
+	}
+}
+
+func TestReusedIdentifiersJoinNoTenants(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(testseed.Get(t), 0))
+	rounds := 12
+	if testing.Short() {
+		rounds = 4
+	}
+	withHandover(t, func(h *handover) {
+		backups := [][]model.Object{h.backUp()}
+		for round := range rounds {
+			h.disturb([]string{"gw", "w2", "w1"}[round%3], oneOf(rnd, 0, 4*time.Second), time.Duration(20+rnd.IntN(40))*time.Second)
+			switch round % 4 {
 			case 1:
-				h.disturb(node, time.Duration(rnd.IntN(3))*4*time.Second, 0)
+				h.restore(oneOf(rnd, backups[:len(backups)-1]...))
 			case 2:
-				h.disturb(node, 0, time.Duration(rnd.IntN(40))*time.Second)
+				h.rotate(round + 1)
+				h.rebuild()
 			default:
-				h.assign([]string{"red", "blue"}[rnd.IntN(2)], identifierKinds[rnd.IntN(4)], 1+rnd.IntN(poolSize))
+				h.rotate(round + 1)
 			}
-			time.Sleep(time.Duration(rnd.IntN(3)*rnd.IntN(4000)) * time.Millisecond)
+			for range 15 {
+				h.randomStep(rnd)
+			}
+			backups = append(backups, h.backUp())
+			h.rotate(round + 1)
+			h.heal()
+			h.expectHeld()
+			h.expectTraffic()
 		}
-		// In the end the tenants have swapped, and both work.
-		for _, kind := range identifierKinds {
-			h.assign("red", kind, 2)
-			h.assign("blue", kind, 1)
-		}
-		time.Sleep(5 * time.Minute)
-		if crossings := h.crossed(); len(crossings) > 0 {
-			t.Errorf("%d packets have crossed, the first %s", len(crossings), crossings[0])
-		}
-		x := h.exchange(model.IPv4)
-		for _, tenant := range []string{"red", "blue"} {
-			x.delivers(x.tcp(tenant+"/client", "10.0.2.21"), tenant+"/server")
-			x.delivers(x.tcp(tenant+"/vlan1", "10.0.3.32"), tenant+"/vlan2", lan)
-		}
-		if left := h.DB.Snapshot().Keys(model.KindHoldDown); len(left)+len(x.failures) > 0 {
-			t.Errorf("hold-downs that are left: %q; failures: %s", left, x.failures)
+	})
+}
+
+// The node "combined" has neither VMs nor routers.
+func TestNobodyWaitsForANodeWithoutTheirRules(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		h.disturb("combined", 0, time.Hour)
+		for n := 1; n <= 2; n++ {
+			h.rotate(n)
+			h.expectHeld()
+			h.expectTraffic()
+			h.elect()
 		}
 	})
 }
@@ -348,27 +233,137 @@ func TestADisconnectedNodeKeepsASegmentReserved(t *testing.T) {
 }
 
 func TestADisconnectedNodeReservesOnlyWhatItMayHave(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		h := newHandover(t, false)
-		expect := func(after string, change func(), want int) {
-			time.Sleep(time.Minute)
-			h.mu.Lock()
-			change()
-			h.mu.Unlock()
-			time.Sleep(time.Minute)
-			if got := h.DB.Snapshot().Keys(model.KindHoldDown); len(got) != want {
-				t.Errorf("after %s the hold-downs are %q, want %d", after, got, want)
-			}
-		}
+	withHandover(t, func(h *handover) {
+		h.change(func(state.Snapshot) {
+			h.addNetwork(model.NetworkVLAN, "before", "7", "10.7.0.0/24", "lan")
+			update(h, h.port("red/flat"), func(p *model.Port) { p.NetworkID = "before" })
+			h.Bind(h.port("red/flat").Key(), "red/flat", model.BridgeIntegration)
+		})
+		h.expectHeld()
 		h.disturb("w2", 0, time.Hour)
 		h.assign("red", "front", 3)
-		expect("a network has come and changed", func() {
-			h.addNetwork(model.NetworkVXLAN, "green", "7", "10.7.0.0/24", "")
-			green := *h.DB.Snapshot().Network("green")
-			green.SegmentID = "8"
-			h.write(&green)
-		}, 1)
-		expect("the node is deleted", func() { h.Delete(model.KindNode, "w2") }, 0)
+		h.expectHeld("segment 1001")
+		h.change(func(state.Snapshot) { h.addNetwork(model.NetworkVLAN, "after", "8", "10.8.0.0/24", "lan") })
+		h.elect()
+		h.change(func(db state.Snapshot) {
+			h.remove(db.Network("before"))
+			h.remove(db.Network("after"))
+			h.remove(db.NetworkStatus("after"))
+		})
+		h.assign("blue", "front", 1)
+		h.expectHeld("segment 1001", "segment 1002")
+		if got := fmt.Sprint(h.leader().HoldDowns()); got != "map[w2:[segment 1001 segment 1002]]" {
+			h.t.Errorf("the leader reports %s", got)
+		}
+		if got := fmt.Sprint(h.leader().Waiting(reconcile.Filter{})); !strings.Contains(got, "segmentId 1001 (not confirmed by w2)") {
+			h.t.Errorf("blue waits for %s", got)
+		}
+		h.change(func(db state.Snapshot) { h.remove(db.Node("w2")) })
+		h.expectHeld()
+	})
+}
+
+func TestADisconnectedGatewayKeepsItsAddressesAndPrefixes(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		h.assign("red", "prefix", 1)
+		h.expectHeld()
+		h.disturb("gw", 0, time.Hour)
+		for _, kind := range []string{"floating IP", "prefix"} {
+			h.assign("red", kind, 3)
+			h.assign("blue", kind, 1)
+		}
+		h.assign("blue", "SNAT", 4)
+		h.expectIsolation()
+		h.expectHeld("address 172.16.0.12", "address 172.16.0.20", "address 172.16.0.22", "prefix 198.18.1.0/24")
+		h.heal()
+		x := h.exchange(model.IPv4)
+		x.delivers(x.tcp(external, poolAddress(1)), "blue/remote")
+		x.delivers(x.tcp(external, "198.18.1.1"), "blue/appliance")
+		if len(x.failures) > 0 {
+			h.t.Error(x.failures)
+		}
+	})
+}
+
+func TestANetworkThatIsCreatedAgainUnderItsNameWaits(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		h.disturb("w2", 0, time.Hour)
+		h.swapNames("front")
+		h.swapNames("vlan")
+		time.Sleep(time.Minute)
+		h.heal()
+		h.expectTraffic()
+	})
+}
+
+func TestARefusedRuleHoldsDownOnlyWhatItUses(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		h.refuse("w1", new(flow.TableForward))
+		h.assign("red", "vlan", 3)
+		h.assign("blue", "zone", 3)
+		h.assign("blue", "floating IP", 3)
+		h.expectHeld("VLAN 101")
+	})
+}
+
+func TestARestoreJoinsNoTenants(t *testing.T) {
+	t.Parallel()
+	for name, down := range map[string]time.Duration{"a slow node": 0, "a node that is cut off": time.Hour} {
+		t.Run(name, func(t *testing.T) {
+			withHandover(t, func(h *handover) {
+				backup := h.backUp()
+				h.rotate(1)
+				h.disturb("w2", 4*time.Second, down)
+				h.restore(backup)
+				time.Sleep(time.Minute)
+				h.elect()
+				time.Sleep(time.Minute)
+				h.expectIsolation()
+				h.heal()
+				h.expectHeld()
+				h.expectTraffic()
+			})
+		})
+	}
+}
+
+// expectNoBundle fails if a change of the store alters any rule.
+func (h *handover) expectNoBundle(change func()) {
+	h.t.Helper()
+	h.change(func(state.Snapshot) { h.bundles = 0 })
+	change()
+	time.Sleep(time.Minute)
+	h.change(func(state.Snapshot) {
+		if h.bundles > 0 {
+			h.t.Errorf("the switches got %d bundles", h.bundles)
+		}
+	})
+}
+
+func TestRunningNetworksWaitForNoNodeAfterARebuild(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		h.disturb("gw", 0, time.Hour)
+		h.expectNoBundle(h.rebuild)
+		h.change(func(state.Snapshot) { h.Complete("red", "combined", 1) })
+		h.expectHeld(model.HoldDownSurvey)
+		if failed := h.leader().Rules(reconcile.Filter{Switch: h.DB.Snapshot().Node("combined").GatewayDPID()}); slices.ContainsFunc(failed,
+			func(r reconcile.RuleView) bool { return r.State != reconcile.StateInstalled }) {
+			h.t.Error("the router has not failed over")
+		}
+	})
+}
+
+// v0.5.0 leaves hold-downs in the store, and gives their identifiers away.
+func TestAnUndoneUpgradeRevivesNoHoldDown(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		h.disturb("combined", 0, time.Hour)
+		h.expectNoBundle(func() {
+			h.resign()
+			h.Put(&model.HoldDown{Identifier: "VLAN 101", Holder: "gone", PhysicalNetwork: "lan", Strict: true},
+				&model.HoldDown{Identifier: "segment 1001", Holder: "gone", Segment: 1001},
+				&model.HoldDown{Identifier: "MAC " + h.routerMAC(2).String(), Holder: "gone"})
+			h.elect()
+		})
+		h.expectHeld()
 	})
 }

@@ -44,6 +44,11 @@ func HoldDown(n *model.Network) *model.Problem {
 		"all nodes to remove the rules of the previous network with segmentId %s", n.SegmentID)
 }
 
+// AddressHoldDown says that a gateway may still serve the external address of o for another tenant.
+func AddressHoldDown(o model.Object, h *model.HoldDown) *model.Problem {
+	return Decision(o.Kind(), o.Key(), "all gateways to remove the rules of the previous holder of %s", h.Identifier)
+}
+
 // Gateway says that a router runs on no gateway.
 func Gateway(router string) *model.Problem {
 	return problem(model.CodeNoGateway, model.KindRouter, router, "", "a gateway node to run router %s", router)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -25,23 +26,20 @@ func UnreachableNodes(db state.Snapshot) string {
 }
 
 // holdDownWarnings says that an identifier is still reserved for its former holder. That is no news while all nodes are up.
-func holdDownWarnings(db state.Snapshot, o model.Object) []string {
-	var text string
-	switch x := o.(type) {
-	case *model.Network:
-		sameWire := func(other *model.Network) bool {
-			return x.Type.IsTunnel() || x.Strict && other.PhysicalNetwork == x.PhysicalNetwork
+func holdDownWarnings(db state.Snapshot, o model.Object) (warnings []string) {
+	for _, h := range db.HoldDownsAgainst(o) {
+		var text string
+		switch id := netid.Parse(h.Identifier); {
+		case id.IsNetwork():
+			text = fmt.Sprint("the network has no effect until all nodes have removed the rules of the previous one with segmentId ", id.Number)
+		case id.Kind == netid.KindMAC:
+			text = "the router uses a substitute MAC until all nodes have removed the rules of the previous one with " + model.MAC(id.MAC).String()
+		default:
+			text = h.Identifier + " may lead to its previous holder until all gateways have removed that one's rules"
 		}
-		if db.SegmentHeldDown(x, sameWire) {
-			text = "the network has no effect until all nodes have removed the rules of the previous one with segmentId " + x.SegmentID
-		}
-	case *model.Router:
-		if db.MACHeldDown(x.MAC, x.Name) {
-			text = "the router uses a substitute MAC until all nodes have removed the rules of the previous one with " + x.MAC.String()
+		if nodes := UnreachableNodes(db); nodes != "" {
+			warnings = append(warnings, text+"; not connected: "+nodes)
 		}
 	}
-	if text == "" || UnreachableNodes(db) == "" {
-		return nil
-	}
-	return []string{text + "; not connected: " + UnreachableNodes(db)}
+	return warnings
 }

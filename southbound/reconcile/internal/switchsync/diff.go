@@ -167,18 +167,3 @@ func groupConflicts(claims []ruleset.GroupClaim) (n int) {
 	}
 	return n
 }
-
-// hasRulesBefore reports whether the switch has a rule or group that no version from a number on is known to want.
-func (d *diff) hasRulesBefore(number uint64) bool {
-	for _, r := range d.removals {
-		if r.lastWanted < number {
-			return true
-		}
-	}
-	for _, g := range d.groups {
-		if g.installed != nil && g.lastWanted < number {
-			return true
-		}
-	}
-	return len(d.strays) > 0
-}

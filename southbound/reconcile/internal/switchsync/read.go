@@ -97,7 +97,7 @@ func (c *Conn) compare(ctx context.Context, q openflow.FlowQuery, found *compari
 	defer s.mu.Unlock()
 	s.diff = found.result
 	s.counts = found.counts
-	s.verified = true
+	s.unanswered = unanswered{}
 	return found.surprises + s.meters.compare(meters), nil
 }
 

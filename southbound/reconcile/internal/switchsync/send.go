@@ -116,15 +116,14 @@ func (c *Conn) send(ctx context.Context, all []op) error {
 			}
 		}
 		began := time.Now()
+		s.awaitResponse(ops)
 		err := c.bundle(ctx, msgs)
 		if refused, ok := errors.AsType[*openflow.BundleError](err); ok {
+			s.awaitResponse(nil)
 			s.inbox.fail(c.link, err)
 			return &RefusedError{cause: err, reasons: reasonsOf(refused, ops), partial: partial}
 		}
 		if err != nil {
-			s.mu.Lock()
-			s.verified = false
-			s.mu.Unlock()
 			return err
 		}
 		s.cfg.Bundles.Observe(time.Since(began).Seconds())
@@ -132,6 +131,12 @@ func (c *Conn) send(ctx context.Context, all []op) error {
 		partial = true
 	}
 	return nil
+}
+
+func (s *Syncer) awaitResponse(ops []op) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unanswered = unanswered{ops, s.diff.target.Number}
 }
 
 func reasonsOf(e *openflow.BundleError, ops []op) (reasons map[flow.Owner]string) {
@@ -147,6 +152,7 @@ func reasonsOf(e *openflow.BundleError, ops []op) (reasons map[flow.Owner]string
 func (s *Syncer) confirm(ops []op) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.unanswered = unanswered{}
 	var sent [len(metricLabels)]int
 	for _, o := range ops {
 		sent[o.kind]++

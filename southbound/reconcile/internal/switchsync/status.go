@@ -52,16 +52,6 @@ func (s *Syncer) status() Status {
 	return st
 }
 
-// Confirmed reports whether the switch is known to have nothing that was withdrawn by the version with a number, or earlier.
-// A disconnected switch qualifies if it has missed no deletion.
-func (s *Syncer) Confirmed(number uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	link := s.inbox.currentLink()
-	unread := link.session != nil && s.readIn != link.number
-	return s.verified && !unread && s.diff.target.Number >= min(number, s.Version().Number) && !s.diff.hasRulesBefore(number)
-}
-
 // State says how far a rule has come.
 type State uint8
 

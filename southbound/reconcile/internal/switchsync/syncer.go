@@ -42,7 +42,12 @@ type Environment interface {
 	Urgent() bool
 	// Blocks says why a switch with these cookies of other controllers must not be written to; empty: it may.
 	Blocks(foreignCookies []uint64) string
+	// Admits reports whether the switch may get its changes now. If not, it is asked again shortly.
+	Admits(connectedFor time.Duration) bool
 }
+
+// admissionRetry is the time between two calls of Environment.Admits that fail.
+const admissionRetry = 50 * time.Millisecond
 
 // Syncer is the only writer of its switch.
 type Syncer struct {
@@ -60,13 +65,13 @@ type Syncer struct {
 	loaded   bool      // diff, meters and the observer follow the versions
 
 	// mu guards the rest against readers. Only the goroutine of Run writes it.
-	mu       sync.Mutex
-	diff     diff
-	meters   meters
-	counts   Counts
-	readIn   uint64 // the number of the session in which the switch was read
-	verified bool   // it was read, and has responded to every bundle since
-	blocked  string
+	mu         sync.Mutex
+	diff       diff
+	meters     meters
+	counts     Counts
+	readIn     uint64 // the number of the session in which the switch was read
+	unanswered unanswered
+	blocked    string
 }
 
 // New returns a syncer, which only stores what it is given until it runs.
@@ -147,10 +152,16 @@ func (s *Syncer) work(ctx context.Context, audit *time.Timer, full bool) (next t
 func (c *Conn) sync(ctx context.Context) (next time.Time, err error) {
 	s := c.s
 	began := time.Now()
-	for _, step := range []func(context.Context) error{c.checkRemoved, s.catchUp, c.flush} {
+	for _, step := range []func(context.Context) error{c.checkRemoved, s.catchUp} {
 		if err := step(ctx); err != nil {
 			return time.Time{}, err
 		}
+	}
+	if !s.env.Admits(time.Since(s.since)) {
+		return time.Now().Add(admissionRetry), nil
+	}
+	if err := c.flush(ctx); err != nil {
+		return time.Time{}, err
 	}
 	s.room.release()
 	s.notifyWaiters()

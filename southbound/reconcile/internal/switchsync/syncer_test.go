@@ -24,6 +24,7 @@ type idle struct{}
 
 func (idle) Ports() (ruleset.Ports, bool)                                      { return nil, true }
 func (idle) Assembling() bool                                                  { return false }
+func (idle) Admits(time.Duration) bool                                         { return true }
 func (idle) Urgent() bool                                                      { return false }
 func (idle) Blocks([]uint64) string                                            { return "" }
 func (idle) Wanted(*ruleset.Flow, bool)                                        {}
@@ -118,7 +119,13 @@ func TestAVersionIsConfirmedWhenWhatItWithdrawsIsGone(t *testing.T) {
 		s := start(t, config(), version(1, 8), session)
 		expect := func(when string, number uint64, want bool) {
 			t.Helper()
-			if synctest.Wait(); s.Confirmed(number) != want {
+			synctest.Wait()
+			c := s.Contents()
+			confirmed := c.Known && c.Version >= number
+			for _, lastWanted := range c.Withdrawn {
+				confirmed = confirmed && lastWanted >= number
+			}
+			if confirmed != want {
 				t.Errorf("%s: version %d is confirmed: %t", when, number, !want)
 			}
 		}

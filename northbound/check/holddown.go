@@ -1,0 +1,25 @@
+package check
+
+import (
+	"maps"
+	"slices"
+
+	"kvnet/model"
+)
+
+// holdDowns reports the identifiers that wait for each node.
+func (c *checker) holdDowns(byNode map[string][]string) {
+	const remedy = "bring the node back, correct the rules that it refuses, or shut it down and delete it"
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		identifiers := byNode[node]
+		if i := slices.Index(identifiers, model.HoldDownSurvey); i >= 0 {
+			identifiers = slices.Delete(identifiers, i, i+1)
+			c.addFor(warning, "waiting", nodeRef(node),
+				"its rules are unknown since the restore or adoption, so networks without running VMs wait for it", remedy)
+		}
+		if len(identifiers) > 0 {
+			c.addFor(warning, "waiting", nodeRef(node), "it may have old rules for ids or addresses, so no other tenant gets them", remedy).
+				affects(identifiers...)
+		}
+	}
+}
