@@ -282,6 +282,9 @@ func (s *site) countRecirculations(path string, trial *pathTrial) (all [][]int) 
 	s.t.Helper()
 	trial.ports = cmp.Or(trial.ports, [2]uint16{s.newSourcePort(), s.newSourcePort()})
 	trial.serviceOf = s.serviceOf
+	if ovs.InKernel() && !testing.Short() && !trial.uncounted {
+		s.takeMegaflows() // those of uncounted paths
+	}
 	for _, step := range pathSteps {
 		ctx, cancel := context.WithTimeout(s.ctx, timeout)
 		err := step.send(ctx, trial)
