@@ -166,6 +166,7 @@ func TestAFloatingIPWaitsForTheGatewayOfItsFormerTenant(t *testing.T) {
 	s.remove("floating-ip", "web")
 	create("blue", "vm2-1")
 	s.waitResponse("/kvnet/v1/flows", "previous holder of address 172.16.0.50 (not confirmed by gw1)")
+	s.waitResponse("/kvnet/v1/hold-downs", `{"value":"address 172.16.0.50","nodes":["gw1"]}`)
 	reconnect()
 	reaches(blue.vm1, 81)
 }

@@ -35,8 +35,8 @@ func LeakedFragments(version, datapathType string) bool {
 	return datapathType == userspace && bugFix{{3, 2}: 6, {3, 3}: 5, {3, 4}: 3, {3, 5}: 1}.missingFrom(version)
 }
 
-// LeakedFragmentsFixedIn names the releases without LeakedFragments, for a remedy.
-const LeakedFragmentsFixedIn = "3.2.6, 3.3.5, 3.4.3, 3.5.1 or a later release of these branches, or 3.6"
+// LeakedFragmentsFixedIn names releases without LeakedFragments, for a remedy. They also lack VulnerableFTPHelper.
+const LeakedFragmentsFixedIn = "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0"
 
 // bugFix has the first release with a fix, by branch. Later branches have it from the start, and earlier ones never.
 type bugFix map[[2]int]int

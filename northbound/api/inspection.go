@@ -29,6 +29,14 @@ type WaitingView struct {
 	For   string `json:"for" validate:"required"`
 } // @name Waiting
 
+// HoldDown is an id or address that no other tenant gets, because nodes may have old rules for it.
+type HoldDown struct {
+	// Such as "VLAN 100". After a restore or adoption, "survey" stands for all ids that a node may have.
+	Value string `json:"value" validate:"required"`
+	// The nodes that it waits for.
+	Nodes []string `json:"nodes" validate:"required"`
+} // @name HoldDown
+
 // SwitchView is a switch in the answer of GET /kvnet/v1/switches.
 type SwitchView struct {
 	ID         string     `json:"id" validate:"required"`

@@ -14,6 +14,7 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/guest"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
@@ -131,12 +132,24 @@ func (c *checker) addressConflicts(x *tap.Experiment, site handlers.Site, uplink
 		for ip, i := range taps {
 			for _, frame := range seen[i] {
 				if mac, _ := guest.Source(frame); mac != site.ExternalMAC {
-					c.addFor(problem, "address", holders[ip], fmt.Sprintf("the host with MAC %s in network %s also has address %s", mac, site.External, ip),
-						"give one of them another address, and keep that host's address out of the network's ipPool")
+					c.addressConflict(holders[ip], site.External, ip, mac)
 				}
 			}
 		}
 	}
+}
+
+// addressConflict reports that another MAC responds for an object's address.
+func (c *checker) addressConflict(holder model.Ref, network string, ip netip.Addr, mac model.MAC) {
+	for n := range c.DB.Nodes() {
+		if n.IsGateway() && handlers.ExternalMAC(c.DB.View, n) == mac && diagnosis.IsUnreachable(c.DB, n) {
+			c.addFor(problem, "address", holder, fmt.Sprintf("gateway %s is not connected, and still serves address %s by its old rules", n.Hostname, ip),
+				"restore that node's connection to the servers, or shut it down")
+			return
+		}
+	}
+	c.addFor(problem, "address", holder, fmt.Sprintf("the host with MAC %s in network %s also has address %s", mac, network, ip),
+		"give one of them another address, and keep that host's address out of the network's ipPool")
 }
 
 func sendFrom(uplink *model.SwitchPort, frame []byte) tap.Probe {

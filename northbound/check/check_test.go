@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -179,5 +180,29 @@ func TestAReservedSegmentNamesTheNodeThatIsDown(t *testing.T) {
 	}
 	if !c.reservedBridges()[model.TenantDPID("w2", 7)] {
 		t.Error("its tenant bridge counts as an unknown switch")
+	}
+}
+
+func TestWhatAnAbsentGatewayCausesIsExplained(t *testing.T) {
+	db := state.New()
+	gateway := &model.Node{Hostname: "g1", Type: model.NodeGateway}
+	mac := model.MAC{0xfe, 0, 0, 0, 0, 3}
+	must(t, db.Replace(1, []model.Object{
+		gateway, &model.NodeStatus{Hostname: "g1", State: model.NodeIncomplete, ExternalMAC: mac},
+		&model.HoldDown{Identifier: model.HoldDownSurvey}, &model.HoldDown{Identifier: model.HoldDownAbsence, Holder: "g1"},
+	}))
+	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	for segment, want := range map[string]bool{"400": true, "16000000": false} {
+		warnings := fmt.Sprint(diagnosis.Warnings(c.DB, &model.Network{ID: "new", Type: model.NetworkVXLAN, SegmentID: segment}))
+		if strings.Contains(warnings, "not connected: g1") != want {
+			t.Errorf("a new network with segment %s warns %s", segment, warnings)
+		}
+	}
+	if len(diagnosis.DeletedWhileAbsent(c.DB, gateway)) != 1 || len(diagnosis.DeletedWhileAbsent(c.DB, &model.Node{Hostname: "w1"})) != 0 {
+		t.Error("only the deletion of the absent node must warn")
+	}
+	c.addressConflict(model.Ref{Kind: model.KindFloatingIP, Key: "web"}, "lan", netip.MustParseAddr("203.0.113.150"), mac)
+	if got := fmt.Sprint(c.rootCauses()); !strings.Contains(got, "gateway g1 is not connected, and still serves") {
+		t.Errorf("the findings are %s", got)
 	}
 }

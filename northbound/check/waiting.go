@@ -114,8 +114,10 @@ func (c *checker) awaited(p *model.Problem) *finding {
 			break
 		}
 		if down := diagnosis.UnreachableNodes(c.DB); down != "" {
-			return c.addFor(warning, "waiting", p.Cause, found, "choose another id or address, bring back "+down+", or shut such a node down and delete it")
+			return c.addFor(warning, "waiting", p.Cause, found,
+				"bring back "+down+", or shut such a node down and delete it, or create the object again and let kvnet allocate the value")
 		}
+		return c.addFor(warning, "waiting", p.Cause, found, "wait a few seconds; if it lasts, kvnet get hold-downs names the node")
 	case model.CodeBlocked:
 		return c.addFor(warning, "waiting", p.Cause, found, command("describe", p.Cause)+" says why").
 			causedBy(fault{kind: faultNotReady, object: p.Cause}, fault{kind: faultOVSDB, object: p.Cause})

@@ -19,6 +19,14 @@ var gateways = &Kind{
 	}, nil),
 }
 
+var holdDowns = &Kind{
+	Singular: "hold-down", Plural: "hold-downs", wrapper: client.HoldDowns.Wrapper, observed: true,
+	columns: []string{"VALUE", "WAITS-FOR"},
+	list: listOf(client.HoldDowns, func(h api.HoldDown) row {
+		return row{key: h.Value, cells: []string{h.Value, commas(h.Nodes)}}
+	}, nil),
+}
+
 var switches = &Kind{
 	Singular: "switch", Plural: "switches", aliases: []string{"bridge", "bridges"}, wrapper: client.Switches.Wrapper, observed: true, Filters: []string{"node"},
 	columns: []string{"NAME", "ID", "CONNECTED", "ROLE", "FLOWS", "GROUPS", "LAST-ERROR", "", "ADDRESS", "TLS", "GENERATION"},

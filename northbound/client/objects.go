@@ -41,6 +41,7 @@ var (
 	Gateways     = Collection[api.GatewayView]{ownPath + "/gateways", "gateways"}
 	Switches     = Collection[api.SwitchView]{ownPath + "/switches?leader=true", "switches"}
 	PortBindings = Collection[api.PortBinding]{ownPath + "/bindings", "bindings"}
+	HoldDowns    = Collection[api.HoldDown]{ownPath + "/hold-downs", "holdDowns"}
 	Members      = Collection[api.Member]{ownPath + "/members", "members"}
 	Events       = Collection[api.PastEvent]{ownPath + "/events/latest", "events"}
 )

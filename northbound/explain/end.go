@@ -106,6 +106,9 @@ func (f *fabric) whyNotRouted(l leg) string {
 		}
 	}
 	for fip := range f.DB.FloatingIPsByAddress(p.Dst) {
+		if asked == nil && len(f.DB.HoldDownsAgainst(fip)) > 0 {
+			return fmt.Sprintf("floating IP %s waits until all gateways have removed the rules of its address's previous holder", fip.ID)
+		}
 		if asked == nil {
 			return cmp.Or(effect.Unused(f.DB, fip), fmt.Sprintf("floating IP %s is not associated with a VM or a load balancer", fip.ID))
 		}

@@ -304,7 +304,8 @@ func (s *Server) deleteNode(c *gin.Context) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	node := s.db.Snapshot().Node(host)
+	before := s.db.Snapshot()
+	node := before.Node(host)
 	rev, err := s.store.Delete(ctx, model.KindNode, host)
 	if errors.Is(err, store.ErrNotFound) {
 		empty(c, http.StatusNotModified)
@@ -315,6 +316,7 @@ func (s *Server) deleteNode(c *gin.Context) error {
 	s.settle(c, rev)
 	if node != nil {
 		warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), node))
+		warnOf(c, diagnosis.DeletedWhileAbsent(before, node))
 	}
 	empty(c, http.StatusNoContent)
 	return nil

@@ -33,6 +33,14 @@ func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
 	return flowsReport(l.engine.Rules(f), effect.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
 }
 
+func (i inspector) HoldDowns() (map[string][]string, error) {
+	l := i.s.leading.Load()
+	if l == nil {
+		return nil, i.s.node.LedElsewhere()
+	}
+	return l.engine.HoldDowns(), nil
+}
+
 func flowsReport(rules []reconcile.RuleView, problems []reconcile.OwnerProblem) (r rest.FlowsReport) {
 	for _, v := range rules {
 		r.Flows = append(r.Flows, rest.FlowView{Switch: v.Switch.String(), Owner: string(v.Owner), Rule: v.Rule, State: string(v.State), Reason: v.Reason})

@@ -41,7 +41,7 @@ func Decision(kind model.Kind, key, format string, args ...any) *model.Problem {
 // HoldDown says that switches may still have the rules of another network for the segment id of n.
 func HoldDown(n *model.Network) *model.Problem {
 	return Decision(model.KindNetwork, n.ID,
-		"all nodes to remove the rules of the previous network with segmentId %s", n.SegmentID)
+		"all nodes to remove the rules of any previous network with segmentId %s", n.SegmentID)
 }
 
 // AddressHoldDown says that a gateway may still serve the external address of o for another tenant.

@@ -2,6 +2,8 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"kvnet/internal/netid"
@@ -9,13 +11,26 @@ import (
 	"kvnet/model/state"
 )
 
+// IsUnreachable reports whether a node may have rules, and cannot confirm their deletion.
+func IsUnreachable(db state.Snapshot, n *model.Node) bool {
+	sw := db.Switch(n.IntegrationDPID())
+	return db.NodeState(n.Hostname) != model.NodeInit && (sw == nil || !sw.Connected || sw.Silent)
+}
+
+// DeletedWhileAbsent warns that deleting a node ends the hold-downs that wait for it. db is from before the deletion.
+func DeletedWhileAbsent(db state.Snapshot, n *model.Node) []*model.Problem {
+	if !slices.ContainsFunc(db.Absences(), func(h *model.HoldDown) bool { return h.Holder == n.Hostname }) {
+		return nil
+	}
+	return warnf("the node is not connected, so it keeps its rules: make sure that it is off, because their ids and addresses can now pass to other tenants")
+}
+
 // UnreachableNodes names some of the nodes whose switches cannot confirm a deletion, or is empty.
 func UnreachableNodes(db state.Snapshot) string {
 	const shown = 3
 	var names []string
 	for n := range db.Nodes() {
-		sw := db.Switch(n.IntegrationDPID())
-		if db.NodeState(n.Hostname) != model.NodeInit && (sw == nil || !sw.Connected || sw.Silent) {
+		if IsUnreachable(db, n) {
 			names = append(names, n.Hostname)
 		}
 	}
@@ -27,11 +42,17 @@ func UnreachableNodes(db state.Snapshot) string {
 
 // holdDownWarnings says that an identifier is still reserved for its former holder. That is no news while all nodes are up.
 func holdDownWarnings(db state.Snapshot, o model.Object) (warnings []string) {
-	for _, h := range db.HoldDownsAgainst(o) {
+	holds := db.HoldDownsAgainst(o)
+	if n, ok := o.(*model.Network); ok && len(holds) == 0 && awaitsSurvey(db, n) {
+		if nodes := UnreachableNodes(db); nodes != "" {
+			return []string{"since the restore or adoption, a new network with a given segmentId has no effect until all nodes have connected; not connected: " + nodes}
+		}
+	}
+	for _, h := range holds {
 		var text string
 		switch id := netid.Parse(h.Identifier); {
 		case id.IsNetwork():
-			text = fmt.Sprint("the network has no effect until all nodes have removed the rules of the previous one with segmentId ", id.Number)
+			text = fmt.Sprint("the network has no effect until all nodes have removed the rules of any previous one with segmentId ", id.Number)
 		case id.Kind == netid.KindMAC:
 			text = "the router uses a substitute MAC until all nodes have removed the rules of the previous one with " + model.MAC(id.MAC).String()
 		default:
@@ -42,4 +63,14 @@ func holdDownWarnings(db state.Snapshot, o model.Object) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// awaitsSurvey reports whether a new network has an id that a node whose rules are unknown may have.
+func awaitsSurvey(db state.Snapshot, n *model.Network) bool {
+	survey := db.Survey()
+	if survey == nil || withAge(db, n).Created < survey.Created {
+		return false
+	}
+	id, err := strconv.Atoi(n.SegmentID)
+	return err == nil && id < netid.FirstAllocatedSegment && (n.Type.IsTunnel() || n.VLAN() != 0)
 }
