@@ -84,7 +84,7 @@ func TestASwitchThatLeaksFragmentsIsOnlyAWarning(t *testing.T) {
 	s.startAgents(s.nodes())
 	s.waitComplete(s.nodes()...)
 	s.agents[w1].waitPage("/readyz", "")
-	s.waitCheck(w1, nil, 0, `warning +fragments .*another tenant\n +Remedy: .*3\.5\.1`)
+	s.waitCheck(w1, nil, 0, `warning +fragments .*another tenant\n +Remedy: .*3\.5\.4`)
 	if f := s.waitFindings("IP fragments", 1)[0]; f.Severity != api.SeverityWarning || !strings.Contains(f.Affects, w1) {
 		t.Errorf("kvnet check says %+v", f)
 	}

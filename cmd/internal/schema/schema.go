@@ -21,7 +21,7 @@ import (
 var definitionOf = map[string]string{
 	"node": "KubevirtNode", "network": "KubevirtNetwork", "security-group": "KubevirtSecurityGroup", "router": "KubevirtRouter",
 	"port": "KubevirtPort", "loadbalancer": "KubevirtLoadBalancer", "floating-ip": "KubevirtFloatingIp", "gateway": "Gateway",
-	"switch": "Switch", "flow": "Flow", "member": "rest.Member", "event": "PastEvent", "api-config": "KubevirtApiConfig",
+	"hold-down": "HoldDown", "switch": "Switch", "flow": "Flow", "member": "rest.Member", "event": "PastEvent", "api-config": "KubevirtApiConfig",
 }
 
 // schema is the part of a Swagger schema that is printed.
