@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -113,7 +114,8 @@ func (s *Store) awaitHoldDowns(ctx context.Context, objects ...model.Object) {
 	defer cancel()
 	for len(objects) > 0 && !s.isSandbox() {
 		db := s.db.Snapshot()
-		if !slices.ContainsFunc(db.HoldDownsAgainst(objects[0]), func(h *model.HoldDown) bool { return endsSoon(db.View, h) }) {
+		holds := append(db.HoldDownsAgainst(objects[0]), prefixHoldDowns(db.View, objects[0])...)
+		if !slices.ContainsFunc(holds, func(h *model.HoldDown) bool { return endsSoon(db.View, h) }) {
 			objects = objects[1:]
 		} else if s.db.WaitRevision(ctx, db.Revision()+1) != nil {
 			return
@@ -121,11 +123,58 @@ func (s *Store) awaitHoldDowns(ctx context.Context, objects ...model.Object) {
 	}
 }
 
-// newClaimants returns the objects that writes create, or give another external address.
-func newClaimants(writes ...Write) (objects []model.Object) {
+// requestedPrefixes returns the prefixes that a router asks to route.
+func requestedPrefixes(db state.View, r *model.Router) (prefixes []netip.Prefix) {
+	for _, id := range r.Internal {
+		if n := db.Network(id); n != nil {
+			prefixes = append(prefixes, n.Prefix(), n.CIDR6)
+		}
+	}
+	for _, route := range r.Routes {
+		if route.RouteExternal {
+			prefixes = append(prefixes, route.Destination)
+		}
+	}
+	return slices.DeleteFunc(prefixes, func(p netip.Prefix) bool {
+		return !p.IsValid() || p.Addr().Is4() && !r.RouteExternal || p.Addr().Is6() && !r.RouteExternal6
+	})
+}
+
+// prefixHoldDowns returns the hold-downs against a router's prefixes. The leader stores one only when it has noticed
+// that the former holder is gone, so those that are about to come count too.
+func prefixHoldDowns(db state.View, o model.Object) (holds []*model.HoldDown) {
+	r, ok := o.(*model.Router)
+	if !ok {
+		return nil
+	}
+	for _, p := range requestedPrefixes(db, r) {
+		if h := db.PrefixHoldDown(r, p); h != nil {
+			holds = append(holds, h)
+		}
+		for st := range db.RouterStatusesNear(p) {
+			kept := db.RouterStatus(st.Name) != nil && slices.ContainsFunc(requestedPrefixes(db, db.Router(st.Name)), p.Overlaps)
+			coming := &model.HoldDown{Meta: st.Meta, Identifier: netid.Prefix(p).String(), Holder: st.Name, Life: st.Life}
+			if !kept && slices.ContainsFunc(st.Routed, p.Overlaps) && !coming.IsFor(r) {
+				holds = append(holds, coming)
+			}
+		}
+	}
+	return holds
+}
+
+// changesPrefixes reports whether a write changes which prefixes a stored router asks to route.
+func changesPrefixes(db state.View, w Write) bool {
+	old, _ := w.Old.(*model.Router)
+	next, _ := w.New.(*model.Router)
+	return old != nil && next != nil && !slices.Equal(requestedPrefixes(db, old), requestedPrefixes(db, next))
+}
+
+// newClaimants returns the objects that writes create, or give another external address or other routed prefixes.
+func (s *Store) newClaimants(writes ...Write) (objects []model.Object) {
+	db := s.db.Snapshot()
 	for _, w := range writes {
 		_, had := externalAddress(w.Old)
-		if _, has := externalAddress(w.New); w.Old == nil || has.IsValid() && has != had {
+		if _, has := externalAddress(w.New); w.Old == nil || has.IsValid() && has != had || changesPrefixes(db.View, w) {
 			objects = append(objects, w.New)
 		}
 	}

@@ -76,7 +76,7 @@ func (s *Store) Update(ctx context.Context, kind model.Kind, key string, f func(
 			if old, err = objectOf(kind, key, kv); err != nil {
 				return nil, err
 			}
-			s.awaitHoldDowns(ctx, newClaimants(Write{Old: old, New: next})...)
+			s.awaitHoldDowns(ctx, s.newClaimants(Write{Old: old, New: next})...)
 			p, err := s.planWrites([]Write{{Old: old, New: next}})
 			if err == nil && p.writesOnly(kv) {
 				return nil, nil
@@ -121,7 +121,7 @@ func (s *Store) Put(ctx context.Context, changes []Write) (int64, error) {
 		if len(changes) == 0 {
 			return s.revision(ctx)
 		}
-		s.awaitHoldDowns(ctx, newClaimants(changes...)...)
+		s.awaitHoldDowns(ctx, s.newClaimants(changes...)...)
 		p, err := s.planWrites(changes)
 		if err != nil {
 			return 0, err
