@@ -61,6 +61,7 @@ func TestNoOutputHasTheControlCharactersOfAName(t *testing.T) {
 	hostileList(answers, client.LoadBalancers)
 	hostileList(answers, client.FloatingIPs)
 	hostileList(answers, client.Gateways)
+	hostileList(answers, client.HoldDowns)
 	hostileList(answers, client.Switches)
 	hostileList(answers, client.PortBindings)
 	hostileList(answers, client.Members)
