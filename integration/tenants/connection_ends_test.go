@@ -74,7 +74,8 @@ func reconnect(ctx context.Context, from *netns.NS, port uint16, to netip.AddrPo
 // newSourcePort returns a port that is neither ephemeral nor served, and that no client of the site has had lately.
 func (s *site) newSourcePort() uint16 {
 	const first, count = 22000, 10000
-	s.sourcePorts++
+	// NAT in userspace may move a port that is used again to the next one, which must not be a direct connection's.
+	s.sourcePorts += 7
 	return uint16(first + s.sourcePorts%count)
 }
 

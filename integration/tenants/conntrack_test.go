@@ -135,6 +135,12 @@ func (s *site) endAndReconnect(c *probe.Connection, end connectionEnd, path tcpP
 	if err := c.Echo("still there", timeout); err != nil {
 		return err
 	}
+	// The userspace conntrack finds a reset invalid that directly follows the segment with which it picked up a connection.
+	if !ovs.InKernel() {
+		if err := c.Echo("again", timeout); err != nil {
+			return err
+		}
+	}
 	if err := end.end(s.within(timeout), c, s.serviceOf(c)); err != nil {
 		return err
 	}
@@ -186,6 +192,9 @@ func openWhileServerMigrates(s *site, b *balancer) {
 }
 
 func openWhileClientMigrates(s *site, b *balancer) {
+	if !ovs.InKernel() {
+		s.t.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker (docs/develop/rare-cases.md)")
+	}
 	group := s.onlyTCPPort()
 	member := s.addVM("member", b.members, w2, 21, group)
 	s.setMembers(b, member)
