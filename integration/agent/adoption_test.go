@@ -119,3 +119,18 @@ func TestAPartlyRebuiltStoreTakesNoNodeFromTheTunnelFilter(t *testing.T) {
 		return nil
 	})
 }
+
+func TestAPartlyRebuiltStoreRemovesNoUplink(t *testing.T) {
+	t.Parallel()
+	u := newUnderlay(t, lab.BareConfig{Workers: 2})
+	const vethIndex = "ip -o link show kvv0-br0 | cut -d : -f 1"
+	before := u.shell(w1, vethIndex)
+	u.loseStore()
+	u.putNodes(http.MethodPost, "flt", map[string]string{w1: "other", w2: "other"}, true)
+	u.eventually("the agent reports on the new store's uplink", func() error {
+		return contains(u.shell(w1, "ovs-vsctl get Open_vSwitch . external_ids"), "other")
+	})
+	if after := u.shell(w1, vethIndex); after != before {
+		t.Errorf("the veth pair had the index %q, and now %q", before, after)
+	}
+}

@@ -167,6 +167,9 @@ func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials
 	// Servers up to v0.6.0 do not say that their store is provisional, but an empty one is.
 	if old := a.settings.Load(); old != nil && (settings.Provisional || len(settings.NodeAddresses) == 0) {
 		keepProtections(&settings, old)
+		if settings.Provisional {
+			keepUplinks(&settings, old)
+		}
 	}
 	a.settings.Store(&settings)
 	a.signalChange()
@@ -185,6 +188,17 @@ func keepProtections(s, former *protocol.Settings) {
 	// On a node, the filter also has the ports of the switch.
 	if !s.ManagementIP.IsValid() {
 		s.TunnelUDPPorts = former.TunnelUDPPorts
+	}
+}
+
+// keepUplinks adds the former uplinks to settings. A partly rebuilt store may have the node without them, and their veth
+// pairs still carry traffic.
+func keepUplinks(s, former *protocol.Settings) {
+	s.Uplinks = union(s.Uplinks, former.Uplinks, cmp.Compare)
+	s.UplinkIPv6 = s.UplinkIPv6 || former.UplinkIPv6
+	if former.Egress != nil {
+		s.Egress = former.Egress
+		s.EgressRouters = former.EgressRouters
 	}
 }
 
