@@ -97,7 +97,10 @@ func startDatabase(ctx context.Context, l *lab.Bare, name, short string, args ..
 func startController(ctx context.Context, l *lab.Bare, n *lab.Node, dataIP string) error {
 	settings := []string{
 		"system-id=" + n.Name, "ovn-remote=tcp:" + lab.ServerIP + ":6642", fmt.Sprint("ovn-remote-probe-interval=", probeInterval),
-		"ovn-encap-type=geneve", "ovn-encap-ip=" + dataIP, "ovn-encap-csum=false", "ovn-bridge-datapath-type=netdev",
+		"ovn-encap-type=geneve", "ovn-encap-ip=" + dataIP, "ovn-encap-csum=false",
+	}
+	if !ovs.InKernel() {
+		settings = append(settings, "ovn-bridge-datapath-type=netdev")
 	}
 	if slices.Contains(l.Gateways, n.Name) {
 		if err := n.AddBridge(ctx, ovs.Bridge{Name: lab.BrExternal, Ports: []ovs.Port{{Name: lab.IntfExternal}}}); err != nil {
