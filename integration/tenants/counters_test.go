@@ -80,7 +80,7 @@ func (s *site) counters() map[string]api.TrafficCounter {
 // response to it. The burst is far larger than the ARP, ICMP errors and markers around it.
 func (s *site) expectCounted(d datagram, to *host, names ...string) datagram {
 	s.t.Helper()
-	const packets, length, burst = 30, 1300, 30 * 1300
+	const packets, length, burst = 30, 1380, 30 * 1380 // each may cause an ICMPv6 error of 1280 bytes
 	request := s.expectArrival(fmt.Sprint(names), d, to)
 	before := s.counters()
 	d.length = length
