@@ -8,7 +8,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"kvnet/cluster/etcd"
 	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -70,25 +69,17 @@ func (p *plan) overruleHoldDowns(o model.Object) {
 	}
 }
 
-// commitTerm commits the plan that takes a term. A leader of an older release may have given away the addresses and
+// keepHoldDowns adds to the plan that takes a term. A leader of an older release may have given away the addresses and
 // prefixes that are held down, and has not followed absent nodes, so those records go.
-func (s *Store) commitTerm(ctx context.Context, p *plan, afterOlderRelease bool) (int64, error) {
-	if !s.c.HoldDowns {
-		return s.commit(ctx, p, leaderWrite)
-	}
+func (p *plan) keepHoldDowns(afterOlderRelease bool) {
 	p.put(keeperKey, nil)
 	if !afterOlderRelease {
-		return s.commit(ctx, p, leaderWrite)
+		return
 	}
 	for _, kind := range []string{string(netid.KindAddress), string(netid.KindPrefix), model.HoldDownAbsence} {
 		keys, _ := objectKey(model.KindHoldDown, kind+" ")
 		p.ops = append(p.ops, clientv3.OpDelete(keys, clientv3.WithPrefix()))
 	}
-	revision, err := s.commit(ctx, p, leaderWrite)
-	if err != nil {
-		return 0, err
-	}
-	return revision, etcd.Classify(s.db.WaitRevision(ctx, revision)) // the first rules must not follow those records
 }
 
 // endsSoon reports whether a hold-down waits only for connected nodes, as far as the store knows.

@@ -75,7 +75,15 @@ func (s *Store) takeTerm(ctx context.Context, name, instance string, after *Term
 		p.put(leaderKey, value)
 		keeper := resp.Responses[2].GetResponseRange().GetKvs()
 		afterOlderRelease := seen != 0 && (len(keeper) == 0 || keeper[0].ModRevision != seen)
-		return s.commitTerm(ctx, p, afterOlderRelease)
+		if s.c.HoldDowns {
+			p.keepHoldDowns(afterOlderRelease)
+		}
+		revision, err := s.commit(ctx, p, leaderWrite)
+		if err != nil {
+			return 0, err
+		}
+		// The watch may be behind, and an older state would undo the former leader's last changes on the switches.
+		return revision, etcd.Classify(s.db.WaitRevision(ctx, revision))
 	}
 	_, err = s.op(ctx, OpTerm, doing, func(ctx context.Context) (int64, error) {
 		rev, err := take(ctx)

@@ -225,7 +225,12 @@ func TestCompactedWhileBehindTheDifferenceBecomesChanges(t *testing.T) {
 	must(f.Delete(ctx(t), model.KindNetwork, "gone"))
 	must(f.Delete(ctx(t), model.KindNetwork, "reborn"))
 	must(f.Create(ctx(t), network("reborn")))
-	if _, err := f.TakeTerm(ctx(t), "me", "x"); err != nil {
+	// TakeTerm would wait for the watch.
+	term, err := encodeValue(Term{Name: "me", Term: 1})
+	if err == nil {
+		_, err = f.client.Put(ctx(t), leaderKey, string(term))
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	last := must(f.Create(ctx(t), network("new")))
