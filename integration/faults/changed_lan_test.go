@@ -154,7 +154,7 @@ func TestChangedGatewayAndLeaderReportGroups(t *testing.T) {
 	harness.Long(t)
 	s, v := newDualStackSite(t), overlayVM
 	s.onSwitch("ip addr add fe80::99/64 dev %s nodad", lab.SegmentExternal)
-	s.onSwitch("ip link set %s type bridge mcast_query_response_interval 10 mcast_startup_query_count 1 mcast_query_interval 360000", lab.SegmentExternal)
+	s.onSwitch("ip link set %s type bridge mcast_snooping 1 mcast_query_response_interval 10 mcast_startup_query_count 1 mcast_query_interval 360000", lab.SegmentExternal)
 	s.onSwitch("ip link set %s type bridge mcast_querier 1", lab.SegmentExternal)
 	active, standby := s.gateways(v)
 	s.waitListener(active)

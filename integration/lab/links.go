@@ -65,7 +65,9 @@ func addVeth(a *netns.NS, nameA string, b *netns.NS, nameB string) error {
 }
 
 func addLinuxBridge(ctx context.Context, ns *netns.NS, name string) error {
-	if err := ns.Do(func() error { return netlink.LinkAdd(&netlink.Bridge{LinkAttrs: linkNamed(name)}) }); err != nil {
+	// A bridge that snoops sends IGMP and MLD reports during its first second, which a capture would take for a leak.
+	bridge := &netlink.Bridge{LinkAttrs: linkNamed(name), MulticastSnooping: new(false)}
+	if err := ns.Do(func() error { return netlink.LinkAdd(bridge) }); err != nil {
 		return fmt.Errorf("add bridge %s in %s: %w", name, ns.Name, err)
 	}
 	return configure(ctx, ns, name, withoutLinkLocal, netlink.LinkSetUp)

@@ -22,7 +22,7 @@ type NIC struct {
 func Add(ctx context.Context, ns *netns.NS, name, mac string) (*NIC, error) {
 	// Without a port that stays, the bridge would lose its carrier during a move, and the kernel forget its neighbours.
 	// That port's other end must not respond to ARP for the NIC's address, since it has another MAC.
-	return &NIC{ns: ns, name: name}, ns.Batch(ctx, fmt.Sprintf(`link add %[1]s address %[2]s type bridge
+	return &NIC{ns: ns, name: name}, ns.Batch(ctx, fmt.Sprintf(`link add %[1]s address %[2]s type bridge mcast_snooping 0
 		link set %[1]s addrgenmode none
 		link set %[1]s up
 		link add %[1]s-stays type veth peer name %[1]s-end
