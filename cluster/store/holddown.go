@@ -55,11 +55,14 @@ func (p *plan) putHoldDown(h *model.HoldDown) error {
 // overruleHoldDowns deletes the hold-downs against an object that takes back what it was granted after the store's backup.
 // The installed rules are its own.
 func (p *plan) overruleHoldDowns(o model.Object) {
-	network, ip := externalAddress(o)
-	first := p.db.AddressHoldDown(o, network, ip)
-	if first == nil {
-		return
+	for _, h := range p.db.HoldDownsAgainst(o) {
+		if netid.Parse(h.Identifier).IsExternal() {
+			p.deleteHoldDownsLike(h)
+		}
 	}
+}
+
+func (p *plan) deleteHoldDownsLike(first *model.HoldDown) {
 	for record := range p.db.Objects(model.KindHoldDown) { // several objects may have shared the address
 		key, _ := objectKey(record.Kind(), record.Key())
 		if h := record.(*model.HoldDown); h.Identifier == first.Identifier && h.Name == first.Name && !p.objects[key] {

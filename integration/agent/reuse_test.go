@@ -167,6 +167,9 @@ func TestAFloatingIPWaitsForTheGatewayOfItsFormerTenant(t *testing.T) {
 	create("blue", "vm2-1")
 	s.waitResponse("/kvnet/v1/flows", "previous holder of address 172.16.0.50 (not confirmed by gw1)")
 	s.waitResponse("/kvnet/v1/hold-downs", `{"value":"address 172.16.0.50","nodes":["gw1"]}`)
+	if n, _, err := s.Metric(s.ctx, `kvnet_hold_downs{node="gw1"}`); n != 1 || err != nil {
+		t.Errorf("the metric counts %v hold-downs for gw1, want 1: %v", n, err)
+	}
 	reconnect()
 	reaches(blue.vm1, 81)
 }

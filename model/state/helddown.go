@@ -67,9 +67,10 @@ func (v View) MACHeldDown(mac model.MAC, router string) bool {
 
 // AddressHoldDown returns the hold-down that keeps an object from an address of a network, or nil.
 func (v View) AddressHoldDown(o model.Object, network string, ip netip.Addr) *model.HoldDown {
-	if !ip.Is4() {
+	if !ip.IsValid() {
 		return nil
 	}
+	v = v.In(model.IPv4) // which has all networks
 	h := v.holdDownAgainst(o, netid.Address(ip), func(h *model.HoldDown) bool { return v.coversNetwork(h, network, o) })
 	if f, ok := o.(*model.FloatingIP); ok && h != nil {
 		if r := v.Router(f.RouterName); r != nil && h.IsFor(r) {
@@ -119,8 +120,9 @@ func (v View) HoldDownsAgainst(o model.Object) (holds []*model.HoldDown) {
 	case *model.LoadBalancer:
 		holds = append(holds, v.AddressHoldDown(o, o.NetworkID, o.VIP))
 	}
-	a := v.externalAddressOf(o)
-	holds = append(holds, v.AddressHoldDown(o, a.network, a.ip))
+	for _, a := range []externalAddress{v.externalAddressOf(o), v.externalAddress6Of(o)} {
+		holds = append(holds, v.AddressHoldDown(o, a.network, a.ip))
+	}
 	return slices.DeleteFunc(holds, func(h *model.HoldDown) bool { return h == nil })
 }
 

@@ -23,7 +23,7 @@ func segmentOf(n *model.Network) netid.ID {
 // HoldDownsFor returns the hold-downs that must accompany the edit of an object, or with a nil next its deletion. They cover what it
 // gives up, and what it asks for, because the older of two objects takes an identifier from the younger.
 func (v View) HoldDownsFor(old, next model.Object) []*model.HoldDown {
-	return v.renewed(slices.Concat(v.idHoldDowns(old, next), v.addressHoldDowns(old, next), statusHoldDowns(old, next)))
+	return v.renewed(slices.Concat(v.idHoldDowns(old, next), v.addressHoldDowns(old, next), v.address6HoldDowns(old, next), statusHoldDowns(old, next)))
 }
 
 // renewed keeps the holders of the hold-downs that exist already. A later object of the same name was only waiting.
@@ -104,6 +104,26 @@ func (v View) addressHoldDowns(old, next model.Object) []*model.HoldDown {
 		h.RouterLife = r.Created
 	}
 	return []*model.HoldDown{h}
+}
+
+// externalAddress6Of returns the IPv6 address of a router, which is the next hop of its routed prefixes.
+func (v View) externalAddress6Of(o model.Object) externalAddress {
+	r, ok := o.(*model.Router)
+	if !ok || !r.RouteExternal6 {
+		return externalAddress{}
+	}
+	return externalAddress{externalOf(r), r.Name, v.Addressing6(externalOf(r)).OfRouter(r)}
+}
+
+func (v View) address6HoldDowns(old, next model.Object) []*model.HoldDown {
+	had := v.externalAddress6Of(old)
+	if !had.ip.IsValid() || had == v.externalAddress6Of(next) {
+		return nil
+	}
+	if first := v.In(model.IPv6).RouterBySNAT(had.network, had.ip); first != nil && first.Name != had.router {
+		return nil // the rules are those of a duplicate, which must keep them
+	}
+	return []*model.HoldDown{{Identifier: netid.Address(had.ip).String(), Holder: had.router, Life: old.Revisions().Created, Name: had.network}}
 }
 
 // statusHoldDowns covers conntrack zones and routed prefixes.

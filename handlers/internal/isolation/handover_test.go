@@ -267,7 +267,7 @@ const poolSize = 3
 var (
 	tenants         = []string{"red", "blue"}
 	internalKinds   = []string{"front", "vlan", "MAC", "zone"}
-	externalKinds   = []string{"floating IP", "SNAT", "prefix"}
+	externalKinds   = []string{"floating IP", "SNAT", "prefix", "IPv6 address"}
 	identifierKinds = slices.Concat(internalKinds, externalKinds)
 )
 
@@ -303,6 +303,10 @@ func (h *handover) assign(tenant, kind string, n int) {
 		case "prefix":
 			route := model.Route{Destination: prefix(poolPrefix(n)), Nexthop: ip("10.0.1.14"), RouteExternal: true}
 			update(h, db.Router(tenant), func(r *model.Router) { r.Routes = []model.Route{route} })
+		case "IPv6 address":
+			external := *db.Router(tenant).External
+			external.IP6 = in6(ip(poolAddress(n)))
+			update(h, db.Router(tenant), func(r *model.Router) { r.External = &external })
 		default:
 			h.assignAddress(db, tenant, kind, poolAddress(n))
 		}

@@ -274,13 +274,36 @@ func TestADisconnectedGatewayKeepsItsAddressesAndPrefixes(t *testing.T) {
 		}
 		h.assign("blue", "SNAT", 4)
 		h.expectIsolation()
-		h.expectHeld("address 172.16.0.12", "address 172.16.0.20", "address 172.16.0.22", "prefix 198.18.1.0/24")
+		h.expectHeld("address 172.16.0.12", "address 172.16.0.20", "address 172.16.0.22", "address "+in6(ip("172.16.0.20")).String(), "prefix 198.18.1.0/24")
 		h.heal()
 		x := h.exchange(model.IPv4)
 		x.delivers(x.tcp(external, poolAddress(1)), "blue/remote")
 		x.delivers(x.tcp(external, "198.18.1.1"), "blue/appliance")
 		if len(x.failures) > 0 {
 			h.t.Error(x.failures)
+		}
+	})
+}
+
+func TestADisconnectedGatewayKeepsARoutersIPv6Address(t *testing.T) {
+	withHandover(t, func(h *handover) {
+		address := in6(ip(poolAddress(3)))
+		served := func(tenant string) bool {
+			return handlers.SiteOf(h.DB.Snapshot().In(model.IPv6), tenant).SNATIP == address
+		}
+		h.assign("red", "IPv6 address", 3)
+		h.expectHeld()
+		h.disturb("gw", 0, time.Hour)
+		h.assign("red", "IPv6 address", 1)
+		h.assign("blue", "IPv6 address", 3)
+		h.elect()
+		time.Sleep(time.Minute)
+		if served("blue") {
+			h.t.Errorf("blue has %s while a gateway responds to it for red", address)
+		}
+		h.heal()
+		if !served("blue") {
+			h.t.Errorf("blue still waits for %s", address)
 		}
 	})
 }

@@ -64,7 +64,7 @@ func (l *idList) addMatch(m *flow.Match) {
 	}
 	// A gateway takes an external address from its uplink. Any tenant can have other rules name one.
 	if m.InPort != (flow.Port{}) {
-		for _, p := range []netip.Prefix{m.IPDst, m.ARPTPA} {
+		for _, p := range []netip.Prefix{m.IPDst, m.ARPTPA, m.NDTarget} {
 			l.add(netid.Prefix(p))
 		}
 	}
