@@ -38,6 +38,11 @@ func (p IPPool) isUnicast() bool {
 // HasFloatingPool reports whether floating IPs are allocated outside the network's prefix. n may be nil.
 func (n *Network) HasFloatingPool() bool { return n != nil && n.FloatingPool != IPPool{} }
 
+// InPrefixOrFloatingPool reports whether an address lies in the network's cidr or its floatingPool. n may be nil.
+func (n *Network) InPrefixOrFloatingPool(ip netip.Addr) bool {
+	return n != nil && (n.Prefix().Contains(ip) || n.FloatingPool.Contains(ip))
+}
+
 func (n *Network) validateFloatingPool(f *Faults) {
 	pool := n.FloatingPool
 	switch {

@@ -120,7 +120,7 @@ func (p *plan) neighbours(network string, ip netip.Addr) []string {
 	}
 	p.requireNoLaterClaim(claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", network)})
 	return p.db.AddressSpace(n, func(other *model.Network) bool {
-		return other.Prefix().Contains(ip) || other.FloatingPool.Contains(ip)
+		return other.InPrefixOrFloatingPool(ip)
 	})[1:]
 }
 

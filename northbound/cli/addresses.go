@@ -119,7 +119,7 @@ func (x holders) usersIn(n *model.Network) map[netip.Addr][]string {
 	for _, id := range space {
 		for _, u := range x.uses[id] {
 			// The networkName of a floating IP may be that of its VM.
-			if n.Prefix().Contains(u.Addr) || n.CIDR6.Contains(u.Addr) || n.FloatingPool.Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
+			if n.InPrefixOrFloatingPool(u.Addr) || n.CIDR6.Contains(u.Addr) || id == n.ID && u.Role != ipam.Floating {
 				users[u.Addr] = append(users[u.Addr], u.name)
 			}
 		}
