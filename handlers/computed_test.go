@@ -30,7 +30,6 @@ func TestChangesThatConcernNobodyComputeNoOwner(t *testing.T) {
 		"the description of a balancer": func(l *handlertest.Lab) {
 			put(l, l.DB.Snapshot().LoadBalancer("lb-net1"), func(b *model.LoadBalancer) { b.Description = &text })
 		},
-		"the origin of a router": func(l *handlertest.Lab) { l.Edit("r1", func(r *model.Router) { r.Origin.Kind = "VirtualRouter" }) },
 		"the DNS servers of a network": func(l *handlertest.Lab) {
 			put(l, l.DB.Snapshot().Network("net1"), func(n *model.Network) { n.DNSes = []netip.Addr{netip.MustParseAddr("9.9.9.9")} })
 		},

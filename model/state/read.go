@@ -114,9 +114,7 @@ func ignoredFields[T model.Object]() (fields []int) {
 	t := reflect.TypeFor[T]().Elem()
 	for i := range t.NumField() {
 		f := t.Field(i)
-		// A port's origin decides whether it is looked for on all workers.
-		origin := f.Type == reflect.TypeFor[model.Written]() && t != reflect.TypeFor[model.Port]()
-		if f.Type == reflect.TypeFor[model.Meta]() || origin || f.Tag.Get("rules") == "-" {
+		if f.Type == reflect.TypeFor[model.Meta]() || f.Tag.Get("rules") == "-" {
 			fields = append(fields, i)
 		}
 	}
