@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"os"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -33,5 +34,15 @@ func TestChartSchemaListsAllFlags(t *testing.T) {
 				t.Errorf("remove %q from %s in %s", name, definition, file)
 			}
 		}
+	}
+}
+
+func TestChartSchemaHasNoKeywordWhoseRefusalGivesNoReason(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/chart/values.schema.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, keyword := range regexp.MustCompile(`"(not|oneOf|pattern)":.*`).FindAll(text, -1) {
+		t.Errorf("check this in templates/validate.yaml, which can say why: %s", keyword)
 	}
 }
