@@ -66,6 +66,8 @@ func drawNodeStatus(t *rapid.T, hostname string) *model.NodeStatus {
 	st := &model.NodeStatus{
 		Hostname: hostname, ExternalMAC: pick(t, "external MAC", []model.MAC{{}, {0xfe, 0, 0, 0, 0, 2}, {0xfe, 0, 0, 0, 0, 3}}),
 		InterfacesKnown: usually(t, "interfaces known", true, false), SharedUplink: rapid.Bool().Draw(t, "shared uplink"),
+		State: usually(t, "state", model.NodeComplete, model.NodeInit, model.NodeIncomplete), KernelDatapath: rapid.Bool().Draw(t, "kernel datapath"),
+		PluginInterfaces: rapid.Bool().Draw(t, "plugin interfaces"), OnlyExternalUplink: usually(t, "only the external uplink", false, true),
 		HostMACs: usually(t, "host MACs", []model.MAC{{2, 0, 0, 0, 2, hostname[len(hostname)-1]}}, nil, []model.MAC{mac(t, "a port's mac")}),
 	}
 	// An interface stays listed until its binding is stored, so tap1 may be both.
@@ -221,6 +223,31 @@ func TestRulesFollowEachFieldOfAPort(t *testing.T) {
 		put(l, p, change)
 		if diff := difference(l.Sets(), handlertest.FromScratch(l.DB.Snapshot().View, all.Handlers()...)); diff != "" {
 			t.Errorf("after a change of %s:\n%s", name, diff)
+		}
+	}
+}
+
+// A Kubernetes object that takes over a stored one may change nothing but its origin.
+func TestRulesFollowTheOriginOfEachObject(t *testing.T) {
+	for seed := range 10 {
+		diff := rapid.Custom(func(t *rapid.T) string {
+			w := newWorld(t)
+			defer w.follower.Close()
+			w.populate()
+			w.follower.Update()
+			for _, kind := range model.WantedKinds {
+				for old := range w.db.Snapshot().Objects(kind) {
+					w.write(withOrigin(t, copyOf(old)))
+				}
+				w.follower.Update()
+				if diff := difference(w.follower.Sets, handlertest.FromScratch(w.db.Snapshot().View, all.Handlers()...)); diff != "" {
+					return diff
+				}
+			}
+			return ""
+		}).Example(seed)
+		if diff != "" {
+			t.Fatalf("seed %d: %s", seed, diff)
 		}
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
+	"kvnet/internal/rulefields"
 	"kvnet/model"
 )
 
@@ -21,6 +23,8 @@ func drawPolicy(t *rapid.T) *model.Policy {
 		Guard:          usually(t, "port security", true, false),
 		Inherited:      usually(t, "inherited", false, true),
 		NoHelpers:      usually(t, "no helpers", false, true),
+
+		FloatingIPsByAge: rapid.Bool().Draw(t, "floating IPs by age"),
 	}
 }
 
@@ -28,18 +32,28 @@ func drawNetworkStatus(t *rapid.T, id string) *model.NetworkStatus {
 	servers := rapid.SliceOfNDistinct(rapid.SampledFrom(slices.Concat(addresses[1:3], addresses6[:1])), 1, 2, rapid.ID[netip.Addr])
 	return &model.NetworkStatus{
 		ID: id, Zone: usually(t, "zone", model.ZoneNetworks+uint16(slices.Index(networks, id)), 0),
-		DNS: usually(t, "DNS", &model.DNSStatus{Servers: servers.Draw(t, "DNS servers")}, nil),
+		DNS:           usually(t, "DNS", &model.DNSStatus{Servers: servers.Draw(t, "DNS servers")}, nil),
+		Advertisement: usually(t, "advertisement", drawAdvertisement(t), nil),
 	}
 }
 
+func drawAdvertisement(t *rapid.T) *model.Advertisement {
+	until := []time.Time{{}, time.Unix(1, 0)}
+	return &model.Advertisement{Entries: []model.AdvertisedEntry{
+		{Kind: pick(t, "mode", []model.AdvertisedKind{model.AdvertisedDHCPv6, model.AdvertisedSLAAC}), Prefix: pick(t, "advertised", cidrs6), WithdrawnUntil: pick(t, "withdrawn", until)},
+		{Kind: model.AdvertisedRoute, Prefix: cidrs6[2], Router: netip.MustParseAddr("fe80::2"), WithdrawnUntil: pick(t, "withdrawn", until)},
+	}}
+}
+
 func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
-	g := &model.SecurityGroup{ID: id}
+	g := &model.SecurityGroup{ID: id, Salt: usually(t, "salt", "", "1")}
 	for range rapid.IntRange(0, 3).Draw(t, "rules") {
 		r := model.SecurityGroupRule{
 			Direction:    pick(t, "direction", []string{"ingress", "egress"}),
 			Protocol:     new(pick(t, "protocol", []string{"TCP", "ICMP", "ANY"})),
 			EtherType:    pick(t, "ether type", []*string{nil, new("IPv6")}),
 			PortRangeMin: pick(t, "port", []*int32{nil, new(int32(22))}),
+			PortRangeMax: usually(t, "last port", nil, new(int32(22)), new(int32(25))),
 		}
 		switch pick(t, "peer", []string{"prefix", "group", "cluster"}) {
 		case "prefix":
@@ -65,4 +79,17 @@ func TestRandomStatesHaveEveryKindThatHandlersRead(t *testing.T) {
 			t.Errorf("drawObject never draws a %s", kind)
 		}
 	}
+}
+
+func TestRandomStatesHaveEveryFieldThatRulesRead(t *testing.T) {
+	drawn := rulefields.Drawn{}
+	for seed := range 200 {
+		db := rapid.Custom(drawState).Example(seed)
+		for _, kind := range slices.Concat(model.WantedKinds, model.DecidedKinds) {
+			for o := range db.Objects(kind) {
+				drawn.Add(o)
+			}
+		}
+	}
+	drawn.Check(t, nil)
 }

@@ -14,6 +14,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
+	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -48,6 +49,8 @@ var (
 	vips      = []netip.Addr{netip.MustParseAddr("10.0.0.200"), netip.MustParseAddr("10.0.1.200")}
 	segments  = []string{"100", "101", "102"}
 	cidrs     = []string{"10.0.0.0/24", "10.0.1.0/24", "fd00::/64", "0.0.0.0/0"}
+
+	floatingPool = model.IPPool{Start: netip.MustParseAddr("198.18.0.1"), End: netip.MustParseAddr("198.18.0.9")}
 
 	// Of static routes: around the networks, equal to one, a VIP, and two that are nested elsewhere.
 	destinations = []string{"0.0.0.0/0", "10.0.0.0/16", "10.0.1.0/24", "10.0.0.200/32", "192.0.2.0/24", "192.0.2.128/25"}
@@ -110,14 +113,22 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
 		DNSDomain: pick(t, "DNS domain", []string{"", "internal"}), ClusterIngress: rapid.Bool().Draw(t, "cluster ingress"),
 		Bandwidth: drawBandwidth(t), GrantedMACs: pick(t, "granted MACs", [][]model.MACRange{nil, {{Start: nestedMACs[0], End: nestedMACs[0]}}}),
-		MTU: usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
+		MTU:          usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
+		DefaultRoute: rapid.Bool().Draw(t, "default route"), DNSes: usually(t, "DNS servers", nil, addresses[1:2], addresses[3:]),
+		HostRoutes:   usually(t, "host routes", nil, []model.HostRoute{{Destination: cidrs6[2], Nexthop: addresses6[1]}}),
+		IPPool:       usually(t, "pool", model.IPPool{}, model.IPPool{Start: addresses[1], End: vips[0]}),
+		FloatingPool: usually(t, "floating pool", model.IPPool{}, floatingPool),
 	}
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
 		n.CIDR, n.RoutedPrefixes = "172.16.0.0/24", usually(t, "grants", nil, routedBy["r1"])
 		n.BlockedPrefixes = usually(t, "blocked", nil, routedBy["r2"], routedBy["r1"])
+		n.AllowedPrefixes = drawPrefixes(t)
+		n.ClusterPrefixes = drawPrefixes(t)
+		n.PhysicalNetwork = usually(t, "node egress", n.PhysicalNetwork, model.NodeEgress)
 	}
 	if n.Prefix().Addr().Is4() && n.GatewayIP.Is4() && rapid.Bool().Draw(t, "is dual-stack") {
 		n.CIDR6, n.IPv6Mode = pick(t, "cidr6", cidrs6), usually(t, "ipv6Mode", "", model.ModeSLAAC, model.ModeExternal)
+		n.GatewayIP6 = usually(t, "gateway6", netip.Addr{}, n.CIDR6.Addr().Next().Next())
 	}
 	return n
 }
@@ -140,6 +151,8 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 	}
 	r.RouteExternal6 = rapid.Bool().Draw(t, "routes IPv6")
 	r.RouteExternal = rapid.Bool().Draw(t, "routes without NAT")
+	r.External.IP6 = usually(t, "ip6", netip.Addr{}, addresses6...)
+	r.Peer.IP6 = usually(t, "peer ip6", netip.Addr{}, addresses6[3], netip.MustParseAddr("fe80::1"))
 	r.External = usually(t, "external", r.External, nil)
 	r.Peer = usually(t, "peer", r.Peer, nil)
 	if rapid.Bool().Draw(t, "described") {
@@ -157,9 +170,10 @@ func drawStatus(t *rapid.T, router string) *model.RouterStatus {
 	return &model.RouterStatus{
 		Name: router, Gateway: usually(t, "gateway", pick(t, "gateway", hostnames[:3]), "w2", "", "gone"), PeerIP: usually(t, "peer ip", peer, addresses...),
 		PeerMAC: usually(t, "peer mac", mac(t, "peer mac"), model.MAC{}), Zone: usually[uint16](t, "zone", 1, 0, 2, 8192), PeerWrite: usually[uint64](t, "peer write", 0, 1),
-		Routed:     routedBy[router],
-		Moves:      usually[uint64](t, "moves", 0, 1),
-		OtherPorts: usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002)}}),
+		Routed:       routedBy[router],
+		Moves:        usually[uint64](t, "moves", 0, 1),
+		OtherPorts:   usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002), Moves: pick(t, "moves", []uint64{0, 1})}}),
+		CombinedZone: usually[uint16](t, "combined zone", 0, 3),
 	}
 }
 
@@ -170,9 +184,10 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 		IP6:      usually(t, "ip6", netip.Addr{}, addresses6...),
 		IPGiven:  rapid.Bool().Draw(t, "address is allocated"),
 		DeviceID: usually(t, "device", pick(t, "worker", []model.DeviceID{bridges["w1"][0], bridges["w2"][0], ""}), devices...),
-		Written:  model.Written{Origin: pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1"}})},
+		Written:  model.Written{Origin: drawOrigin(t, model.KindPort)},
 		VMName:   pick(t, "vm", vmNames),
 
+		Incarnation:      usually[uint32](t, "incarnation", 0, 1),
 		SecurityGroups:   some(t, "groups", securityGroups),
 		AllowedAddresses: drawPrefixes(t),
 		AllowedMACs:      drawAllowedMACs(t, mac),
@@ -180,11 +195,38 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 	}
 }
 
+func drawHoldDown(t *rapid.T) *model.HoldDown {
+	h := &model.HoldDown{Holder: pick(t, "network", networks), Life: 1}
+	switch pick(t, "held", []string{"VLAN", "address", "segment"}) {
+	case "VLAN":
+		h.Identifier = "VLAN " + pick(t, "segment", segments)
+		h.Name = pick(t, "name", networks)
+		h.PhysicalNetwork = pick(t, "physical network", []string{"ext", ""})
+		h.Strict = rapid.Bool().Draw(t, "strict")
+	case "address":
+		h.Identifier = netid.Address(netip.AddrFrom4([4]byte{172, 16, 0, pick(t, "host", []byte{100, 150})})).String()
+		h.Holder = "f1"
+		h.Name = "ext"
+		h.Router = pick(t, "router", routers)
+	default:
+		h.Identifier = "segment " + pick(t, "segment", segments)
+	}
+	return h
+}
+
+// drawOrigin draws who has written an object: REST, one of ONOS's kinds, or a team.
+func drawOrigin(t *rapid.T, kind model.Kind) model.Origin {
+	if kind == model.KindPort {
+		return pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1", Namespace: "a"}})
+	}
+	const teams = "Network.kvnet.io"
+	return usually(t, "origin", model.Origin{}, model.Origin{Kind: teams, Namespace: "a"}, model.Origin{Kind: teams, Namespace: "b"}, model.Origin{Kind: "VirtualRouter"})
+}
+
 func drawObject(t *rapid.T) model.Object {
 	switch rapid.IntRange(0, 18).Draw(t, "kind") {
 	case 18:
-		identifier := pick(t, "held", []string{"segment ", "VLAN "}) + pick(t, "segment", segments)
-		return &model.HoldDown{Identifier: identifier, Holder: pick(t, "network", networks)}
+		return drawHoldDown(t)
 	case 15:
 		return drawSecurityGroup(t, pick(t, "group", securityGroups))
 	case 16:
@@ -216,7 +258,8 @@ func drawObject(t *rapid.T) model.Object {
 	}
 	return &model.FloatingIP{
 		ID: pick(t, "fip", []string{"f1", "f2"}), RouterName: pick(t, "router", routers), VMName: new(pick(t, "vm", vmNames)),
-		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.150"), addresses...), FixedIP: pick(t, "fixed", slices.Concat(vips, addresses)),
+		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.150"), append(addresses, floatingPool.Start)...), FixedIP: pick(t, "fixed", slices.Concat(vips, addresses)),
+		UseGatewayMAC: rapid.Bool().Draw(t, "uses the gateway's MAC"),
 	}
 }
 
@@ -249,8 +292,14 @@ func drawBalancer(t *rapid.T, name string) *model.LoadBalancer {
 	lb.VIP6 = pick(t, "vip6", []netip.Addr{{}, model.DerivedVIP6, netip.MustParseAddr("fd00::200")})
 	lb.SessionAffinity = pick(t, "affinity", []int32{0, 0, 60})
 	lb.PreserveClientAddress = rapid.Bool().Draw(t, "preserves client addresses")
-	if how := usually(t, "health check", model.CheckTCP, "", model.CheckPing); how != "" {
+	lb.SourceRanges = usually(t, "source ranges", nil, drawPrefixes(t))
+	lb.Instances = usually(t, "instances", nil, map[netip.Addr]string{addresses[1]: "1"})
+	if how := usually(t, "health check", model.CheckTCP, "", model.CheckPing, model.CheckHTTP); how != "" {
 		lb.HealthCheck = &model.HealthCheck{Type: how, Port: usually[*int32](t, "port", nil, new(int32(8)))}
+		if how == model.CheckHTTP {
+			two := new(int32(2))
+			lb.HealthCheck = &model.HealthCheck{Type: how, Path: new("/up"), Interval: two, Timeout: two, HealthyAfter: two, UnhealthyAfter: two}
+		}
 	}
 	return lb
 }
@@ -258,27 +307,32 @@ func drawBalancer(t *rapid.T, name string) *model.LoadBalancer {
 func drawBalancerStatus(t *rapid.T, name string) *model.LoadBalancerStatus {
 	st := &model.LoadBalancerStatus{Name: name, GroupID: usually[uint32](t, "group", flow.GroupIDMin+1, 0, flow.GroupIDMin+2)}
 	for _, a := range addresses[1:] {
-		st.Health = append(st.Health, model.MemberHealth{IP: a, State: usually(t, "health", model.MemberUp, model.MemberDown)})
+		st.Health = append(st.Health, model.MemberHealth{
+			IP: a, State: usually(t, "health", model.MemberUp, model.MemberDown, model.MemberUnknown),
+			Instance: usually(t, "instance", "", "1"), Passed: rapid.Bool().Draw(t, "has passed"),
+		})
 	}
+	st.Members = rapid.SliceOfNDistinct(rapid.SampledFrom(addresses[1:]), 0, 3, rapid.ID[netip.Addr]).Draw(t, "members")
+	st.RankedByAge = rapid.Bool().Draw(t, "ranked by age")
 	return st
 }
 
 // populate writes one object for each of the most important keys.
 func (w *world) populate() {
 	for _, h := range hostnames {
-		w.write(drawNode(w.t, h))
+		w.write(withOrigin(w.t, drawNode(w.t, h)))
 		w.write(drawNodeStatus(w.t, h))
 	}
 	for _, id := range networks {
-		w.write(drawNetwork(w.t, id))
+		w.write(withOrigin(w.t, drawNetwork(w.t, id)))
 		w.write(drawNetworkStatus(w.t, id))
 	}
 	w.write(drawPolicy(w.t))
 	for _, id := range securityGroups {
-		w.write(drawSecurityGroup(w.t, id))
+		w.write(withOrigin(w.t, drawSecurityGroup(w.t, id)))
 	}
 	for _, name := range routers {
-		w.write(drawRouter(w.t, name))
+		w.write(withOrigin(w.t, drawRouter(w.t, name)))
 		w.write(drawStatus(w.t, name))
 	}
 	for _, name := range balancers {
@@ -295,6 +349,7 @@ func (w *world) populate() {
 			w.write(&model.FloatingIP{
 				ID: fmt.Sprint("f", i+1), RouterName: pick(w.t, "router", routers), VMName: new(p.VMName),
 				FloatingIP: netip.AddrFrom4([4]byte{172, 16, 0, byte(150 + i)}), FixedIP: p.IP,
+				UseGatewayMAC: rapid.Bool().Draw(w.t, "uses the gateway's MAC"),
 			})
 		}
 	}
@@ -349,7 +404,7 @@ func (w *world) step() {
 		w.observe()
 		return
 	}
-	o := drawObject(w.t)
+	o := withOrigin(w.t, drawObject(w.t))
 	if st, ok := o.(*model.PortStatus); ok && usually(w.t, "is about the port's network", true, false) {
 		if p := w.db.Snapshot().Port(st.MAC); p != nil && w.db.Snapshot().Network(p.NetworkID) != nil {
 			o = drawPortStatus(w.t, p.MAC, w.db.Snapshot().Network(p.NetworkID))
@@ -367,13 +422,26 @@ func (w *world) step() {
 	}
 }
 
+func withOrigin(t *rapid.T, o model.Object) model.Object {
+	if written, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
+		*written.WrittenBy() = drawOrigin(t, o.Kind())
+	}
+	return o
+}
+
 // withOneField returns a copy of old with one field of next. A change of several fields would hide that
 // changes of one of them are not tracked.
 func withOneField(t *rapid.T, old, next model.Object) model.Object {
-	from, o := reflect.ValueOf(next).Elem(), reflect.New(reflect.TypeOf(old).Elem())
-	o.Elem().Set(reflect.ValueOf(old).Elem())
+	from := reflect.ValueOf(next).Elem()
+	o := copyOf(old)
 	i := rapid.IntRange(0, from.NumField()-1).Draw(t, "field")
-	o.Elem().Field(i).Set(from.Field(i))
+	reflect.ValueOf(o).Elem().Field(i).Set(from.Field(i))
+	return o
+}
+
+func copyOf(old model.Object) model.Object {
+	o := reflect.New(reflect.TypeOf(old).Elem())
+	o.Elem().Set(reflect.ValueOf(old).Elem())
 	return o.Interface().(model.Object)
 }
 
@@ -386,6 +454,11 @@ func (w *world) write(o model.Object) {
 	if st, ok := o.(*model.RouterStatus); ok {
 		if r := w.db.Snapshot().Router(st.Name); r != nil {
 			st.Life = usually(w.t, "life", r.Created, 0)
+		}
+	}
+	if h, ok := o.(*model.HoldDown); ok {
+		if r := w.db.Snapshot().Router(h.Router); r != nil {
+			h.RouterLife = usually(w.t, "life", r.Created, 0)
 		}
 	}
 	if st, ok := o.(*model.NodeStatus); ok {

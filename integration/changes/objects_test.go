@@ -97,6 +97,9 @@ func (n *network) body() object {
 	}
 	body["hostRoutes"] = routes
 	body["dnsDomain"], body["clusterIngress"] = n.domain, n.clusterIngress
+	if n == n.tenant.front {
+		n.tenant.addBandwidth(body)
+	}
 	return body
 }
 
@@ -148,6 +151,7 @@ func (v *vm) body() object {
 		}
 		if v == t.servers[0] {
 			allowed = append(allowed, netip.PrefixFrom(t.back.Address(nestedHost), 32))
+			t.addBandwidth(body)
 		}
 		body["allowedAddresses"] = allowed
 	}
@@ -250,6 +254,7 @@ type tenant struct {
 	nested        bool        // the first server has allowedMacs
 	pod           *lab.Mobile // of the first server
 	admitsCluster bool        // the restricted group does
+	kbps          int         // its bandwidth limits; 0: none
 
 	routerMAC    byte // its last byte
 	externalHost int
@@ -320,6 +325,7 @@ func (t *tenant) routerBody() object {
 		}
 	}
 	body["routes"] = routes
+	t.addBandwidth(body)
 	return body
 }
 
@@ -348,6 +354,7 @@ func (s *site) objects() (all []stored) {
 	}
 	external := testbed.External.Body()
 	external["cidr6"], external["ipv6Mode"] = external6, model.ModeExternal
+	external["floatingPool"] = object{"start": floatingPool.Start, "end": floatingPool.End}
 	add("network", testbed.External.ID, external)
 	for _, t := range s.tenants {
 		add("security-group", t.name+"-open", groupBody(t.name+"-open", nil, false))
@@ -399,4 +406,5 @@ func (s *site) write() {
 		}
 	}
 	s.written = wanted
+	s.routeFloatingPool()
 }

@@ -80,6 +80,18 @@ func (s *site) changeDomain(t *tenant) string {
 	return fmt.Sprintf("%s has the dnsDomain %q", n.ID, n.domain)
 }
 
+// changeBandwidth adds, changes or removes meters. Their rates are far above the traffic.
+func (s *site) changeBandwidth(t *tenant) string {
+	t.kbps = pickOther(s, []int{0, 1_000_000, 2_000_000}, t.kbps)
+	return fmt.Sprintf("the router, the front network and the first server of %s have a limit of %d kbit/s", t.name, t.kbps)
+}
+
+func (t *tenant) addBandwidth(body object) {
+	if t.kbps != 0 {
+		body["bandwidth"] = object{"ingressKbps": t.kbps, "egressKbps": t.kbps}
+	}
+}
+
 // checkClusterIngress checks a new connection from the pod of each tenant.
 func (s *site) checkClusterIngress(patience time.Duration) error {
 	var errs []error

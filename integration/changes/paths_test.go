@@ -147,7 +147,9 @@ func (s *site) publicAddress(v *vm, f model.Family) netip.Addr {
 func (s *site) toInternet() destination {
 	return destination{"the Internet", func(p *path) expectation {
 		source := s.publicAddress(p.from, p.family)
-		return expectation{to: netip.AddrPortFrom(internet[p.family], directPort), internet: source.IsValid(), port: directPort, source: source}
+		e := expectation{to: netip.AddrPortFrom(internet[p.family], directPort), internet: source.IsValid(), port: directPort, source: source}
+		e.unknown = s.lacksNextHop(source)
+		return e
 	}}
 }
 
@@ -198,10 +200,13 @@ func toVIP(b *balancer) destination {
 func (s *site) throughExternal(p *path, e expectation) expectation {
 	if p.from == nil {
 		e.source = p.address()
+		e.unknown = s.lacksNextHop(e.to.Addr())
 		return e
 	}
 	public := s.publicAddress(p.from, p.family)
 	e.unknown = !public.IsValid() || public == p.address() || slices.Contains(e.receivers, p.from)
+	// The floatingPool is not on-link, and this upstream router does not forward.
+	e.unknown = e.unknown || floatingPool.Contains(public) || floatingPool.Contains(e.to.Addr())
 	return e
 }
 

@@ -22,6 +22,8 @@ import (
 	"kvnet/model"
 )
 
+var workers = []string{"w1", "w2"}
+
 // site is a lab of two gateways and two workers, with its tenants and their traffic.
 type site struct {
 	*harness.Bare
@@ -41,17 +43,26 @@ type site struct {
 	ledger  *ledger
 }
 
-func newSite(t *testing.T, seed uint64) *site {
+// planSite returns a site that has its tenants' objects, but no lab.
+func planSite(t *testing.T, seed uint64) *site {
 	s := &site{t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(seed, 0)), sampling: rand.New(rand.NewPCG(seed, 1))}
 	s.ledger, s.touched = newLedger(), map[*tenant]bool{}
-	s.Bare = harness.StartBare(t, s.ctx, lab.BareConfig{Gateways: 2, Workers: 2}, harness.Options{SecurityGroups: server.Default})
-	s.setUpOutside()
-	s.WriteNodes(s.ctx)
 	s.addTenant("red", model.NetworkVXLAN, model.NetworkGENEVE)
 	s.addTenant("blue", model.NetworkVLAN, model.NetworkVXLAN)
 	s.floating = []*floatingIP{
 		{address: testbed.External.Address(201), vm: s.tenants[0].servers[0]},
 		{address: testbed.External.Address(202), balancer: s.tenants[1].web},
+	}
+	return s
+}
+
+func newSite(t *testing.T, seed uint64) *site {
+	s := planSite(t, seed)
+	s.Bare = harness.StartBare(t, s.ctx, lab.BareConfig{Gateways: 2, Workers: len(workers)}, harness.Options{SecurityGroups: server.Default})
+	s.setUpOutside()
+	s.WriteNodes(s.ctx)
+	for _, t := range s.tenants {
+		s.startGuests(t)
 	}
 	s.write()
 	for _, t := range s.tenants {
@@ -92,18 +103,26 @@ func (s *site) addTenant(name string, front, back model.NetworkType) {
 	t.servers = []*vm{s.addVM(t.back, "s1"), s.addVM(t.back, "s2"), s.addVM(t.back, "s3")}
 	s.addVM(t.front, "new1").newcomer = true
 	s.addVM(t.back, "new2").newcomer = true
+	t.client.restricted, t.servers[0].restricted, t.nextHop = true, true, t.servers[1]
+	t.web = &balancer{name: name + "-web", network: t.back, host: 100, port: webPort, targetPort: webTarget}
+	t.web.members = []*vm{t.servers[0], t.servers[1]}
+	t.forwardTo(t.servers[2])
+	s.tenants = append(s.tenants, t)
+}
+
+func (s *site) startGuests(t *tenant) {
+	for _, v := range t.vms {
+		mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: v.name, MAC: v.mac.String()})
+		s.must(err)
+		v.guest = s.newGuest(mobile, v.mac)
+	}
 	for _, v := range t.servers {
 		for _, f := range families {
 			s.must(v.addLoopback(t.behind(f).Addr().Next()))
 		}
 	}
-	t.client.restricted, t.servers[0].restricted, t.nextHop = true, true, t.servers[1]
-	t.web = &balancer{name: name + "-web", network: t.back, host: 100, port: webPort, targetPort: webTarget}
-	t.web.members = []*vm{t.servers[0], t.servers[1]}
-	t.forwardTo(t.servers[2])
 	s.addNestedMachine(t)
 	s.addPod(t)
-	s.tenants = append(s.tenants, t)
 }
 
 // forwardTo gives the forwarded port to a new load balancer.
@@ -119,9 +138,7 @@ func (s *site) addVM(n *network, role string) *vm {
 	t := n.tenant
 	i := len(t.vms)
 	name, mac := t.name+"-"+role, net.HardwareAddr{2, 0, 0, byte(t.number), 0, byte(i + 1)}
-	mobile, err := s.AddMobile(s.ctx, lab.HostConfig{Name: name, MAC: mac.String()})
-	s.must(err)
-	v := &vm{guest: s.newGuest(mobile, mac), network: n, host: 11 + i, worker: s.Workers[i%len(s.Workers)]}
+	v := &vm{guest: &guest{machine: &machine{name: name}, mac: mac}, network: n, host: 11 + i, worker: workers[i%len(workers)]}
 	t.vms = append(t.vms, v)
 	return v
 }

@@ -37,9 +37,9 @@ func (t *topology) drawForwards(d dice) {
 func (w *world) createForwards() {
 	for i, f := range w.topology.forwards {
 		name, vip := fmt.Sprint("forward", i), f.network.address(vipHost+1+i)
-		w.Create(w.ctx, "loadbalancer", object{"name": name, "networkId": f.network.id, "vip": vip, "members": []any{f.network.member.ip},
+		w.create("loadbalancer", object{"name": name, "networkId": f.network.id, "vip": vip, "members": []any{f.network.member.ip},
 			"rules": []object{{"protocol": "UDP", "portRangeMin": f.udpPort, "portRangeMax": f.udpPort}}})
-		w.Create(w.ctx, "floating-ip", object{"id": name, "routerName": f.network.router.name, "networkName": outside.id,
+		w.create("floating-ip", object{"id": name, "routerName": f.network.router.name, "networkName": outside.id,
 			"floatingIp": f.address, "fixedIp": vip, "shareAddress": true})
 	}
 }

@@ -16,7 +16,7 @@ var (
 	ipv6          = flag.Bool("ipv6", true, "send half of the frames with IPv6, which earlier releases lack")
 	tenantBridges = flag.Bool("tenant-bridges", false, "plug all VMs of tunnel networks into tenant bridges, as earlier releases require")
 	combined      = flag.Bool("combined", true, "draw combined nodes, which earlier releases lack")
-	optional      = flag.Bool("optional", true, "draw allowedMacs, clusterIngress and dnsDomain, which earlier releases lack")
+	optional      = flag.Bool("optional", true, "draw allowedMacs, clusterIngress, dnsDomain and floatingPool, which earlier releases lack")
 )
 
 const (

@@ -30,6 +30,37 @@ func (w *world) createNodes() {
 	w.WaitHealthy(w.ctx)
 }
 
+func (w *world) createNetworksAndGroups() {
+	w.createNetwork(outside)
+	for _, n := range w.topology.networks {
+		w.createNetwork(n)
+	}
+	for _, g := range w.topology.groups {
+		w.createGroup(g)
+	}
+}
+
+// createPortsAndRouters also creates their floating IPs and load balancers.
+func (w *world) createPortsAndRouters() {
+	for _, p := range w.topology.ports {
+		w.createPort(p)
+	}
+	for _, r := range w.topology.routers {
+		w.createRouter(r)
+	}
+	for _, p := range w.topology.ports {
+		if p.floating.IsValid() {
+			w.createFloatingIP(p)
+		}
+	}
+	for _, n := range w.topology.networks {
+		if n.member != nil {
+			w.createLoadBalancer(n)
+		}
+	}
+	w.createForwards()
+}
+
 func (w *world) createNetwork(n *network) {
 	body := testbed.Network{ID: n.id, CIDR: n.cidr.String(), Type: model.NetworkType(n.kind), Segment: uint32(n.segment), MTU: 1400}.Body()
 	body["ipPool"] = object{"start": n.address(firstVMHost), "end": n.address(virtualHost - 1)}
@@ -44,6 +75,9 @@ func (w *world) createNetwork(n *network) {
 	if n.names {
 		body["dnsDomain"], body["dnses"] = domain, []netip.Addr{nameServer}
 	}
+	if n == outside && *optional {
+		body["floatingPool"] = object{"start": floatingPool.address(1), "end": floatingPool.address(254)}
+	}
 	mode := n.mode
 	if n == outside {
 		if body["routedPrefixes"] = routedPrefixes; *ipv6 {
@@ -53,7 +87,7 @@ func (w *world) createNetwork(n *network) {
 	if mode != ipv4Only {
 		body["cidr6"], body["gatewayIp6"], body["ipv6Mode"] = prefix6(n.cidr), address6(n.address(gatewayHost)), mode
 	}
-	w.Create(w.ctx, "network", body)
+	w.create("network", body)
 }
 
 func (w *world) createGroup(g *group) {
@@ -77,7 +111,7 @@ func (w *world) createGroup(g *group) {
 		}
 		rules = append(rules, body)
 	}
-	w.Create(w.ctx, "security-group", testbed.GroupBody(g.id, rules...))
+	w.create("security-group", testbed.GroupBody(g.id, rules...))
 }
 
 func (w *world) createPort(p *port) {
@@ -89,7 +123,7 @@ func (w *world) createPort(p *port) {
 	for _, m := range p.nested {
 		nested = append(nested, m.String())
 	}
-	w.Create(w.ctx, "port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,
+	w.create("port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,
 		"securityGroups": groups, "allowedAddresses": slices.Concat(p.allowed, p.allowed6), "allowedMacs": nested})
 }
 
@@ -112,7 +146,7 @@ func (w *world) createRouter(r *router) {
 	if r.routeExternal6 {
 		body["routeExternal6"] = true
 	}
-	w.Create(w.ctx, "router", body)
+	w.create("router", body)
 }
 
 func (w *world) createLoadBalancer(n *network) {
@@ -121,10 +155,10 @@ func (w *world) createLoadBalancer(n *network) {
 	if n.mode.isServed() {
 		body["vip6"] = "auto"
 	}
-	w.Create(w.ctx, "loadbalancer", body)
+	w.create("loadbalancer", body)
 }
 
 func (w *world) createFloatingIP(p *port) {
-	w.Create(w.ctx, "floating-ip", object{"id": p.name, "routerName": p.network.router.name, "networkName": outside.id,
+	w.create("floating-ip", object{"id": p.name, "routerName": p.network.router.name, "networkName": outside.id,
 		"floatingIp": p.floating, "vmName": p.name, "fixedIp": p.ip})
 }

@@ -7,7 +7,7 @@ import (
 	"kvnet/model"
 )
 
-// This file draws allowed MACs and the cluster ingress, and has their part of the oracle.
+// This file draws allowed MACs, the floating pool and the cluster ingress, and has their part of the oracle.
 
 var (
 	// A pod sends from podAddress to podTarget, which stands for its VM.
@@ -15,6 +15,8 @@ var (
 	podTarget  = netip.MustParseAddr("198.19.255.2")
 	// responderMAC is the source of what kvnet itself sends.
 	responderMAC = mac(model.ResponderMAC)
+	// floatingPool is that of the external network.
+	floatingPool = &network{cidr: netip.MustParsePrefix("198.18.0.0/24")}
 )
 
 func (p *port) podName() string { return "pod" + p.name }
@@ -28,6 +30,9 @@ func (t *topology) drawOptional(d dice) {
 	}
 	for i, p := range t.ports {
 		p.hasPod = d.oneIn(3) // also where the network has no clusterIngress
+		if p.floating.IsValid() && i%3 == 0 {
+			p.floating = floatingPool.address(1 + i)
+		}
 		if p.allowed != nil && !d.oneIn(3) || d.oneIn(8) {
 			p.nested = []mac{{0x52, 0x54, 0, 1, 0, byte(i)}, {0x52, 0x54, 0, 2, 0, byte(i)}}[:1+d.IntN(2)]
 		}

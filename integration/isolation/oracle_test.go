@@ -222,6 +222,8 @@ func (t *topology) routed(f frame, from *network) []string {
 		return t.fromRouter(f, r.nexthop)
 	case t.isIPv6 && (source == nil || !t.isRouted(source)): // there is no NAT
 		return nil
+	case floatingPool.cidr.Contains(f.dstIP) && t.gatewayOf(f.dstIP) == r.gateway:
+	// It is not on-link, so it goes to the upstream router. Another gateway would take it from the hub.
 	case t.gatewayOf(f.dstIP) != "":
 		if !t.keepsSource(f, source) {
 			f.srcIP = r.snat // or a floating IP: no group tells them apart

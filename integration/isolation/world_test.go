@@ -25,6 +25,7 @@ type world struct {
 	topology *topology
 	markers  []marker
 	wire     *wire
+	create   func(kind string, body object)
 }
 
 func (t *topology) hosts() lab.BareConfig {
@@ -44,35 +45,14 @@ func build(t *testing.T, drawn *topology) *world {
 	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(20*time.Minute))}
 	w.topology, w.markers = drawn.withMarkers()
 	w.Bare = harness.StartBare(t, w.ctx, drawn.hosts(), harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
+	w.create = func(kind string, body object) { w.Create(w.ctx, kind, body) }
 	w.addCables()
 	w.createNodes()
-	w.createNetwork(outside)
-	for _, n := range w.topology.networks {
-		w.createNetwork(n)
-	}
-	for _, g := range w.topology.groups {
-		w.createGroup(g)
-	}
+	w.createNetworksAndGroups()
 	for _, node := range w.Nodes() {
 		w.configureSwitch(node)
 	}
-	for _, p := range w.topology.ports {
-		w.createPort(p)
-	}
-	for _, r := range w.topology.routers {
-		w.createRouter(r)
-	}
-	for _, p := range w.topology.ports {
-		if p.floating.IsValid() {
-			w.createFloatingIP(p)
-		}
-	}
-	for _, n := range w.topology.networks {
-		if n.member != nil {
-			w.createLoadBalancer(n)
-		}
-	}
-	w.createForwards()
+	w.createPortsAndRouters()
 	w.waitForBindings()
 	// The markers' objects are the youngest, so the server has seen all others when markers arrive.
 	w.waitForRules()

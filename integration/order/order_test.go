@@ -90,6 +90,7 @@ func (w *world) put(o model.Object) {
 		}
 		return
 	}
+	w.drawOptional(o)
 	w.note("put %s %+v", o.Kind(), o)
 	w.store.put(w.t, o.Kind(), o.Key(), o)
 }

@@ -1,0 +1,48 @@
+package isolation
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"kvnet/integration/internal/restfields"
+	"kvnet/internal/rulefields"
+)
+
+func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
+	if !*ipv6 || !*optional {
+		t.Skip("the flags leave fields out")
+	}
+	drawn := rulefields.Drawn{}
+	for seed := range uint64(10) {
+		d := dice{rand.New(rand.NewPCG(seed, 0))}
+		w := &world{topology: drawTopology(d, workers), create: func(kind string, body object) { restfields.Add(t, drawn, kind, body) }}
+		w.topology.drawIPv6(d)
+		w.topology.drawOptional(d)
+		w.createNetworksAndGroups()
+		w.createPortsAndRouters()
+	}
+	const (
+		inChanges = "the change test draws it"
+		noOracle  = "the oracle does not know its effect"
+	)
+	restfields.Check(t, drawn, map[string]string{
+		"LoadBalancer.HealthCheck":      inChanges,
+		"LoadBalancer.Rules.TargetPort": inChanges,
+		"LoadBalancer.SessionAffinity":  inChanges,
+		"Network.Bandwidth":             inChanges,
+		"Network.HostRoutes":            inChanges,
+		"Port.Bandwidth":                inChanges,
+		"Port.DeviceID":                 inChanges,
+		"Router.Bandwidth":              inChanges,
+
+		"LoadBalancer.SourceRanges":   noOracle,
+		"Network.AllowedPrefixes":     noOracle,
+		"Network.BlockedPrefixes":     noOracle,
+		"Network.DHCP":                noOracle,
+		"Network.GrantedMACs":         noOracle,
+		"Port.IP6":                    noOracle,
+		"Router.External.IP6":         noOracle,
+		"Router.Peer.IP6":             noOracle,
+		"Router.Routes.RouteExternal": noOracle,
+	})
+}
