@@ -35,7 +35,9 @@ func execute() int {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	err := root().ExecuteContext(ctx)
+	cmd := root()
+	usage.WarnOfRepeatedFlags(cmd, os.Args[1:])
+	err := cmd.ExecuteContext(ctx)
 	if err == nil {
 		return 0
 	}

@@ -80,3 +80,30 @@ func TestHelpDoesNotPromiseThatPortSecurityIsOn(t *testing.T) {
 		t.Errorf("error %v, help %q", err, line)
 	}
 }
+
+func TestARepeatedFlagThatLosesAValueIsNamed(t *testing.T) {
+	for call, flag := range map[string]string{
+		"capture vm1 -w - --tcp 80 --tcp 443":           "--tcp",
+		"trace --from a --to b --udp=53 --udp 67":       "--udp",
+		"trace --from a --to b --to c":                  "--to",
+		"get ports -n red --namespace blue":             "--namespace",
+		"cluster members --url http://a --url http://b": "--url",
+		"server --bgp {} --bgp {asn:1}":                 "--bgp",
+		"trace --tcp 80 --tcp 80 --live --live":         "",
+		"agent --server a --server b":                   "",
+		"apply -f a.yaml -f b.yaml":                     "",
+		"get ports -n red -- -n blue":                   "",
+	} {
+		var got strings.Builder
+		cmd := root()
+		cmd.SetErr(&got)
+		usage.WarnOfRepeatedFlags(cmd, strings.Fields(call))
+		want := ""
+		if flag != "" {
+			want = "Warning: " + flag + " takes one value, so only the last is used\n"
+		}
+		if got.String() != want {
+			t.Errorf("%s: got %q, want %q", call, &got, want)
+		}
+	}
+}
