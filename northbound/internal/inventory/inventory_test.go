@@ -109,6 +109,40 @@ func TestSearchReturnsTheBestMatchesFirst(t *testing.T) {
 	}
 }
 
+func TestSearchFindsAnObjectByEachOfItsAddressesAndNames(t *testing.T) {
+	prefix := netip.MustParsePrefix
+	n := network("red/app", 5, "10.3.0.0/24")
+	n.DNSDomain = "internal"
+	n.DNSes = []netip.Addr{ip("192.0.2.53")}
+	n.FloatingPool = model.IPPool{Start: ip("198.18.0.1"), End: ip("198.18.0.9")}
+	n.GrantedMACs = []model.MACRange{{Start: model.MAC{6, 0, 0, 0, 0, 1}, End: model.MAC{6, 0, 0, 0, 0, 9}}}
+	p := port(9, "", "db", n.ID, "10.3.0.11")
+	p.AllowedMACs = []model.MAC{{0x52, 0x54, 0, 0, 0, 0xab}}
+	p.AllowedAddresses = []netip.Prefix{prefix("10.77.0.0/24"), prefix("0.0.0.0/0")}
+	r := &model.Router{Name: "red/edge", MAC: model.MAC{0xfa, 0, 0, 0, 0, 9}, Peer: &model.PeerRouter{IP: ip("192.0.2.1")}}
+	r.Routes = []model.Route{{Destination: prefix("2001:db8:7::/48"), Nexthop: ip("2001:db8::7")}}
+	g := &model.SecurityGroup{ID: "g", Rules: []model.SecurityGroupRule{{RemoteIPPrefix: prefix("198.51.100.0/24")}}}
+	g.Origin.Name = "from-kubernetes"
+	db := example(t, n, p, r, g,
+		&model.Node{Hostname: "w1", IntegrationBridge: "of:00000000000000c1"},
+		&model.NetworkStatus{ID: n.ID, DNS: &model.DNSStatus{Servers: n.DNSes}},
+		&model.PortStatus{MAC: p.MAC, NetworkID: n.ID, Interface: "veth7"},
+		&model.RouterStatus{Name: r.Name, PeerMAC: model.MAC{0x0a, 0, 0, 0, 0, 1}})
+	for key, texts := range map[string][]string{
+		p.Key(): {"52:54:00:00:00:ab", "52-54-00-00-00-AB", "52:54", "10.77.0.0/24", "10.77.0.5", "db.internal", "veth7"},
+		n.ID:    {"192.0.2.53", "198.18.0.5", "06:00:00:00:00:05"},
+		r.Name:  {"192.0.2.1", "2001:db8:7:0::/48", "2001:db8::7", "0a:00:00:00:00:01"},
+		g.ID:    {"198.51.100.7", "from-kubernetes"},
+		"w1":    {"00000000000000c1"},
+	} {
+		for _, text := range texts {
+			if got := Search(db, Query{Text: text, Limit: 10}); got.Total != 1 || got.Objects[0].Key != key {
+				t.Errorf("%s finds %+v, want only %s", text, got.Objects, key)
+			}
+		}
+	}
+}
+
 func TestWhatNeedsAGatewayIsMarkedWithoutOne(t *testing.T) {
 	db := example(t,
 		&model.Router{Name: "green/inner", MAC: model.MAC{0xfa, 0, 0, 0, 0, 3}, Internal: []string{"green/app"}},

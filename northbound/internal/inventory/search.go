@@ -2,11 +2,12 @@ package inventory
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
+	"kvnet/handlers/dns"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -29,17 +30,14 @@ const (
 	matchAddressUse
 	matchPrefix
 	matchPart
+	matchMention
 	matchNone
 )
 
 // Search returns the best matches first, and among equal ones those with something wrong.
 func Search(db state.Snapshot, q Query) api.SearchResult {
 	text := strings.ToLower(strings.TrimSpace(q.Text))
-	mac, _ := net.ParseMAC(text)   // with dashes or dots, too; most texts are no MAC
-	ip, _ := netip.ParseAddr(text) // most texts are no address
-	if ip.IsValid() {
-		text = ip.String() // IPv6 has many spellings
-	}
+	wanted, usual := parseAddress(text)
 	var found []entry
 	for _, k := range kinds {
 		if q.Kind != "" && q.Kind != k {
@@ -49,9 +47,12 @@ func Search(db state.Snapshot, q Query) api.SearchResult {
 			if !inScope(db, o, q.Scope) {
 				continue
 			}
-			rank := match(db, o, text, ip)
-			if mac != nil {
-				rank = min(rank, match(db, o, mac.String(), ip))
+			rank := match(db, o, text, wanted.ip)
+			if usual != text {
+				rank = min(rank, match(db, o, usual, wanted.ip))
+			}
+			if rank == matchNone && wanted != (address{}) && wanted.isMentionedBy(db, o) {
+				rank = matchMention
 			}
 			if rank != matchNone {
 				e := entryOf(db, o)
@@ -84,7 +85,13 @@ func match(db state.Snapshot, o model.Object, text string, ip netip.Addr) int {
 	if ip.IsValid() && usesAddress(db, o, ip) {
 		best = matchAddressUse
 	}
-	for _, term := range termsOf(db, o) {
+	terms := termsOf(db, o)
+	// The text must begin with the host name, or any part of a domain would match all its VMs.
+	label, _, isQualified := strings.Cut(text, ".")
+	if host, ok := o.(interface{ HostName() string }); ok && isQualified && strings.EqualFold(host.HostName(), label) {
+		terms = append(terms, dns.NameOf(db.View, o))
+	}
+	for _, term := range terms {
 		switch term = strings.ToLower(term); {
 		case term == text:
 			return matchExact
@@ -100,13 +107,27 @@ func match(db state.Snapshot, o model.Object, text string, ip netip.Addr) int {
 // termsOf returns the texts by which an object is found.
 func termsOf(db state.Snapshot, o model.Object) []string {
 	terms := append(addressesOf(db, o), o.Key())
+	if written, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
+		terms = append(terms, path.Join(written.WrittenBy().Namespace, written.WrittenBy().Name))
+	}
 	switch x := o.(type) {
 	case *model.Network:
 		return append(terms, x.Name)
 	case *model.Port:
+		for _, mac := range x.AllowedMACs {
+			terms = append(terms, mac.String())
+		}
+		for _, prefix := range x.AllowedAddresses {
+			terms = append(terms, prefix.String())
+		}
+		if st := db.PortStatus(x); st != nil {
+			terms = append(terms, st.Interface)
+		}
 		return append(terms, x.VMName, defaults.VMPath(x.Origin.Namespace, x.VMName, x.NetworkID))
 	case *model.Router:
-		return append(terms, x.MAC.String())
+		return append(terms, x.MAC.String(), db.ActiveRouterMAC(x).String())
+	case *model.Node:
+		return append(terms, string(x.IntegrationBridge), string(x.TunnelBridge))
 	case *model.SecurityGroup:
 		return append(terms, x.Name)
 	}
@@ -117,7 +138,7 @@ func termsOf(db state.Snapshot, o model.Object) []string {
 func usesAddress(db state.Snapshot, o model.Object, ip netip.Addr) bool {
 	switch x := o.(type) {
 	case *model.Network:
-		return x.Prefix().Contains(ip) || x.CIDR6.Contains(ip)
+		return x.InPrefixOrFloatingPool(ip) || x.CIDR6.Contains(ip)
 	case *model.LoadBalancer:
 		return slices.Contains(x.Members, ip) || x.VIP6.IsValid() && ip.Is6() && db.In(model.IPv6).ListedAs(x, ip).IsValid()
 	case *model.Port:
