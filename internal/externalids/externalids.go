@@ -67,7 +67,11 @@ const (
 	AgentPurges         = Agent + "-purges"
 	AgentCapturePort    = Agent + "-capture-port"
 	AgentAllowCapture   = Agent + "-allow-capture"
+	AgentLocks          = Agent + "-locks"
 )
+
+// PresenceLock is the OVSDB lock that a running agent holds, if its report has AgentLocks.
+const PresenceLock = "kvnet_agent"
 
 // FullZone is the format with which a line of AgentProblems about a conntrack zone begins. Servers read the number from it, also
 // from agents of earlier releases, so it must not change.

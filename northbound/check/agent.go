@@ -67,6 +67,18 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 }
 
+// stoppedAgent reports a node whose agent has run before. That is a warning, because its VMs keep their traffic.
+func (c *checker) stoppedAgent(n *model.Node) {
+	remedy := on(n.Hostname, "systemctl start kvnet-agent; journalctl -u kvnet-agent says why it stopped")
+	if n.Origin.Name != "" {
+		remedy = "check the kvnet-agent pod of " + n.Hostname + " and its log (docs/tasks/logs.md); if there is none, check the chart's agents.nodeSelector and agents.tolerations"
+	}
+	f := c.addFor(warning, "node", model.RefOf(n), "its agent is not running", remedy).affects("certificate renewal", "conntrack limits", "uplink changes")
+	if n.HasNodeEgress() {
+		f.affects("the node egress's limits and probes")
+	}
+}
+
 // ownersOfFullZone names the networks and routers that use a conntrack zone on a node, if its agent's problem is about one.
 func (c *checker) ownersOfFullZone(n *model.Node, problem string) (owners []string) {
 	var zone uint16

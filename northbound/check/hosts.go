@@ -35,6 +35,9 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 			c.bridge(n.Hostname, b)
 		}
 	}
+	if inventory.AgentStopped {
+		c.stoppedAgent(n)
+	}
 	if inventory.StaleMegaflows {
 		c.add(warning, "megaflows", "Open vSwitch before 3.1.3", "its userspace datapath can keep outdated flows after a change, which stalls their traffic",
 			"upgrade it, or run kvnet agent, which purges them; ovs-appctl revalidator/purge ends a stall").affects("node " + n.Hostname)

@@ -23,6 +23,8 @@ type Inventory struct {
 	StaleMegaflows bool
 	// Agent is what the host's agent reports.
 	Agent model.AgentReport
+	// AgentStopped says that the agent that wrote the report no longer runs.
+	AgentStopped bool
 }
 
 // BridgeSettings says how a bridge is controlled.
@@ -74,7 +76,11 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 	if v == nil {
 		return Inventory{}, fmt.Errorf("ovsdb at %s is not initialized", remote.Address)
 	}
-	return v.inventory(), nil
+	inventory := v.inventory()
+	if v.root.HasExternalID(externalids.AgentLocks) {
+		inventory.AgentStopped, err = s.Lock(ctx, externalids.PresenceLock)
+	}
+	return inventory, err
 }
 
 func (v *view) inventory() (out Inventory) {

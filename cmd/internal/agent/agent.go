@@ -5,7 +5,7 @@
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
 // compares the host with them, and changes it. The kernel's conntrack table, the uplinks, the
-// probe of the node egress, DNS and captures cannot wait for that one, and have their own.
+// probe of the node egress, DNS, captures and the presence lock cannot wait for that one, and have their own.
 package agent
 
 import (
@@ -155,6 +155,10 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	})
 	g.Go(func() error {
 		a.resolver.Run(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		a.showPresence(ctx)
 		return nil
 	})
 	g.Go(func() error {

@@ -20,6 +20,9 @@ import (
 // kernelInterval is how often the agent looks for kernel modules.
 const kernelInterval = time.Minute
 
+// managerStatusDelay covers the 5 s that ovsdb-server may take to write the status of a new manager.
+const managerStatusDelay = 8 * time.Second
+
 var hostRoot = os.DirFS("/")
 
 // Check runs the preflight checks once, with the settings that an agent has stored or else with the
@@ -96,6 +99,8 @@ func (a *agent) preflight(ctx context.Context, s *protocol.Settings) error {
 		}
 		h.Kernel.SetDatapath(a.kernelDatapath)
 		h.Settings, h.Switch = *s, a.database.inspect(ctx)
+		// A port that was taken before the manager existed is somebody else's.
+		h.Switch.ManagerIsNew = time.Since(a.database.managerSince) < managerStatusDelay && !a.status.hasFailed(preflight.CheckOVSDBPort)
 		if h.Switch.Tables != nil {
 			a.tunnelPorts = h.Switch.TunnelPorts()
 			a.megaflows.inspect(h.Switch)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"kvnet/cmd/internal/agent/preflight"
 	"kvnet/cmd/internal/agent/protocol"
@@ -48,6 +49,8 @@ type database struct {
 	runDir  string
 	session *ovsdb.Session // nil: not connected
 	replica *ovsdb.Replica
+	// managerSince is the latest time at which ovsdb-server may have got the agent's manager.
+	managerSince time.Time
 }
 
 func (d *database) remote() ovsdb.Remote {
@@ -78,6 +81,7 @@ func (d *database) read(ctx context.Context) (*ovsdb.Tables, *ovsdb.Record, erro
 			return nil, nil, err
 		}
 		d.session = session
+		d.managerSince = time.Now()
 	}
 	tables := d.replica.Tables()
 	for root := range tables.All(tableRoot) {
@@ -108,7 +112,10 @@ func (d *database) configure(ctx context.Context, state stateDir, s *protocol.Se
 		// With another's CA, the port would admit that CA's clients.
 		ops = append(ops, managerOperations(tables, "")...)
 	} else {
-		ops = append(ops, managerOperations(tables, listenTarget(s.OVSDBPort, s.ManagementIP))...)
+		if changes := managerOperations(tables, listenTarget(s.OVSDBPort, s.ManagementIP)); len(changes) > 0 {
+			ops = append(ops, changes...)
+			d.managerSince = time.Now()
+		}
 		if s.TLSOnly || bridgesUseTLS(tables) {
 			for m := range tables.All(tableManager) {
 				if isPlaintextListener(target(m), s.PlaintextOVSDBPort) {

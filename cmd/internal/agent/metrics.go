@@ -65,7 +65,11 @@ func (a *agent) serveHTTP(ctx context.Context) error {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(a.metrics.registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := a.ready(); err != nil {
+		err := a.ready()
+		if _, ok := errors.AsType[unserved](err); ok {
+			// It counts as ready, because one such host would block every rolling update of the agents.
+			fmt.Fprintln(w, "degraded:", err)
+		} else if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
@@ -77,9 +81,7 @@ func (a *agent) serveHTTP(ctx context.Context) error {
 	return nil
 }
 
-// ready returns nil if the host is prepared. Unreachable servers do not change that, and neither
-// does an Open vSwitch that is missing or another CNI's: one such host would
-// block every rolling update of the agents.
+// ready returns nil if the host is prepared. Unreachable servers do not change that.
 func (a *agent) ready() error {
 	if creds := a.credentials.Load(); creds == nil || time.Now().After(creds.Leaf.NotAfter) {
 		if err := a.status.check(taskCertificate); err != nil {
@@ -90,9 +92,5 @@ func (a *agent) ready() error {
 	if err := a.status.check(taskConntrack); errors.Is(err, context.DeadlineExceeded) { // ovs-vswitchd hangs
 		return err
 	}
-	err := a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB)
-	if _, ok := errors.AsType[unserved](err); ok {
-		return nil
-	}
-	return err
+	return a.status.check(taskState, taskPlugin, taskFilter, taskOVSDB)
 }

@@ -133,6 +133,13 @@ func (s *status) recordFindings(failures preflight.Results) {
 	}
 }
 
+// hasFailed reports whether a preflight check failed when it last ran.
+func (s *status) hasFailed(check preflight.Check) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.findings, func(f finding) bool { return f.Check == check })
+}
+
 func describe(t task, err error) error {
 	if isFinding(err) {
 		return err

@@ -33,6 +33,8 @@ func (h Host) ovsdbPort() Result {
 		_, bound = manager.Key("status", "bound_port")
 	}
 	switch err := tryBind(address); {
+	case manager != nil && h.Switch.ManagerIsNew && !errors.Is(err, unix.EADDRNOTAVAIL):
+		return Result{CheckOVSDBPort, Unknown, fmt.Sprintf("ovsdb-server has yet to report on TCP port %d", port), ""}
 	case errors.Is(err, unix.EADDRINUSE) && bound && len(h.Firewalls) > 0 && address.Addr().Is4() && !ovsdb.Atom[bool](manager, "is_connected"):
 		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("no server connects to TCP port %d, and the host has a firewall", port),
 			h.Firewalls.Allow(firewall.Anywhere, firewall.TCP, port)}

@@ -124,6 +124,8 @@ type Switch struct {
 	VersionErr error
 	// Names are those of its bridges and interfaces.
 	Names uplink.Switch
+	// ManagerIsNew says that Tables may still lack the status of the agent's manager.
+	ManagerIsNew bool
 }
 
 // Run runs all checks that apply to a host.
