@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"kvnet/internal/fieldtext"
 )
 
 // DHCPOptions is what a network's leases say besides addresses, routes and name servers.
@@ -103,13 +105,13 @@ func isLabelRune(r rune) bool {
 	return r == '-' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
 }
 
-// dhcpWarnings says which of a network's DHCP options have no effect.
-func (n *Network) dhcpWarnings() []string {
+// LintDHCPOptions warns of options that guests do not get, or cannot use.
+func LintDHCPOptions(n *Network) fieldtext.List {
 	switch o := n.DHCPOptions; {
 	case !o.IsZero() && !n.ServesDHCP():
-		return []string{"dhcpOptions have no effect: dhcp is false"}
+		return fieldtext.One("{dhcpOptions} have no effect: dhcp is false")
 	case o.BootFile != "" && !o.BootServer.IsValid() && !strings.Contains(o.BootFile, "://"):
-		return []string{fmt.Sprintf("dhcpOptions.bootFile has no bootServer, so guests ask the gateway %s for it", n.GatewayIP)}
+		return fieldtext.One("{dhcpOptions.bootFile} has no bootServer, so guests ask the gateway %s for it", n.GatewayIP)
 	}
 	return nil
 }

@@ -1,10 +1,11 @@
 package model
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"kvnet/internal/fieldtext"
 )
 
 // MaxDNSDomain leaves room in a name for the labels of a VM and its namespace.
@@ -43,22 +44,32 @@ func isNoDNSServer(ip netip.Addr) bool {
 }
 
 // DNSWarnings say why guests may not resolve names, be they in the network's DNSDomain or not.
-func (n *Network) DNSWarnings() (out []string) {
+func (n *Network) DNSWarnings() []string {
+	return fieldtext.Strings(LintDNSDomain(n), LintDNSServers(n))
+}
+
+// LintDNSDomain warns of a domain that guests treat specially, or that hides other names.
+func LintDNSDomain(n *Network) (out fieldtext.List) {
 	switch domain := strings.ToLower(n.DNSDomain); {
 	case strings.HasSuffix("."+domain, ".local"):
-		out = append(out, "dnsDomain ends in local, for which many guests use multicast DNS instead of their DNS servers: choose another, such as internal")
+		out.Add("{dnsDomain} ends in local, for which many guests use multicast DNS instead of their DNS servers: choose another, such as internal")
 	case strings.HasSuffix("."+domain, ".localhost"):
-		out = append(out, "dnsDomain ends in localhost, which guests resolve to themselves: choose another, such as internal")
+		out.Add("{dnsDomain} ends in localhost, which guests resolve to themselves: choose another, such as internal")
 	case slices.Contains(switchWords, domain):
-		out = append(out, fmt.Sprintf(`dnsDomain %s is read as a domain, and gives names such as vm1.%[1]s: write "" for none, or a domain such as internal`, domain))
+		out.Add(`{dnsDomain} %s is read as a domain, and gives names such as vm1.%[1]s: write "" for none, or a domain such as internal`, domain)
 	case slices.Contains(commonTopLevelDomains, domain):
-		out = append(out, fmt.Sprintf("dnsDomain %s hides the internet's names, such as example.%[1]s, from the VMs: choose another, such as internal", domain))
+		out.Add("{dnsDomain} %s hides the internet's names, such as example.%[1]s, from the VMs: choose another, such as internal", domain)
 	}
+	return out
+}
+
+// LintDNSServers warns of DNS servers that are missing or cannot respond.
+func LintDNSServers(n *Network) (out fieldtext.List) {
 	if i := slices.IndexFunc(n.DNSes, isNoDNSServer); i >= 0 {
-		out = append(out, fmt.Sprintf("the DNS server %s is no other machine, so guests resolve no names with it: name one that the VMs can reach", n.DNSes[i]))
+		out.Add("the DNS server %s is no other machine, so guests resolve no names with it: name one that the VMs can reach", n.DNSes[i])
 	}
 	if n.DNSDomain != "" && (!n.ServesDHCP() || n.ExternalIPv4) && len(n.DNSes) == 0 {
-		out = append(out, "dnsDomain needs the DNS servers that the guests use, because kvnet answers only queries to those: list them")
+		out.Add("{dnsDomain} needs the DNS servers that the guests use, because kvnet answers only queries to those: list them")
 	}
 	return out
 }

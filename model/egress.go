@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"go4.org/netipx"
+
+	"kvnet/internal/fieldtext"
 )
 
 // NodeEgress names the physical network that ends in each gateway's own host, which masquerades it, and the host's
@@ -76,37 +78,40 @@ func (n *Network) validateEgress(f *Faults) {
 	}
 }
 
-func (n *Network) egressWarnings() []string {
-	if len(n.BlockedPrefixes) > 0 && n.Type.IsTunnel() {
-		return []string{"blockedPrefixes has no effect: a " + string(n.Type) + " network cannot be a router's external network"}
-	}
-	return n.ExceptionWarnings()
-}
-
 // metadataServers give a cloud's machines their credentials: that of most clouds, and that of Alibaba.
 var metadataServers = []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("100.100.100.200")}
 
 // ExceptionWarnings says where the BlockedPrefixes and AllowedPrefixes of an external network leave more or less open
 // than they seem to.
-func (n *Network) ExceptionWarnings() (out []string) {
+func (n *Network) ExceptionWarnings() []string { return fieldtext.Strings(n.lintExceptions()) }
+
+// LintBlockedPrefixes warns of BlockedPrefixes and AllowedPrefixes that block or allow something else than they seem to.
+func LintBlockedPrefixes(n *Network) fieldtext.List {
+	if len(n.BlockedPrefixes) > 0 && n.Type.IsTunnel() {
+		return fieldtext.One("{blockedPrefixes} has no effect: a %s network cannot be a router's external network", n.Type)
+	}
+	return n.lintExceptions()
+}
+
+func (n *Network) lintExceptions() (out fieldtext.List) {
 	if len(n.AllowedPrefixes) > 0 && !n.Blocks() {
-		return []string{"allowedPrefixes has no effect: it lists exceptions to blockedPrefixes, which is empty"}
+		return fieldtext.One("{allowedPrefixes} has no effect: it lists exceptions to {blockedPrefixes}, which is empty")
 	}
 	for _, p := range n.BlockedPrefixes {
 		switch {
 		case p.Addr().IsUnspecified() && p.IsSingleIP():
-			out = append(out, fmt.Sprintf("blockedPrefixes %s blocks nothing: write %s/0 for all addresses", p, p.Addr()))
+			out.Add("{blockedPrefixes} %s blocks nothing: write %s/0 for all addresses", p, p.Addr())
 		case p.Bits() == 0 && n.CIDR6.IsValid() && !slices.ContainsFunc(n.BlockedPrefixes, func(q netip.Prefix) bool { return q.Addr().Is6() }):
-			out = append(out, fmt.Sprintf(`blockedPrefixes %s leaves IPv6 open, and the network has cidr6: add "::/0"`, p))
+			out.Add(`{blockedPrefixes} %s leaves IPv6 open, and the network has {cidr6}: add "::/0"`, p)
 		}
 	}
 	for _, p := range n.AllowedPrefixes {
 		if server := n.openedMetadataServer(p); server.IsValid() {
-			out = append(out, fmt.Sprintf("allowedPrefixes %s also opens the metadata server %s, where a cloud gives out the node's credentials: "+
-				"add %[2]s/32 to blockedPrefixes", p, server))
+			out.Add("{allowedPrefixes} %s also opens the metadata server %s, where a cloud gives out the node's credentials: "+
+				"add %[2]s/32 to {blockedPrefixes}", p, server)
 		}
 		if w := n.exceptionWarning(p); w != "" {
-			out = append(out, fmt.Sprintf("allowedPrefixes %s %s", p, w))
+			out.Add("{allowedPrefixes} %s %s", p, w)
 		}
 	}
 	return out

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvnet/internal/fieldtext"
 )
 
 func TestTheLongestPrefixDecidesWhatIsBlocked(t *testing.T) {
@@ -44,7 +46,7 @@ func TestSurprisingExceptionsWarn(t *testing.T) {
 		"169.254.169.254/32": "", "168.63.129.16/32": "", "169.254.20.0/24": "",
 	} {
 		n.AllowedPrefixes = []netip.Prefix{netip.MustParsePrefix(allowed)}
-		if got := strings.Join(n.egressWarnings(), "; "); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(fieldtext.Strings(LintBlockedPrefixes(n)), "; "); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: the warnings are %q, want %q", allowed, got, want)
 		}
 	}
@@ -70,7 +72,7 @@ func TestBlockedPrefixesThatLeaveMoreOpenThanTheySeemWarn(t *testing.T) {
 	} {
 		n := &Network{Type: NetworkFLAT, PhysicalNetwork: c.physical, CIDR: "203.0.113.0/24", CIDR6: netip.MustParsePrefix("2001:db8::/64"),
 			BlockedPrefixes: prefixes(c.blocked), AllowedPrefixes: prefixes(c.allowed)}
-		if got := strings.Join(n.egressWarnings(), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := strings.Join(fieldtext.Strings(LintBlockedPrefixes(n)), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: the warnings are %q", c, got)
 		}
 	}

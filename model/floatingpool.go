@@ -1,7 +1,6 @@
 package model
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -53,11 +52,4 @@ func (n *Network) validateFloatingPool(f *Faults) {
 	case n.IsNodeEgress():
 		f.Add("floatingPool cannot be set with physicalNetwork %s, which nobody outside can reach", NodeEgress)
 	}
-}
-
-func (n *Network) floatingPoolWarnings() []string {
-	if n.HasFloatingPool() && n.Type.IsTunnel() {
-		return []string{fmt.Sprintf("floatingPool has no effect: a %s network cannot be a router's external network", n.Type)}
-	}
-	return nil
 }

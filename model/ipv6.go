@@ -2,8 +2,9 @@ package model
 
 import (
 	"crypto/sha256"
-	"fmt"
 	"net/netip"
+
+	"kvnet/internal/fieldtext"
 )
 
 // In a network with cidr6, the IPv6 address of a port, a VIP or a router is that prefix followed by its IPv4 address,
@@ -197,11 +198,11 @@ func (n *Network) AdvertisesRoute(r HostRoute) bool {
 	return r.Destination.Addr().Is6() && (!r.Nexthop.IsValid() || r.Nexthop == n.Gateway6())
 }
 
-// ipv6Warnings says which IPv6 host routes of a dual-stack network have no effect.
-func (n *Network) ipv6Warnings() []string {
+// LintIPv6Routes warns of a host route that router advertisements cannot carry.
+func LintIPv6Routes(n *Network) fieldtext.List {
 	for i, r := range n.HostRoutes {
 		if n.CIDR6.IsValid() && r.Destination.Addr().Is6() && !n.AdvertisesRoute(r) {
-			return []string{fmt.Sprintf("hostRoutes[%d] has no effect: the nexthop of an IPv6 route must be absent or the gateway %s", i, n.Gateway6())}
+			return fieldtext.One("{hostRoutes[%d]} has no effect: the {nexthop} of an IPv6 route must be absent or the gateway %s", i, n.Gateway6())
 		}
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"kvnet/internal/fieldtext"
 )
 
 // LoadBalancer spreads connections to a virtual address over members.
@@ -206,16 +208,21 @@ func (r *LoadBalancerRule) validate(f *Faults, path string, targets map[string]i
 
 // Warnings implements Warner: rules with a protocol that can't be balanced are stored and
 // do nothing.
-func (l *LoadBalancer) Warnings() (out []string) {
+func (l *LoadBalancer) Warnings() []string {
+	return fieldtext.Strings(LintBalancedProtocols(l))
+}
+
+// LintBalancedProtocols warns of rules whose protocol cannot be balanced.
+func LintBalancedProtocols(l *LoadBalancer) (out fieldtext.List) {
 	seen := map[string]bool{}
 	for i, r := range l.Rules {
 		if HasPorts(r.Protocol) || strings.EqualFold(r.Protocol, ProtocolICMP) || seen[r.Protocol] {
 			continue
 		}
 		if seen[r.Protocol] = true; len(seen) > maxWarnings {
-			return append(out, "more rules have no effect for the same reason")
+			return append(out, fieldtext.New("more rules have no effect for the same reason"))
 		}
-		out = append(out, fmt.Sprintf("rules[%d] is stored but has no effect: its protocol %q is not TCP, UDP or ICMP", i, Shown(r.Protocol)))
+		out.Add("{rules[%d]} is stored but has no effect: its protocol %q is not TCP, UDP or ICMP", i, Shown(r.Protocol))
 	}
 	return out
 }

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+
+	"kvnet/internal/fieldtext"
 )
 
 // NetworkType is the way in which a network's frames travel between nodes.
@@ -232,30 +234,49 @@ func (n *Network) validateSegment(f *Faults) {
 }
 
 // Warnings implements Warner.
-func (n *Network) Warnings() (out []string) {
+func (n *Network) Warnings() []string {
+	return fieldtext.Strings(LintMTU(n), LintSubnet(n), LintNetworkType(n), LintDHCPOptions(n),
+		LintDNSDomain(n), LintDNSServers(n), LintIPv6Routes(n), LintBlockedPrefixes(n))
+}
+
+// LintMTU warns of an MTU that is not positive.
+func LintMTU(n *Network) (out fieldtext.List) {
 	if n.MTU <= 0 {
-		out = append(out, "mtu is not positive")
+		out.Add("{mtu} is not positive")
 	}
-	if n.Type == NetworkSTT {
-		out = append(out, "Open vSwitch no longer supports STT tunnels: VMs on different nodes cannot reach each other")
-	}
+	return out
+}
+
+// LintSubnet warns of a gateway or a pool outside the network's prefix.
+func LintSubnet(n *Network) (out fieldtext.List) {
 	p := n.Prefix()
 	if !p.Contains(n.GatewayIP) {
-		out = append(out, "gatewayIp is not in cidr")
+		out.Add("{gatewayIp} is not in {cidr}")
 	}
 	if !p.Contains(n.IPPool.Start) || !p.Contains(n.IPPool.End) {
-		out = append(out, "ipPool is not in cidr")
+		out.Add("{ipPool} is not in {cidr}")
+	}
+	return out
+}
+
+// LintNetworkType warns of what the network's type does not support.
+func LintNetworkType(n *Network) (out fieldtext.List) {
+	if n.Type == NetworkSTT {
+		out.Add("Open vSwitch no longer supports STT tunnels: VMs on different nodes cannot reach each other")
 	}
 	if n.PhysicalNetwork != "" && n.Type.IsTunnel() {
-		out = append(out, fmt.Sprintf("physicalNetwork has no effect: a %s network uses tunnels, not an uplink", n.Type))
+		out.Add("{physicalNetwork} has no effect: a %s network uses tunnels, not an uplink", n.Type)
 	}
 	if len(n.RoutedPrefixes) > 0 && n.Type.IsTunnel() {
-		out = append(out, fmt.Sprintf("routedPrefixes has no effect: a %s network cannot be a router's external network", n.Type))
+		out.Add("{routedPrefixes} has no effect: a %s network cannot be a router's external network", n.Type)
 	}
 	if n.DedicatedBridge != nil && !n.Type.IsTunnel() {
-		out = append(out, fmt.Sprintf("dedicatedBridge has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration))
+		out.Add("{dedicatedBridge} has no effect: VMs of a %s network always attach to %s", n.Type, BridgeIntegration)
 	}
-	return slices.Concat(out, n.dhcpWarnings(), n.DNSWarnings(), n.ipv6Warnings(), n.egressWarnings(), n.floatingPoolWarnings())
+	if n.HasFloatingPool() && n.Type.IsTunnel() {
+		out.Add("{floatingPool} has no effect: a %s network cannot be a router's external network", n.Type)
+	}
+	return out
 }
 
 // Bridge returns the name of the bridge that the network's VMs are plugged into.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"kvnet/internal/fieldtext"
 )
 
 // NodeType is the role of a node.
@@ -207,10 +209,15 @@ func (n *Node) Validate(f *Faults) {
 }
 
 // Warnings implements Warner.
-func (n *Node) Warnings() (out []string) {
+func (n *Node) Warnings() []string {
+	return fieldtext.Strings(LintBridgeIDs(n), LintNodeRole(n))
+}
+
+// LintBridgeIDs warns of ids that no switch can have.
+func LintBridgeIDs(n *Node) (out fieldtext.List) {
 	add := func(field string, id DeviceID) {
-		if w := noSwitch(fmt.Sprintf("%s of node %q:", field, Shown(n.Hostname)), id); w != "" {
-			out = append(out, w)
+		if w := noSwitch(id); w != "" {
+			out.Add("{%s} of node %q: %s", field, Shown(n.Hostname), w)
 		}
 	}
 	add("integrationBridge", n.IntegrationBridge)
@@ -218,25 +225,30 @@ func (n *Node) Warnings() (out []string) {
 	for i, p := range n.PhysIntfs {
 		add(fmt.Sprintf("phyIntfs[%d].physBridgeId", i), p.PhysBridge)
 	}
+	return out
+}
+
+// LintNodeRole warns of fields that do not fit the role of a node.
+func LintNodeRole(n *Node) (out fieldtext.List) {
 	if n.DataIP.Is6() && n.HasRole() {
-		out = append(out, fmt.Sprintf("dataIp %s of node %q is not IPv4: tunnels over IPv6 are not supported", n.DataIP, Shown(n.Hostname)))
+		out.Add("{dataIp} %s of node %q is not IPv4: tunnels over IPv6 are not supported", n.DataIP, Shown(n.Hostname))
 	}
 	switch name := Shown(n.Hostname); {
 	case n.EnableGateway && !n.RunsVMs():
-		out = append(out, fmt.Sprintf("enableGateway of node %q has no effect on type %s: a node that runs both VMs and routers has type WORKER", name, n.Type))
+		out.Add("{enableGateway} of node %q has no effect on type %s: a node that runs both VMs and routers has type WORKER", name, n.Type)
 	case n.IsCombined() && n.ExternalPatchPort() == "":
-		out = append(out, fmt.Sprintf("enableGateway of node %q has no gatewayBridgeName, so its routers reach no external network: name one of its phyIntfs", name))
+		out.Add("{enableGateway} of node %q has no {gatewayBridgeName}, so its routers reach no external network: name one of its {phyIntfs}", name)
 	case n.RunsVMs() && !n.IsGateway() && n.ExternalPatchPort() != "":
-		out = append(out, fmt.Sprintf("gatewayBridgeName of node %q has no effect: a WORKER runs routers only with enableGateway: true", name))
+		out.Add("{gatewayBridgeName} of node %q has no effect: a WORKER runs routers only with {enableGateway}: true", name)
 	}
 	return out
 }
 
 // noSwitch says that no switch will ever have the device id: one is "of:" and the 16
 // hexadecimal digits of a datapath id. It is empty for an absent id.
-func noSwitch(field string, id DeviceID) string {
+func noSwitch(id DeviceID) string {
 	if _, ok := id.DPID(); ok || id == "" {
 		return ""
 	}
-	return fmt.Sprintf(`%s %q is not a datapath id: expected "of:" and 16 hexadecimal digits`, field, Shown(string(id)))
+	return fmt.Sprintf(`%q is not a datapath id: expected "of:" and 16 hexadecimal digits`, Shown(string(id)))
 }

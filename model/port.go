@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/internal/dedup"
+	"kvnet/internal/fieldtext"
 )
 
 // Port is a VM's interface in a network. Its key is its MAC.
@@ -173,9 +174,14 @@ func (p *Port) Validate(f *Faults) {
 }
 
 // Warnings implements Warner.
-func (p *Port) Warnings() (out []string) {
-	if w := noSwitch("deviceId", p.DeviceID); w != "" {
-		out = append(out, w)
+func (p *Port) Warnings() []string {
+	return fieldtext.Strings(LintDeviceID(p))
+}
+
+// LintDeviceID warns of an id that no switch can have.
+func LintDeviceID(p *Port) (out fieldtext.List) {
+	if w := noSwitch(p.DeviceID); w != "" {
+		out.Add("{deviceId} %s", w)
 	}
 	return out
 }

@@ -2,9 +2,10 @@ package model
 
 import (
 	"crypto/sha256"
-	"fmt"
 	"net/netip"
 	"strings"
+
+	"kvnet/internal/fieldtext"
 )
 
 // Router is a tenant's router: it joins internal networks and, through an
@@ -197,18 +198,28 @@ func (r *Router) validateRoutes(f *Faults) {
 
 // Warnings implements Warner. ONOS accepts the MAC of a group, and its clients send some,
 // so that such a router is stored.
-func (r *Router) Warnings() (out []string) {
+func (r *Router) Warnings() []string {
+	return fieldtext.Strings(LintRouterMACs(r), LintExternal(r))
+}
+
+// LintRouterMACs warns of multicast MACs.
+func LintRouterMACs(r *Router) (out fieldtext.List) {
 	if r.MAC.IsMulticast() {
-		out = append(out, fmt.Sprintf("mac %s is a multicast address: the router gets no rules until it has a unicast address", r.MAC))
+		out.Add("{mac} %s is a multicast address: the router gets no rules until it has a unicast address", r.MAC)
 	}
 	if r.Peer != nil && r.Peer.MAC.IsMulticast() {
-		out = append(out, fmt.Sprintf("peerRouter.mac %s is a multicast address: nothing is sent to it; omit it, and kvnet resolves it by ARP", r.Peer.MAC))
+		out.Add("{peerRouter.mac} %s is a multicast address: nothing is sent to it; omit it, and kvnet resolves it by ARP", r.Peer.MAC)
 	}
+	return out
+}
+
+// LintExternal warns of a missing external network or next hop.
+func LintExternal(r *Router) (out fieldtext.List) {
 	if r.Bandwidth.Rates() != (Rates{}) && r.External == nil && r.Peer == nil {
-		out = append(out, "bandwidth has no effect: it limits external traffic, and the router has no external network")
+		out.Add("{bandwidth} has no effect: it limits external traffic, and the router has no external network")
 	}
 	if r.UsesExternalAddress() && r.SNATIP().IsValid() && (r.Peer == nil || !r.Peer.IP.IsValid()) {
-		out = append(out, "peerRouter.ip is missing: VMs have no external access until the upstream router is set")
+		out.Add("{peerRouter.ip} is missing: VMs have no external access until the upstream router is set")
 	}
 	return out
 }

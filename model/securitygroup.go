@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"kvnet/internal/fieldtext"
 )
 
 // SecurityGroup is a named set of rules that ports refer to.
@@ -112,17 +114,22 @@ func inOrder(f *Faults, path string, low, high *int32) {
 }
 
 // Warnings implements Warner.
-func (g *SecurityGroup) Warnings() (out []string) {
+func (g *SecurityGroup) Warnings() []string {
+	return fieldtext.Strings(LintRules(g))
+}
+
+// LintRules warns of rules that do not apply as they are written.
+func LintRules(g *SecurityGroup) (out fieldtext.List) {
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		l, why := r.List()
 		if why != "" {
-			out = append(out, fmt.Sprintf("rules[%d] has no effect: %s", i, why))
+			out.Add("{rules[%d]} has no effect: %s", i, why)
 		} else if r.HasPortsWithoutProtocol() {
-			out = append(out, fmt.Sprintf("rules[%d] has ports and no protocol, so it applies to TCP and UDP: set its protocol", i))
+			out.Add("{rules[%d]} has ports and no protocol, so it applies to TCP and UDP: set its protocol", i)
 		}
 		if l.Group != "" && r.RemoteIPPrefix.IsValid() {
-			out = append(out, fmt.Sprintf("rules[%d].remoteIpPrefix has no effect when remoteGroupId is set", i))
+			out.Add("{rules[%d].remoteIpPrefix} has no effect when {remoteGroupId} is set", i)
 		}
 	}
 	return out

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -22,11 +23,11 @@ func RouteFaults(db state.View, r, stored *model.Router) (faults model.Faults) {
 		before = linksOf(db, stored)
 	}
 	for i, route := range r.Routes {
-		fault := now.fault(route)
-		if fault == "" || stored != nil && slices.Contains(stored.Routes, route) && before.fault(route) != "" {
+		fault := now.fault(i, route)
+		if fault.IsZero() || stored != nil && slices.Contains(stored.Routes, route) && !before.fault(i, route).IsZero() {
 			continue
 		}
-		faults.Add("routes[%d].%s", i, fault)
+		faults.Add("%s", fault)
 	}
 	return faults
 }
@@ -35,12 +36,12 @@ func RouteFaults(db state.View, r, stored *model.Router) (faults model.Faults) {
 func RouteChecker(db state.View, r *model.Router) func(i int, route model.Route) *model.Problem {
 	l := linksOf(db, r)
 	return func(i int, route model.Route) *model.Problem {
-		fault := l.fault(route)
-		if fault == "" {
+		fault := l.fault(i, route)
+		if fault.IsZero() {
 			return nil
 		}
 		field := fmt.Sprintf("routes[%d]", i)
-		return &model.Problem{Code: model.CodeInvalid, Cause: model.RefOf(r), Field: field, Message: field + "." + fault}
+		return &model.Problem{Code: model.CodeInvalid, Cause: model.RefOf(r), Field: field, Message: fault.String()}
 	}
 }
 
@@ -49,24 +50,32 @@ const maxRouteWarnings = 4
 
 // RouteWarnings names the routes of a stored router that are invalid or wait for a network. It
 // returns nothing for other objects.
-func RouteWarnings(db state.View, o model.Object) (out []string) {
+func RouteWarnings(db state.View, o model.Object) []string {
 	r, ok := o.(*model.Router)
-	if !ok || len(r.Routes) == 0 {
+	if !ok {
+		return nil
+	}
+	return fieldtext.Strings(LintRoutes(db, r))
+}
+
+// LintRoutes is RouteWarnings with the paths of the fields.
+func LintRoutes(db state.View, r *model.Router) (out fieldtext.List) {
+	if len(r.Routes) == 0 {
 		return nil
 	}
 	l := linksOf(db, r)
 	for i, route := range r.Routes {
-		if fault := l.fault(route); fault != "" {
-			out = append(out, fmt.Sprintf("routes[%d].%s", i, fault))
+		if fault := l.fault(i, route); !fault.IsZero() {
+			out = append(out, fault)
 		} else if l.networkOf(route.Nexthop) == nil {
-			out = append(out, fmt.Sprintf("routes[%d] has no effect yet: nexthop %s is in no existing network of the router, and network %s does not exist",
-				i, route.Nexthop, model.Shown(l.missing[0])))
+			out.Add("{routes[%d]} has no effect yet: {nexthop} %s is in no existing network of the router, and network %s does not exist",
+				i, route.Nexthop, model.Shown(l.missing[0]))
 		} else if owner := externalOwner(db, r, route.Nexthop); owner != "" {
-			out = append(out, fmt.Sprintf("routes[%d] has no effect: nexthop %s belongs to %s, which forwards nothing", i, route.Nexthop, owner))
+			out.Add("{routes[%d]} has no effect: {nexthop} %s belongs to %s, which forwards nothing", i, route.Nexthop, owner)
 		}
 	}
 	if more := len(out) - maxRouteWarnings; more > 0 {
-		out = append(out[:maxRouteWarnings], fmt.Sprintf("%d more routes have warnings", more))
+		out = append(out[:maxRouteWarnings], fieldtext.New("%d more routes have warnings", more))
 	}
 	return out
 }
@@ -134,22 +143,22 @@ func (l links) networkOf(ip netip.Addr) *link {
 	return nil
 }
 
-// fault returns the field of a route that is invalid and the reason, or "".
-func (l links) fault(route model.Route) string {
+// fault says why the i-th route is invalid, or is empty.
+func (l links) fault(i int, route model.Route) fieldtext.Text {
 	to, hop := route.Destination, route.Nexthop
 	for _, n := range l.networks {
 		switch {
 		case n.prefix.Contains(to.Addr()) && to.Bits() >= n.prefix.Bits():
-			return fmt.Sprintf("destination %s is inside network %s (%s), which the router reaches directly", to, model.Shown(n.id), n.prefix)
+			return fieldtext.New("{routes[%d].destination} %s is inside network %s (%s), which the router reaches directly", i, to, model.Shown(n.id), n.prefix)
 		case hop == n.own:
-			return fmt.Sprintf("nexthop %s is the router's own address in network %s", hop, model.Shown(n.id))
+			return fieldtext.New("{routes[%d].nexthop} %s is the router's own address in network %s", i, hop, model.Shown(n.id))
 		}
 	}
 	switch n := l.networkOf(hop); {
 	case n == nil && len(l.missing) == 0:
-		return fmt.Sprintf("nexthop %s is in none of the router's networks", hop)
+		return fieldtext.New("{routes[%d].nexthop} %s is in none of the router's networks", i, hop)
 	case n != nil && !ipam.Hosts(n.prefix).Contains(hop):
-		return fmt.Sprintf("nexthop %s is the network or broadcast address of network %s (%s)", hop, model.Shown(n.id), n.prefix)
+		return fieldtext.New("{routes[%d].nexthop} %s is the network or broadcast address of network %s (%s)", i, hop, model.Shown(n.id), n.prefix)
 	}
-	return ""
+	return fieldtext.Text{}
 }

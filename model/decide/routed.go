@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/internal/ipam"
 	"kvnet/internal/netid"
 	"kvnet/model"
@@ -221,12 +222,17 @@ func (c *PrefixClaims) claimIn(db state.View, r *model.Router) (routed []netip.P
 
 // RouteExternalWarnings names the internal networks and static routes that a router does not route. It does not
 // depend on whether the leader has decided yet.
-func RouteExternalWarnings(db state.View, r *model.Router) (out []string) {
+func RouteExternalWarnings(db state.View, r *model.Router) []string {
+	return fieldtext.Strings(LintRouteExternal(db, r))
+}
+
+// LintRouteExternal is RouteExternalWarnings with the paths of the fields.
+func LintRouteExternal(db state.View, r *model.Router) (out fieldtext.List) {
 	for db, r := range inEachFamily(db, r) {
 		out = slices.Concat(out, unrouted(db, r), unroutedStatic(db, r))
 	}
 	if why := WhyNoExternalIPv6(db, r); why != "" {
-		out = append(out, "routeExternal6 has no effect: "+why)
+		out.Add("{routeExternal6} has no effect: %s", why)
 	}
 	return out
 }
@@ -246,7 +252,7 @@ func WhyNoExternalIPv6(db state.View, r *model.Router) string {
 	return ""
 }
 
-func unrouted(db state.View, r *model.Router) (out []string) {
+func unrouted(db state.View, r *model.Router) (out fieldtext.List) {
 	if !r.RouteExternal || externalNetwork(db, r) == nil {
 		return nil
 	}
@@ -267,10 +273,10 @@ func unrouted(db state.View, r *model.Router) (out []string) {
 		} else if r.EnableSNAT {
 			result = "is not routed, and uses SNAT"
 		}
-		out = append(out, fmt.Sprintf("%s: network %s (%s) %s: %s", field, model.Shown(id), n.CIDR, result, why))
+		out.Add("{%s}: network %s (%s) %s: %s", field, model.Shown(id), n.CIDR, result, why)
 	}
 	if more := len(out) - maxRouteWarnings; more > 0 {
-		out = append(out[:maxRouteWarnings], fmt.Sprintf("%s: %d more networks are not routed", field, more))
+		out = append(out[:maxRouteWarnings], fieldtext.New("{%s}: %d more networks are not routed", field, more))
 	}
 	return out
 }

@@ -2,10 +2,10 @@ package decide
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -60,7 +60,7 @@ func whyNotStatic(db state.View, r *model.Router, p netip.Prefix) string {
 }
 
 // unroutedStatic names the routes that ask in vain to be routed, and those that lack a way out which the router's networks have.
-func unroutedStatic(db state.View, r *model.Router) (out []string) {
+func unroutedStatic(db state.View, r *model.Router) (out fieldtext.List) {
 	claims := NewPrefixClaims(db)
 	routed := claims.claimStatic(db, r)
 	for i, route := range r.Routes {
@@ -85,10 +85,10 @@ func unroutedStatic(db state.View, r *model.Router) (out []string) {
 		if !r.EnableSNAT && leadsToVM(db, r, route) {
 			result += ", and does not reach the external network"
 		}
-		out = append(out, fmt.Sprintf("routes[%d]: %s %s: %s", i, to, result, why))
+		out.Add("{routes[%d]}: %s %s: %s", i, to, result, why)
 	}
 	if more := len(out) - maxRouteWarnings; more > 0 {
-		out = append(out[:maxRouteWarnings], fmt.Sprintf("%d more routes are not routed", more))
+		out = append(out[:maxRouteWarnings], fieldtext.New("%d more routes are not routed", more))
 	}
 	return out
 }

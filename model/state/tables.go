@@ -431,9 +431,9 @@ func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByPeerMAC, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByHostName, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
-		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
+		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByHostName, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
