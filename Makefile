@@ -99,7 +99,7 @@ build-nogeneration build-together: build-%:
 .PHONY: generate
 generate: ## Regenerate API descriptions, CRDs and the manual's reference
 	$(GO) generate ./...
-	$(GO) test -vet=off ./internal/doctest ./cmd/kvnet -run '^TestGenerated' -update
+	$(GO) test -vet=off ./internal/doctest ./cmd/kvnet ./northbound/internal/diagnosis -run '^TestGenerated' -update
 
 .PHONY: clean
 clean: ## Remove what the targets built

@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/internal/lint"
 )
 
 // maxWarnings bounds the warnings about one body.
@@ -76,6 +78,10 @@ func (r *Router) warn(w *warnings) {
 func (g *SecurityGroup) warn(w *warnings) {
 	for i, r := range g.Rules {
 		w.hostBits(fmt.Sprintf("rules[%d].remoteIpPrefix", i), text(r.RemoteIPPrefix))
+		hasPeer := text(r.RemoteIPPrefix) != "" || text(r.RemoteGroupID) != ""
+		if r.Cluster != nil && !*r.Cluster && !hasPeer && strings.EqualFold(text(r.Direction), "ingress") {
+			w.add("%s", lint.OpenRule(fmt.Sprintf("rules[%d].cluster", i), "false"))
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 	"kvnet/southbound/reconcile"
 )
@@ -24,7 +25,6 @@ func (c *checker) objects() {
 	}
 	for lb := range c.DB.LoadBalancers() {
 		c.members(lb)
-		c.blockedMembers(lb)
 	}
 	for r := range c.DB.Routers() {
 		c.flooding(r)
@@ -32,8 +32,23 @@ func (c *checker) objects() {
 	c.allWaiting(effect.Causes(c.DB, c.Engine.Problems(reconcile.Filter{})))
 }
 
+// warnings reports the findings of the table of checks.
 func (c *checker) warnings(o model.Object) {
-	for _, p := range effect.Individual(c.DB, o) {
+	var general lint.Findings
+	for _, found := range diagnosis.Findings(c.DB, o, lint.Advisory) {
+		switch name := found.Check.Name; {
+		case found.Check.Code != "": // many ports share it, so it is summarised
+		case name == diagnosis.NoWayOut, name == diagnosis.MTUExceedsUnderlay: // the node has the finding
+		case name == diagnosis.ClosedTargetPort:
+			f := c.addFor(warning, "member", found.Object, found.String(), "add an ingress rule: "+c.edit(found.Cause))
+			for _, port := range found.Related {
+				f.affects(vmName(c.DB.PortByKey(port.Key)))
+			}
+		default:
+			general = append(general, found)
+		}
+	}
+	for _, p := range general.Bounded().Problems() {
 		f := c.addFor(warning, "object", p.Object, p.Message, "correct it: "+c.edit(p.Object)).causedBy(fault{faultField, p.Cause, p.Field})
 		if port, ok := o.(*model.Port); ok {
 			f.Subject += " (" + vmName(port) + ")"
@@ -74,25 +89,6 @@ func (c *checker) members(lb *model.LoadBalancer) {
 		}
 		for r := range c.DB.RoutersByInternal(lb.NetworkID) {
 			f.causedBy(c.pathFaults(handlers.SiteOf(c.DB.View, r.Name).Hostname, lb.NetworkID)...)
-		}
-	}
-}
-
-// blockedMembers warns of members whose security groups admit no client. They pass the health check, which all groups
-// admit. A Service has such a warning of its own.
-func (c *checker) blockedMembers(lb *model.LoadBalancer) {
-	if !c.DB.Policy().Enforced() || lb.Origin.Kind == defaults.ServiceOrigin {
-		return
-	}
-	blocked := lint.BlockedTargets(lb, c.DB.SecurityGroup)
-	for _, m := range lb.MembersByFamily() {
-		port := c.DB.In(model.FamilyOf(m.Listed)).HolderOfAddress(lb.NetworkID, m.Listed)
-		if port == nil || len(port.SecurityGroups) == 0 || c.DB.In(m.Family).As(lb) == nil {
-			continue
-		}
-		if target := blocked(port, m.Family); target != "" {
-			c.addFor(warning, "member", model.RefOf(lb), fmt.Sprintf("members' security groups allow no %s client to %s", m.Family, target),
-				"add an ingress rule: "+c.edit(model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]})).affects(vmName(port))
 		}
 	}
 }

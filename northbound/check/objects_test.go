@@ -26,6 +26,6 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &checker{Sources: Sources{DB: db.Snapshot()}}
-	c.blockedMembers(lb)
+	c.warnings(lb)
 	expect(t, c.rootCauses(), "warning member: no IPv6 client to TCP 80 | VM red/vm")
 }

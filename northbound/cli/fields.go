@@ -85,8 +85,6 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 				r.doubt = emptyRestriction(member.Line, path)
 			case f.Restricts && value.Kind == document.List && len(value.Items) == 0:
 				r.warn("%s is an empty list, which restricts nothing", path)
-			case isRule && member.Name == "cluster" && isFalse(value) && admitsAllAddresses(n):
-				r.warn("%s is false, and the rule names no other peer, so it admits every address: remove the rule to admit nobody, or else this field", path)
 			}
 			if err := r.value(value, v.Field(f.Index), f, path); err != nil {
 				return err
@@ -135,12 +133,6 @@ func restrictsRule(rule *document.Node, name string) bool {
 		return needed("portRangeMin")
 	}
 	return true
-}
-
-// admitsAllAddresses reports whether a rule is for ingress, and has neither a prefix nor a group as its peer.
-func admitsAllAddresses(rule *document.Node) bool {
-	direction := rule.Get("direction")
-	return !direction.Absent() && strings.EqualFold(direction.Text, "ingress") && rule.Get("remoteIpPrefix").Absent() && rule.Get("remoteGroupId").Absent()
 }
 
 // noAddress is the meaning of a port without ipAddress.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/lint"
 )
@@ -190,50 +190,27 @@ func (p *planner) joinWires(changes []change) error {
 }
 
 // expectWarnings finds the warnings of the writes, given the objects as they will be after all of them.
-func (p *planner) expectWarnings(changes []change) (err error) {
-	find := func(k *Kind, key string) any {
+func (p *planner) expectWarnings(changes []change) error {
+	var planned []model.Object
+	for _, k := range []*Kind{networks, routers, securityGroups} {
+		objects, err := p.of(k)
 		if err != nil {
-			return nil
+			return err
 		}
-		var objects map[string]any
-		objects, err = p.of(k)
-		return objects[key]
-	}
-	network := func(id string) *model.Network {
-		if n := find(networks, id); n != nil {
-			return modelOf(n).(*model.Network)
+		for _, o := range objects {
+			planned = append(planned, modelOf(o))
 		}
-		return nil
 	}
-	kinds := map[model.Kind]*Kind{model.KindNetwork: networks, model.KindRouter: routers, model.KindSecurityGroup: securityGroups}
-	exists := func(kind model.Kind, key string) bool { return find(kinds[kind], key) != nil }
+	db := state.New()
+	if err := db.Replace(1, planned); err != nil {
+		return fmt.Errorf("index the planned objects: %w", err)
+	}
 	for i, c := range changes {
 		if c.request != nil {
-			changes[i].expected = lint.Object(modelOf(c.body), network, exists)
+			changes[i].expected = lint.Checks.Run(db.Snapshot(), modelOf(c.body), lint.OnWrite).Strings()
 		}
 	}
-	p.expectSharedNetworks(changes)
-	return err
-}
-
-// expectSharedNetworks warns of each network that a written router shares with another one.
-func (p *planner) expectSharedNetworks(changes []change) {
-	byNetwork := map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(p.objects[routers])) {
-		for _, id := range modelOf(p.objects[routers][name]).(*model.Router).Internal {
-			byNetwork[id] = append(byNetwork[id], name)
-		}
-	}
-	for i, c := range changes {
-		if c.kind != routers || c.request == nil {
-			continue
-		}
-		for _, id := range modelOf(c.body).(*model.Router).Internal {
-			if other := slices.IndexFunc(byNetwork[id], func(name string) bool { return name != c.key }); other >= 0 {
-				changes[i].expected = append(changes[i].expected, lint.SharedNetwork(id, byNetwork[id][other]))
-			}
-		}
-	}
+	return nil
 }
 
 // inWriteOrder moves an allocation behind the changes that name addresses of its network, so that it cannot

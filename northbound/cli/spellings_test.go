@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
 )
 
@@ -109,6 +110,10 @@ func TestAStoredProtocolNameHasNoEffectUntilItIsAppliedAgain(t *testing.T) {
 }
 
 func TestAnIPv6AddressInAFieldForIPv4IsNeverSilent(t *testing.T) {
+	db := state.New()
+	if err := db.Replace(1, []model.Object{knownNetwork}); err != nil {
+		t.Fatal(err)
+	}
 	for field, template := range map[string]string{
 		"dataIp":        "{hostname: w, managementIp: 127.0.0.1, dataIp: %s}",
 		"gatewayIp":     changed(networkText, "10.10.0.1\n", "%s\n"),
@@ -130,7 +135,7 @@ func TestAnIPv6AddressInAFieldForIPv4IsNeverSilent(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said = fmt.Sprint(lint.Object(stored, func(string) *model.Network { return knownNetwork }, func(model.Kind, string) bool { return true }))
+			said = fmt.Sprint(lint.Checks.Run(db.Snapshot(), stored, lint.Advisory))
 		}
 		if !strings.Contains(said, field) {
 			t.Errorf("%s: %s", field, said)

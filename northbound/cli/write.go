@@ -37,7 +37,7 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 			if err != nil {
 				return fmt.Errorf("check %s: %w", o.objectID, err)
 			}
-			warnings := lint.Object(alone, func(string) *model.Network { return nil }, nil)
+			warnings := lint.Alone(alone).Strings()
 			if err := model.CheckLimits(nil, alone); err != nil {
 				warnings = append(warnings, fmt.Sprintf("%v: the server refuses that, unless the stored object is as large", err))
 			}

@@ -13,7 +13,6 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
@@ -148,6 +147,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	if err := cmp.Or(s.checkRoutes(obj, nil), s.checkAddresses(obj, nil), s.checkMACs(obj, nil)); err != nil {
 		return err
 	}
+	before := s.db.Snapshot()
 	obj, rev, err := s.create(ctx, o, obj)
 	if errors.Is(err, store.ErrExists) {
 		return refuse(http.StatusConflict, "%s already exists", model.Shown(o.Key()))
@@ -155,7 +155,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	warnOf(c, diagnosis.Written(s.db.Snapshot(), obj))
+	s.warnOfWrite(c, before, nil, obj)
 	c.Header("Location", location(c.Request, r.path, o.Key()))
 	return s.answerWrite(c, http.StatusCreated, obj)
 }
@@ -235,6 +235,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	defer cancel()
 	var takeover string
 	var former model.Object
+	before := s.db.Snapshot()
 	obj, rev, err := s.update(ctx, r.kind, o, func(next, old model.Object) error {
 		if p, ok := o.(*api.Port); ok {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
@@ -248,15 +249,14 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), former))
 	warnAll(c, api.LiftedRestrictions(former, obj))
 	if takeover != "" {
 		warn(c, takeover)
 	}
 	if api.Unallocated(o) != nil {
-		warnOf(c, diagnosis.Written(s.db.Snapshot(), obj))
+		s.warnOfWrite(c, before, former, obj)
 	} else {
-		warnOf(c, diagnosis.Written(s.db.Snapshot(), o.Apply(nil)))
+		s.warnOfWrite(c, before, former, o.Apply(nil))
 	}
 	return s.answerWrite(c, http.StatusOK, obj)
 }
@@ -268,7 +268,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	former := s.db.Snapshot().Get(r.kind, key)
+	before := s.db.Snapshot()
 	rev, err := s.store.Delete(ctx, r.kind, key)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
@@ -279,7 +279,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), former))
+	s.warnOfWrite(c, before, before.Get(r.kind, key), nil)
 	empty(c, http.StatusNoContent)
 	return nil
 }

@@ -105,7 +105,7 @@ func (s *Server) createAPIConfig(c *gin.Context) error {
 	if warning != "" {
 		warn(c, warning)
 	}
-	warnOf(c, diagnosis.Written(s.db.Snapshot(), config))
+	warnAll(c, diagnosis.Warnings(s.db.Snapshot(), config))
 	c.Header("Location", location(c.Request, apiConfigPath))
 	empty(c, http.StatusCreated)
 	return nil

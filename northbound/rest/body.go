@@ -8,7 +8,10 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 )
 
 // decodeBody reads the body of a request, and adds a Warning header for each part that it ignores or changes.
@@ -33,11 +36,11 @@ func decodeWith[B any](c *gin.Context, read func([]byte, api.Options) (B, []stri
 	return body, err
 }
 
-// warnOf adds a Warning header for each problem.
-func warnOf(c *gin.Context, problems []*model.Problem) {
-	for _, p := range problems {
-		warn(c, p.Message)
-	}
+func warnOf(c *gin.Context, findings lint.Findings) { warnAll(c, findings.Strings()) }
+
+// warnOfWrite adds the warnings about a write that is stored. old is nil for a creation, and next for a deletion.
+func (s *Server) warnOfWrite(c *gin.Context, before state.Snapshot, old, next model.Object) {
+	warnOf(c, diagnosis.Written(diagnosis.Write{Before: before, After: s.db.Snapshot(), Old: old, New: next}))
 }
 
 func warnAll(c *gin.Context, messages []string) {

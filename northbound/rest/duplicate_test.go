@@ -25,7 +25,7 @@ const emptyGroup = `{"id":"g","name":"g"}`
 func TestTwoObjectsWithOneDNSNameAreBothNamed(t *testing.T) {
 	t.Parallel()
 	newLab(t).expectWarnings(t,
-		write{"POST", "/security-group", emptyGroup, ""},
+		write{"POST", "/security-group", with(emptyGroup, `"rules":[{"id":"r","securityGroupId":"g","direction":"ingress"}]`), ""},
 		write{"POST", "/network", with(tenantBody("n"), `"dnsDomain":"internal"`), ""},
 		write{"POST", "/port", vmBody("web.prod", 11), ""},
 		write{"POST", "/port", vmBody("web.prod", 12), ""},

@@ -111,6 +111,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 	about(c, n.Key())
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
+	before := s.db.Snapshot()
 	stored, rev, err := s.create(ctx, n, n.Apply(nil))
 	if errors.Is(err, store.ErrExists) {
 		return badRequest("%s already exists", model.Shown(n.Key()))
@@ -118,7 +119,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	warnOf(c, diagnosis.Written(s.db.Snapshot(), stored))
+	s.warnOfWrite(c, before, nil, stored)
 	c.Header("Location", location(c.Request, networksPath, n.Key()))
 	empty(c, http.StatusCreated)
 	return nil
@@ -152,9 +153,10 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	var before *model.Network
+	var former model.Object
+	before := s.db.Snapshot()
 	stored, rev, err := s.update(ctx, model.KindNetwork, n, func(_, old model.Object) error {
-		before = old.(*model.Network)
+		former = old
 		return nil
 	})
 	if errors.Is(err, store.ErrNotFound) {
@@ -163,9 +165,8 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	warnOf(c, diagnosis.Written(s.db.Snapshot(), stored))
-	warnAll(c, api.LiftedRestrictions(before, stored))
-	warnAll(c, diagnosis.ChangedIPv6(s.db.Snapshot(), before.Addressing6(), stored.(*model.Network)))
+	s.warnOfWrite(c, before, former, stored)
+	warnAll(c, api.LiftedRestrictions(former, stored))
 	empty(c, http.StatusOK)
 	return nil
 }
@@ -198,7 +199,7 @@ func (s *Server) deleteNetwork(c *gin.Context) error {
 	if n := db.Network(id); n != nil && s.managesBridges {
 		warnOf(c, diagnosis.KeptBridges(db, n))
 	}
-	warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), &model.Network{ID: id}))
+	s.warnOfWrite(c, db, &model.Network{ID: id}, nil)
 	empty(c, http.StatusNoContent)
 	return nil
 }

@@ -315,7 +315,7 @@ func (s *Server) deleteNode(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	if node != nil {
-		warnOf(c, diagnosis.Orphaned(s.db.Snapshot(), node))
+		s.warnOfWrite(c, before, node, nil)
 		warnOf(c, diagnosis.DeletedWhileAbsent(before, node))
 	}
 	empty(c, http.StatusNoContent)
@@ -334,7 +334,7 @@ func (s *Server) requestInit(ctx context.Context, host string) (request uint64, 
 }
 
 func (s *Server) warnOfNodes(c *gin.Context, before state.Snapshot, written []*model.Node, hostnames []string) {
-	warnOf(c, diagnosis.WrittenNodes(s.db.Snapshot(), written))
+	warnOf(c, diagnosis.WrittenNodes(before, s.db.Snapshot(), written))
 	if s.managesBridges && !s.requiresAgents {
 		warnOf(c, diagnosis.NewUplinks(before, s.db.Snapshot(), hostnames))
 	}

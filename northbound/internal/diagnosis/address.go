@@ -1,21 +1,23 @@
 package diagnosis
 
 import (
-	"fmt"
-
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // addressFields are the fields that set an address, by role.
 var addressFields = map[ipam.Role]string{
-	ipam.Port: "ipAddress", ipam.Allowed: "allowedAddresses:", ipam.SNAT: "external.ip", ipam.VIP: "vip", ipam.Floating: "floatingIp",
+	ipam.Port: "ipAddress", ipam.Allowed: "allowedAddresses", ipam.SNAT: "external.ip", ipam.VIP: "vip", ipam.Floating: "floatingIp",
 	ipam.Gateway: "gatewayIp", ipam.NextHop: "peerRouter.ip",
 }
 
 // addressConflicts warns of each address of an object that an older object holds in its address space.
-func addressConflicts(db state.Snapshot, o model.Object) (out []*model.Problem) {
+func addressConflicts(db state.Snapshot, o model.Object) (out lint.Findings) {
+	if o.Kind() == model.KindNode { // the other holder has the finding
+		return nil
+	}
 	_, chosen := chosenIPv6(o)
 	for _, h := range db.AddressesOf(o) {
 		if h.Addr == chosen {
@@ -26,23 +28,28 @@ func addressConflicts(db state.Snapshot, o model.Object) (out []*model.Problem) 
 			field = "gatewayIp6"
 		}
 		other, holder := oldestRival(db, o, h)
+		subject := "{" + field + "}"
+		if h.Role == ipam.Allowed { // an item of a list
+			subject += ":"
+		}
 		add := func(format string, args ...any) {
-			out = append(out, warnOf(model.RefOf(o), field, fmt.Sprintf("%s %s is in use by ", field, h.Addr)+fmt.Sprintf(format, args...))...)
+			found := lint.Found(subject+" %s is in use by "+format, append([]any{h.Addr}, args...)...)
+			out = append(out, found.CausedBy(model.RefOf(o), field)...)
 		}
 		switch {
 		case holder == nil:
 		case other.Role == ipam.Node:
 			add("node %s: change it, unless the network is separate from the nodes' own", model.Shown(holder.Key()))
 		case other.Network != h.Network:
-			add("the older %s in network %s, which shares the physical network: "+
-				"both may answer for it; change the address, or set physicalNetwork if the networks are separate",
-				model.NameFor(o, holder), model.Shown(other.Network))
+			add("the older %s in %s, which shares the physical network: "+
+				"both may answer for it; change the address, or set {physicalNetwork} if the networks are separate",
+				lint.Name(o, holder), nameOfNetwork(db, o, other.Network))
 		case h.Role == ipam.Port && other.Role == ipam.Port:
-			add("the older %s: this port cannot use the address", model.NameFor(o, holder))
+			add("the older %s: this port cannot use the address", lint.Name(o, holder))
 		default:
-			add("the older %s: both may answer for it; change the address", model.NameFor(o, holder))
+			add("the older %s: both may answer for it; change the address", lint.Name(o, holder))
 		}
-		if len(out) > maxWarnings {
+		if len(out) > lint.MaxShown {
 			break
 		}
 	}

@@ -1,19 +1,17 @@
 package diagnosis
 
 import (
-	"fmt"
-
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // displaced names the younger objects that lose an address, a port, a MAC or a segment id to o, as after an edit of o.
-func displaced(db state.Snapshot, o model.Object) (out []string) {
+func displaced(db state.Snapshot, o model.Object) (out lint.Findings) {
 	switch o := o.(type) {
 	case *model.Network:
-		o = withAge(db, o)
 		segment, _ := o.Segment()
 		stored, users := db.Network(o.ID), db.NetworksByVLAN(o.VLAN())
 		if stored == nil || stored.Modified == stored.Created && o.Modified != 0 || o.IsTeams() || segment == 0 {
@@ -27,11 +25,10 @@ func displaced(db state.Snapshot, o model.Object) (out []string) {
 			sameWire := o.Type.IsTunnel() && n.Type.IsTunnel() || o.Type == n.Type && o.PhysicalNetwork == n.PhysicalNetwork
 			later := stored.Modified < n.Created && stored.SegmentID == o.SegmentID // then the younger one caused the conflict
 			if theirs == segment && sameWire && n.ID != o.ID && model.Older(o, n) && !later {
-				out = append(out, fmt.Sprintf("segmentId %d is also that of the younger %s, whose VMs may lose their network", segment, model.NameFor(o, n)))
+				out.Add("{segmentId} %d is also that of the younger %s, whose VMs may lose their network", segment, lint.Name(o, n))
 			}
 		}
 	case *model.Router:
-		o = withAge(db, o)
 		stored := db.Router(o.Name)
 		if stored == nil || stored.Modified == stored.Created && o.Modified != 0 || o.IsTeams() { // a new one takes nothing
 			return nil
@@ -42,29 +39,29 @@ func displaced(db state.Snapshot, o model.Object) (out []string) {
 			}
 			later := stored.Modified < r.Created // what r has got since then is its own mistake
 			if r.MAC == o.MAC && !o.MAC.IsZero() && (!later || stored.MAC != o.MAC) {
-				out = append(out, fmt.Sprintf("mac %s is also that of the younger %s, which therefore gets another one", o.MAC, model.NameFor(o, r)))
+				out.Add("{mac} %s is also that of the younger %s, which therefore gets another one", o.MAC, lint.Name(o, r))
 			}
 			if ip := o.SNATIP(); ip.IsValid() && r.SNATIP() == ip && r.External.NetworkID == o.External.NetworkID && (!later || stored.SNATIP() != ip) {
-				out = append(out, fmt.Sprintf("external.ip %s is also the address of the younger %s, which therefore does no SNAT", o.SNATIP(), model.NameFor(o, r)))
+				out.Add("{external.ip} %s is also the address of the younger %s, which therefore does no SNAT", o.SNATIP(), lint.Name(o, r))
 			}
 		}
 	case *model.LoadBalancer:
 		for _, x := range loadbalancer.Overlaps(db.View, o.Name) {
 			if x.Winner == o.Name {
-				out = append(out, fmt.Sprintf("%s of %s is also in the rules of %s, which therefore gets no connections there",
-					x.Ports, x.VIP, model.NameFor(o, db.LoadBalancer(x.Loser))))
+				out.Add("%s of %s is also in the rules of %s, which therefore gets no connections there",
+					x.Ports, x.VIP, lint.Name(o, db.LoadBalancer(x.Loser)))
 			}
 		}
+		return out.At("rules")
 	case *model.FloatingIP:
-		o = withAge(db, o)
 		external, stored := handlers.SiteOf(db.View, o.RouterName).External, db.FloatingIP(o.ID)
 		for f := range db.FloatingIPsByAddress(o.FloatingIP) {
 			if stored == nil || stored.FloatingIP == o.FloatingIP && stored.Modified < f.Created {
 				continue
 			}
 			if f.ID != o.ID && o.Before(f) && !f.SharesWith(o) && external != "" && handlers.SiteOf(db.View, f.RouterName).External == external {
-				out = append(out, fmt.Sprintf("floatingIp %s is also the address of the younger %s, which has no effect while this one is in use",
-					o.FloatingIP, model.NameFor(o, f)))
+				out.Add("{floatingIp} %s is also the address of the younger %s, which has no effect while this one is in use",
+					o.FloatingIP, lint.Name(o, f))
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,39 +8,39 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 )
 
-// duplicates warns of the values that a written object has in common with another.
-func duplicates(db state.Snapshot, o model.Object) []string {
-	switch x := o.(type) {
-	case *model.FloatingIP:
-		return sharedFixedIP(db, x)
-	case *model.Port:
-		return sharedNameOfVM(db, x)
-	case *model.LoadBalancer:
-		return sharedNameOfLoadBalancer(db, x)
+// floatingIPRank says what decides between two floating IPs of one VM address.
+func floatingIPRank(db state.Snapshot) string {
+	if db.Policy().RanksFloatingIPsByAge() {
+		return "older"
+	}
+	return "first by id"
+}
+
+// sharedFixedIP says that another floating IP of the same VM address comes first.
+func sharedFixedIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
+	if !f.FloatingIP.Is4() || db.PortOfFloatingIP(f) == nil {
+		return nil
+	}
+	if first := handlers.FirstFloatingIP(db.View, f); first != nil {
+		return lint.Found("the floating IP has no effect: {fixedIp} %s can have only one, and has %s (%s), which is %s",
+			f.FixedIP, lint.Name(f, first), first.FloatingIP, floatingIPRank(db))
 	}
 	return nil
 }
 
-// sharedFixedIP says which of two floating IPs of one VM address works.
-func sharedFixedIP(db state.Snapshot, f *model.FloatingIP) []string {
-	if !f.FloatingIP.Is4() || db.PortOfFloatingIP(f) == nil {
+// takenFixedIP is sharedFixedIP for the floating IP that comes first.
+func takenFixedIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
+	if !f.FloatingIP.Is4() || db.PortOfFloatingIP(f) == nil || handlers.FirstFloatingIP(db.View, f) != nil {
 		return nil
-	}
-	f = withAge(db, f)
-	rank := "first by id"
-	if db.Policy().RanksFloatingIPsByAge() {
-		rank = "older"
-	}
-	if first := handlers.FirstFloatingIP(db.View, f); first != nil {
-		return []string{fmt.Sprintf("the floating IP has no effect: fixedIp %s can have only one, and has %s (%s), which is %s",
-			f.FixedIP, model.NameFor(f, first), first.FloatingIP, rank)}
 	}
 	for other := range db.FloatingIPsByFixed(f.FixedIP.String()) {
 		if f.CompetesWith(other) && db.PortOfFloatingIP(other) != nil {
-			return []string{fmt.Sprintf("%s (%s) has no effect now: fixedIp %s can have only one floating IP, and this one is %s",
-				model.NameFor(f, other), other.FloatingIP, f.FixedIP, rank)}
+			return lint.Found("%s (%s) has no effect now: {fixedIp} %s can have only one floating IP, and this one is %s",
+				lint.Name(f, other), other.FloatingIP, f.FixedIP, floatingIPRank(db))
 		}
 	}
 	return nil
@@ -62,56 +61,57 @@ func (l localName) in(n *model.Network) string {
 func hasLocalNames(n *model.Network) bool { return n != nil && n.DNSDomain != "" }
 
 // sharedNameOfVM says that a port's DNS name is that of another VM, or hides that of a load balancer.
-func sharedNameOfVM(db state.Snapshot, p *model.Port) []string {
+func sharedNameOfVM(db state.Snapshot, p *model.Port) lint.Findings {
 	n := db.Network(p.NetworkID)
 	if !hasLocalNames(n) || p.Addressless() || p.HostName() == "" {
 		return nil
 	}
 	name := localNameOf(n, p.HostName(), p.Origin)
-	for lb := range db.LoadBalancersByNetwork(n.ID) {
+	for lb := range db.LoadBalancersByHostName(n.ID, name.label) {
 		if localNameOf(n, lb.HostName(), lb.Origin) == name && !isOnlyMember(lb, p) {
-			return []string{fmt.Sprintf("the DNS name %s now leads to this VM instead of %s: rename one of them", name.in(n), model.NameFor(p, lb))}
+			return lint.Found("the DNS name %s now leads to this VM instead of %s: rename one of them", name.in(n), lint.Name(p, lb))
 		}
 	}
-	for other := range db.PortsByNetwork(n.ID) {
+	for other := range db.PortsByHostName(n.ID, name.label) {
 		if other.MAC != p.MAC && other.VMName != p.VMName && !other.Addressless() && localNameOf(n, other.HostName(), other.Origin) == name {
-			return []string{fmt.Sprintf("the DNS name %s is also that of VM %s, so clients reach either: make the names differ before the first dot",
-				name.in(n), model.Shown(other.QualifiedVMName()))}
+			return lint.Found("the DNS name %s is also that of %s, so clients reach either: make the names differ before the first dot",
+				name.in(n), nameOfVM(p, other))
 		}
 	}
 	return nil
 }
 
 // sharedNameOfLoadBalancer says that a VM has the DNS name of a load balancer.
-func sharedNameOfLoadBalancer(db state.Snapshot, lb *model.LoadBalancer) []string {
+func sharedNameOfLoadBalancer(db state.Snapshot, lb *model.LoadBalancer) lint.Findings {
 	n := db.Network(lb.NetworkID)
 	if !hasLocalNames(n) || lb.HostName() == "" {
 		return nil
 	}
 	name := localNameOf(n, lb.HostName(), lb.Origin)
-	for p := range db.PortsByNetwork(n.ID) {
+	for p := range db.PortsByHostName(n.ID, name.label) {
 		if !p.Addressless() && localNameOf(n, p.HostName(), p.Origin) == name && !isOnlyMember(lb, p) {
-			return []string{fmt.Sprintf("the DNS name %s leads to VM %s instead of the vip: rename one of them", name.in(n), model.Shown(p.QualifiedVMName()))}
+			return lint.Found("the DNS name %s leads to %s instead of the vip: rename one of them", name.in(n), nameOfVM(lb, p)).At("name")
 		}
 	}
 	return nil
 }
 
 // isOnlyMember reports whether a load balancer only exposes one VM, after which it is then often named.
+// A Service has no member while that VM is not ready.
 func isOnlyMember(lb *model.LoadBalancer, p *model.Port) bool {
-	return slices.Equal(lb.Members, []netip.Addr{p.IP})
+	return slices.Equal(lb.Members, []netip.Addr{p.IP}) || len(lb.Members) == 0 && lb.Origin.Kind == defaults.ServiceOrigin
 }
 
 // sharedNodeAddress warns of an address that a node has in common with another, as after a copy of its entry.
-func sharedNodeAddress(db state.Snapshot, n *model.Node) []*model.Problem {
+func sharedNodeAddress(db state.Snapshot, n *model.Node) lint.Findings {
 	for other := range db.Nodes() {
 		switch {
 		case other.Hostname == n.Hostname:
 		case other.DataIP == n.DataIP && n.DataIP.IsValid():
-			return warnf("dataIp %s of %s is also used by %s: tunnels reach only one of them", n.DataIP, model.RefOf(n), model.RefOf(other))
+			return lint.Found("{dataIp} %s of %s is also used by %s: tunnels reach only one of them", n.DataIP, model.RefOf(n), lint.Name(n, other))
 		case other.ManagementIP == n.ManagementIP && n.ManagementIP.IsGlobalUnicast() && n.HasRole() && other.HasRole():
-			return warnf("managementIp %s of %s is also used by %s: the servers take one Open vSwitch for both, so give each node its own address",
-				n.ManagementIP, model.RefOf(n), model.RefOf(other))
+			return lint.Found("{managementIp} %s of %s is also used by %s: the servers take one Open vSwitch for both, so give each node its own address",
+				n.ManagementIP, model.RefOf(n), lint.Name(n, other))
 		}
 	}
 	return nil

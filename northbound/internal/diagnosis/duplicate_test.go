@@ -23,7 +23,7 @@ func TestTwoNodesWithOneAddressAreBothNamed(t *testing.T) {
 		node("w2", "192.0.2.1", "198.51.100.2"): "managementIp 192.0.2.1 of node w2 is also used by node w1",
 		node("w2", "192.0.2.2", "198.51.100.1"): "dataIp 198.51.100.1 of node w2 is also used by node w1",
 	} {
-		got := strings.Join(messages(WrittenNodes(db.Snapshot(), []*model.Node{n})), "; ")
+		got := strings.Join(WrittenNodes(db.Snapshot(), db.Snapshot(), []*model.Node{n}).Strings(), "; ")
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%+v: %q, want %q", n, got, want)
 		}

@@ -1,15 +1,14 @@
 package diagnosis
 
 import (
-	"fmt"
-
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
 // idleExternalFields warns of the fields for an external network on one that has only other uses. An unused network
 // may be about to get its router.
-func idleExternalFields(db state.Snapshot, n *model.Network) (out []string) {
+func idleExternalFields(db state.Snapshot, n *model.Network) (out lint.Findings) {
 	var fields []string
 	if len(n.BlockedPrefixes) > 0 {
 		fields = append(fields, "blockedPrefixes")
@@ -28,22 +27,8 @@ func idleExternalFields(db state.Snapshot, n *model.Network) (out []string) {
 		return nil
 	}
 	for _, field := range fields {
-		out = append(out, fmt.Sprintf("%s of network %s has no effect: it applies to the routers that have the network as external, and there is none",
-			field, model.Shown(n.ID)))
-	}
-	return out
-}
-
-// idleExternalFieldsBehind is idleExternalFields for the write of a router, which usually follows that of its networks.
-func idleExternalFieldsBehind(db state.Snapshot, o model.Object) (out []string) {
-	r, ok := o.(*model.Router)
-	if !ok {
-		return nil
-	}
-	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil {
-			out = append(out, idleExternalFields(db, n)...)
-		}
+		out.Add("{%s} of network %s has no effect: it applies to the routers that have the network as external, and there is none",
+			field, model.Shown(n.ID))
 	}
 	return out
 }

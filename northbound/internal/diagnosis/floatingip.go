@@ -1,9 +1,8 @@
 package diagnosis
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
+	"strings"
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
@@ -11,10 +10,11 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 )
 
-// floatingIPWarnings says that a floating IP stands for nothing yet.
-func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
+// idleFloatingIP says that a floating IP stands for nothing yet.
+func idleFloatingIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	if n := db.Network(handlers.SiteOf(db.View, f.RouterName).External); n.IsNodeEgress() {
 		if f.Origin.Kind == defaults.ServiceOrigin { // which has the warning
 			return nil
@@ -23,15 +23,20 @@ func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
 		if db.PortOfFloatingIP(f) != nil {
 			result = "the floating IP of a VM has no effect"
 		}
-		return []string{fmt.Sprintf("%s: nobody outside can reach network %s", result, model.Shown(n.ID))}
+		return lint.Found("%s: nobody outside can reach network %s", result, model.Shown(n.ID))
 	}
-	if w := cmp.Or(holderWarning(db, f), Unused(db, f)); w != "" {
-		return []string{w}
+	if taken := holderWarning(db, f); taken != nil {
+		return taken
 	}
+	return unused(db, f)
+}
+
+// unroutedFloatingIP says why the upstream router gets no route to a floating IP that would work otherwise.
+func unroutedFloatingIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	// Without a floatingPool, the upstream router may have the address on its link, and need no route.
 	if db.Network(handlers.SiteOf(db.View, f.RouterName).External).HasFloatingPool() && handlers.FloatingIPStands(db.View, f) {
-		if _, why := handlers.FloatingIPRoute(db.View, f); why != "" {
-			return []string{"the floating IP gets no upstream route: " + why}
+		if _, why := handlers.FloatingIPRoute(db.View, f); why != "" && idleFloatingIP(db, f) == nil {
+			return lint.Found("the floating IP gets no upstream route: %s", why)
 		}
 	}
 	return nil
@@ -39,7 +44,7 @@ func floatingIPWarnings(db state.Snapshot, f *model.FloatingIP) []string {
 
 // floatingPoolOverlaps names the other networks that give out addresses of a network's floatingPool. Tenants of
 // both could then have one address. It is no fault, because the networks may lead to different sites.
-func floatingPoolOverlaps(db state.Snapshot, n *model.Network) (out []string) {
+func floatingPoolOverlaps(db state.Snapshot, n *model.Network) (out lint.Findings) {
 	if !n.HasFloatingPool() {
 		return nil
 	}
@@ -57,47 +62,51 @@ func floatingPoolOverlaps(db state.Snapshot, n *model.Network) (out []string) {
 		default:
 			continue
 		}
-		out = append(out, fmt.Sprintf("floatingPool overlaps the %s of network %s: an upstream router of both reaches only one holder of an address", field, model.Shown(other.ID)))
+		out.Add("{floatingPool} overlaps the {%s} of %s: an upstream router of both reaches only one holder of an address", field, lint.Name(n, other))
 	}
 	return out
 }
 
 // Unused says why a floating IP stands for nobody; empty: it does, or it was given nobody yet.
 func Unused(db state.Snapshot, f *model.FloatingIP) string {
-	if w := holderWarning(db, f); w != "" && handlers.CheckFloatingAddress(db.View, f) != nil {
+	return strings.Join(unused(db, f).Strings(), "; ")
+}
+
+func unused(db state.Snapshot, f *model.FloatingIP) lint.Findings {
+	if w := holderWarning(db, f); w != nil && handlers.CheckFloatingAddress(db.View, f) != nil {
 		return w
 	}
 	ofVM := f.VMName != nil && *f.VMName != ""
 	if !ofVM && !f.FixedIP.IsValid() {
 		if f.PodName != nil && *f.PodName != "" {
-			return "the floating IP is stored but has no effect: pods cannot have floating IPs"
+			return lint.Found("the floating IP is stored but has no effect: pods cannot have floating IPs")
 		}
-		return "" // it waits for somebody
+		return nil // it waits for somebody
 	}
 	if exists(db.LoadBalancersByVIP(f.FixedIP)) {
-		return ""
+		return nil
 	}
 	switch {
 	case f.ShareAddress:
-		return fmt.Sprintf("the floating IP has no effect until a load balancer has the VIP %s: shareAddress forwards to load balancers only", f.FixedIP)
+		return lint.Found("the floating IP has no effect until a load balancer has the VIP %s: {shareAddress} forwards to load balancers only", f.FixedIP)
 	case !ofVM:
-		return fmt.Sprintf("the floating IP has no effect until a load balancer has the VIP %s, or vmName names the VM with that address", f.FixedIP)
+		return lint.Found("the floating IP has no effect until a load balancer has the VIP %s, or {vmName} names the VM with that address", f.FixedIP)
 	case !f.FixedIP.IsValid():
-		return "the floating IP has no effect without fixedIp, the address of the VM"
+		return lint.Found("the floating IP has no effect without {fixedIp}, the address of the VM")
 	case db.PortOfFloatingIP(f) == nil:
-		return fmt.Sprintf("the floating IP has no effect until VM %s has a port with address %s behind router %s, as ipAddress or in allowedAddresses", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
+		return lint.Found("the floating IP has no effect until VM %s has a port with address %s behind router %s, as {ipAddress} or in {allowedAddresses}", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
 	}
-	return ""
+	return nil
 }
 
 // holderWarning says who else has the address of a floating IP in its external network; empty:
 // nobody.
-func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
+func holderWarning(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	own := db.Router(f.RouterName)
 	if own == nil || own.External == nil || !f.FloatingIP.IsValid() {
-		return ""
+		return nil
 	}
-	var older string
+	var older lint.Findings
 	for h := range db.AddressHolders(own.External.NetworkID, f.FloatingIP) {
 		if h.Network != own.External.NetworkID {
 			break // addressConflicts warns of those
@@ -105,20 +114,20 @@ func holderWarning(db state.Snapshot, f *model.FloatingIP) string {
 		switch o := db.HolderObject(h).(type) {
 		case *model.Router:
 			if h.Role == ipam.NextHop {
-				return fmt.Sprintf("the floating IP has no effect: %s is the address of the upstream router of %s", h.Addr, model.NameFor(f, o))
+				return lint.Found("the floating IP has no effect: %s is the address of the upstream router of %s", h.Addr, lint.Name(f, o))
 			}
 			if !f.SharesWith(o) && handlers.CheckSNATAddress(db.View, o) == nil {
-				return fmt.Sprintf("the floating IP has no effect: %s is the address of %s%s", h.Addr, model.NameFor(f, o), howToShare(f, o.Name))
+				return lint.Found("the floating IP has no effect: %s is the address of %s%s", h.Addr, lint.Name(f, o), howToShare(f, o.Name))
 			}
 		case *model.FloatingIP:
-			if older == "" && o.ID != f.ID && o.Before(f) && !f.SharesWith(o) && (!f.ShareAddress || o.Before(oldestSharer(db, f))) {
-				older = fmt.Sprintf("floatingIp %s is in use by the older %s: this one has no effect while that one is in use%s",
-					h.Addr, model.NameFor(f, o), howToShare(f, o.RouterName))
+			if older == nil && o.ID != f.ID && o.Before(f) && !f.SharesWith(o) && (!f.ShareAddress || o.Before(oldestSharer(db, f))) {
+				older = lint.Found("{floatingIp} %s is in use by the older %s: this one has no effect while that one is in use%s",
+					h.Addr, lint.Name(f, o), howToShare(f, o.RouterName))
 			}
 		}
 	}
 	if f.SharesWith(own) && handlers.CheckSNATAddress(db.View, own) == nil {
-		return ""
+		return nil
 	}
 	return older
 }
@@ -139,17 +148,17 @@ func howToShare(f *model.FloatingIP, router string) string {
 	case !f.ShareAddress:
 		return ""
 	case f.RouterName != router:
-		return "; shareAddress works only within one router"
+		return "; {shareAddress} works only within one router"
 	}
-	return "; it needs shareAddress too"
+	return "; it needs {shareAddress} too"
 }
 
 // portConflicts says which ports a floating IP, or a load balancer, does not get of a shared address.
-func portConflicts(db state.Snapshot, o model.Object) (out []string) {
+func portConflicts(db state.Snapshot, o model.Object) (out lint.Findings) {
 	warn := func(f *model.FloatingIP) {
 		for _, p := range loadbalancer.PortConflicts(db.View, f) {
 			if o.Kind() == model.KindFloatingIP || p.Cause == model.RefOf(o) {
-				out = append(out, fmt.Sprintf("floating IP %s does not get %s", model.Shown(f.ID), p.Message))
+				out.Add("floating IP %s does not get %s", model.Shown(f.ID), p.Message)
 			}
 		}
 	}
@@ -160,6 +169,7 @@ func portConflicts(db state.Snapshot, o model.Object) (out []string) {
 		for f := range db.FloatingIPsByFixed(o.VIP.String()) {
 			warn(f)
 		}
+		return out.At("rules")
 	}
 	return out
 }

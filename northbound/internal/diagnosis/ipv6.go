@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -28,7 +27,7 @@ func chosenIPv6(o model.Object) (field string, ip netip.Addr) {
 }
 
 // ipv6Conflict warns of an IPv6 address that another object holds. Of a chosen and a derived one, the chosen one is at fault.
-func ipv6Conflict(db state.Snapshot, o model.Object) []string {
+func ipv6Conflict(db state.Snapshot, o model.Object) lint.Findings {
 	h, ok := decide.IPv6Address(db.View, o)
 	if !ok {
 		return nil
@@ -41,9 +40,9 @@ func ipv6Conflict(db state.Snapshot, o model.Object) []string {
 		switch {
 		case model.RefOf(holder) == model.RefOf(o), other.Role == ipam.Allowed, other.Role == ipam.VIP && h.Role == ipam.VIP:
 		case other.Role == ipam.Gateway:
-			return []string{fmt.Sprintf("%s %s is the IPv6 gateway of network %s: choose another address", field, h.Addr, model.Shown(other.Network))}
+			return lint.Found("{%s} %s is the IPv6 gateway of %s: choose another address", field, h.Addr, lint.Name(o, holder)).CausedBy(model.RefOf(o), field)
 		case chosen == h.Addr && (theirs != h.Addr || stored == nil || model.Older(holder, stored)):
-			return []string{fmt.Sprintf("%s %s is in use by %s: choose another address", field, h.Addr, model.NameFor(o, holder))}
+			return lint.Found("{%s} %s is in use by %s: choose another address", field, h.Addr, lint.Name(o, holder)).CausedBy(model.RefOf(o), field)
 		}
 	}
 	return nil
@@ -55,7 +54,7 @@ func allowsIPv6(r model.SecurityGroupRule) bool {
 }
 
 // closedToIPv6 warns of a dual-stack port whose security groups have no IPv6 rule.
-func closedToIPv6(db state.Snapshot, p *model.Port) []string {
+func closedToIPv6(db state.Snapshot, p *model.Port) lint.Findings {
 	if _, ok := decide.IPv6Address(db.View, p); !ok || !db.Policy().Enforced() || len(p.SecurityGroups) == 0 {
 		return nil
 	}
@@ -64,23 +63,20 @@ func closedToIPv6(db state.Snapshot, p *model.Port) []string {
 			return nil
 		}
 	}
-	return []string{"no security group of the port has an IPv6 rule, so its VM gets an IPv6 address and no IPv6 traffic: add rules with etherType IPv6"}
+	return lint.Found("no security group of the port has an IPv6 rule, so its VM gets an IPv6 address and no IPv6 traffic: add rules with {etherType} IPv6")
 }
 
-// idleIPv6Rules warns at the write of a group that has IPv6 rules, and ports of which none has IPv6. It is no standing
-// warning, because the group holds as it is written.
-func idleIPv6Rules(db state.Snapshot, o model.Object) (out []string) {
-	g, ok := o.(*model.SecurityGroup)
-	if !ok || !slices.ContainsFunc(g.Rules, allowsIPv6) {
+// idleIPv6Rules warns of a group that has IPv6 rules, and ports of which none has IPv6.
+func idleIPv6Rules(db state.Snapshot, g *model.SecurityGroup) lint.Findings {
+	if !slices.ContainsFunc(g.Rules, allowsIPv6) || !exists(db.PortsByGroup(g.ID)) {
 		return nil
 	}
 	for p := range db.PortsByGroup(g.ID) {
-		if _, ok := decide.IPv6Address(db.View, p); ok {
+		if db.Addressing6(p.NetworkID).Prefix.IsValid() {
 			return nil
 		}
-		out = []string{"the IPv6 rules have no effect yet: no port of the group is in a network with cidr6"}
 	}
-	return out
+	return lint.Found("the IPv6 rules have no effect yet: no port of the group is in a network with {cidr6}")
 }
 
 // renumbering says how running guests get rid of their addresses, and come to new ones.
@@ -97,19 +93,23 @@ func renumbering(before, now model.Addressing6) string {
 }
 
 // ChangedIPv6 says what a new cidr6 or ipv6Mode of a network does to the objects that use it.
-func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) (out []string) {
+func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) []string {
+	return changedIPv6(db, before, n).Strings()
+}
+
+func changedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) (out lint.Findings) {
 	if before == n.Addressing6() {
 		return nil
 	}
 	for p := range db.PortsByNetwork(n.ID) {
 		if had := before.OfPort(p); had.IsValid() && had != n.Addressing6().OfPort(p) {
-			out = append(out, "the IPv6 addresses of its VMs stop working: "+renumbering(before, n.Addressing6()))
+			out.Add("the IPv6 addresses of its VMs stop working: %s", renumbering(before, n.Addressing6()))
 			break
 		}
 	}
 	add := func(user model.Object) {
-		for _, warning := range lint.IPv6(user, db.Network) {
-			out = append(out, model.RefOf(user).String()+": "+warning)
+		for _, warning := range lint.IPv6(db, user) {
+			out.Add("%s: %s", lint.Name(n, user), warning)
 		}
 	}
 	for r := range db.RoutersByInternal(n.ID) {
@@ -118,5 +118,5 @@ func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) 
 	for lb := range db.LoadBalancersByNetwork(n.ID) {
 		add(lb)
 	}
-	return messages(bounded(warn(out)))
+	return out.Bounded()
 }

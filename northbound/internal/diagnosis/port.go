@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/internal/dedup"
+	"kvnet/internal/fieldtext"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -22,99 +23,112 @@ const (
 		"a VM on any unbound interface of the network can pose as it"
 )
 
-// groupWarnings says why a written security group doesn't hold, or not as it is written.
-func groupWarnings(db state.Snapshot, g *model.SecurityGroup) []*model.Problem {
-	return append(ifGroupsOff(db, "the security group has no effect"), warn(lint.MissingRemoteGroups(g, existsIn(db)))...)
-}
-
-func ifGroupsOff(db state.Snapshot, result string) []*model.Problem {
+// ifGroupsOff returns a finding that begins with result if security groups are not enforced.
+func ifGroupsOff(db state.Snapshot, result string) lint.Findings {
 	if db.Policy().Enforced() {
 		return nil
 	}
-	return warnOf(model.Ref{Kind: model.KindPolicy}, "securityGroups", result+": --security-groups is false")
+	return lint.Found(result+": --security-groups is false").CausedBy(model.Ref{Kind: model.KindPolicy}, "securityGroups")
 }
 
-// accessWarnings says what the security groups of a port mean for its VM, where that may
-// surprise.
-func accessWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
-	switch policy := db.Policy(); {
-	case len(p.SecurityGroups) > 0:
-		return ifGroupsOff(db, "securityGroups have no effect")
-	case !policy.Enforced():
-		return nil
-	case policy.Closed():
-		return warnOf(model.RefOf(p), "securityGroups", "the port has no security group, so its VM has no traffic but DHCP and ARP")
+func unenforcedGroup(db state.Snapshot, _ *model.SecurityGroup) lint.Findings {
+	return ifGroupsOff(db, "the security group has no effect")
+}
+
+// needsGroups warns of the fields that do nothing while security groups are not enforced.
+func needsGroups(db state.Snapshot, o model.Object) lint.Findings {
+	if p, ok := o.(*model.Port); ok && len(p.SecurityGroups) > 0 {
+		return ifGroupsOff(db, "{securityGroups} have no effect")
 	}
-	return []*model.Problem{{Code: model.CodePortOpen, Cause: model.RefOf(p), Field: "securityGroups", Message: PortStaysOpen}}
+	if n, ok := o.(*model.Network); ok && n.ClusterIngress {
+		return ifGroupsOff(db, "{clusterIngress} has no effect")
+	}
+	return nil
+}
+
+func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
+	if len(p.SecurityGroups) == 0 && db.Policy().Closed() {
+		return lint.Found("the port has no security group, so its VM has no traffic but DHCP and ARP")
+	}
+	return nil
+}
+
+func openPort(db state.Snapshot, p *model.Port) lint.Findings {
+	if len(p.SecurityGroups) == 0 && db.Policy().Enforced() && !db.Policy().Closed() {
+		return lint.Found(PortStaysOpen)
+	}
+	return nil
 }
 
 // sourceWarnings says where port security does not treat the addresses of a port as they are written.
-func sourceWarnings(db state.Snapshot, p *model.Port) (out []string) {
+func sourceWarnings(db state.Snapshot, p *model.Port) (out lint.Findings) {
 	policy := db.Policy()
 	if p.IP.Is6() && policy.Guarded() {
-		out = append(out, fmt.Sprintf("ipAddress %s is not IPv4: the VM gets no DHCP lease, and may send IPv4 only from allowedAddresses", p.IP))
+		out.Add("{ipAddress} %s is not IPv4: the VM gets no DHCP lease, and may send IPv4 only from {allowedAddresses}", p.IP)
 	}
 	if len(p.AllowedAddresses) > 0 && !policy.Guarded() {
-		out = append(out, "allowedAddresses only name virtual addresses and restrict nothing: --guard is false, so the VM may send from any address")
-	}
-	for _, mac := range p.AllowedMACs {
-		if why := handlers.WhyNotAllowed(db.View, p, mac); why != "" {
-			out = append(out, fmt.Sprintf("allowedMacs: %s has no effect, because it %s", mac, why))
-		}
-	}
-	if len(p.AllowedMACs) > 0 && len(p.AllowedAddresses) == 0 && !p.Addressless() && policy.Guarded() {
-		out = append(out, "the machines with the allowedMacs have no address to send from: list their addresses in allowedAddresses")
+		out.Add("{allowedAddresses} only name virtual addresses and restrict nothing: --guard is false, so the VM may send from any address")
 	}
 	return out
 }
 
-// portWarnings says why a written port can't work as it is written.
-func portWarnings(db state.Snapshot, p *model.Port) []*model.Problem {
-	out := accessWarnings(db, p)
-	for _, id := range p.SecurityGroups {
-		if db.SecurityGroup(id) == nil {
-			out = append(out, warnOf(model.Ref{Kind: model.KindSecurityGroup, Key: id}, "", lint.MissingGroup(id))...)
+// idleAllowedMACs warns of MACs that port security does not allow.
+func idleAllowedMACs(db state.Snapshot, p *model.Port) (out lint.Findings) {
+	for _, mac := range p.AllowedMACs {
+		if why := handlers.WhyNotAllowed(db.View, p, mac); why != "" {
+			out.Add("{allowedMacs}: %s has no effect, because it %s", mac, why)
 		}
 	}
-	out = append(out, warn(sourceWarnings(db, p))...)
-	add := func(field, sentence string) { out = append(out, warnOf(model.RefOf(p), field, sentence)...) }
-	n := db.Network(p.NetworkID)
-	if n == nil {
-		out = append(out, warnOf(model.Ref{Kind: model.KindNetwork, Key: p.NetworkID}, "", lint.MissingNetwork(p))...)
-	}
-	if r := db.RouterByMAC(p.MAC); r != nil {
-		add("macAddress", fmt.Sprintf("macAddress %s is in use by the older %s: the port has no effect", p.MAC, model.NameFor(p, r)))
-	}
-	if p.Addressless() && (n == nil || n.ServesDHCP() && !n.ExternalIPv4) {
-		add("", `the port has no ipAddress, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
-	}
-	if w := DeclinedAddress(db.View, p); w != "" {
-		add("ipAddress", w)
-	}
-	if n != nil && n.ClusterIngress {
-		out = append(out, warn(clusterIngressWarnings(db, p))...)
-	}
-	if n != nil {
-		out = slices.Concat(out, warn(addressWarnings(db, p, n)), workerWarnings(db, p, n))
+	return out
+}
+
+// macsWithoutAddresses warns of nested machines that cannot send IP packets.
+func macsWithoutAddresses(db state.Snapshot, p *model.Port) (out lint.Findings) {
+	if len(p.AllowedMACs) > 0 && len(p.AllowedAddresses) == 0 && !p.Addressless() && db.Policy().Guarded() {
+		out.Add("the machines with the {allowedMacs} have no address to send from: list their addresses in {allowedAddresses}")
 	}
 	return out
+}
+
+func portWithRouterMAC(db state.Snapshot, p *model.Port) lint.Findings {
+	if r := db.RouterByMAC(p.MAC); r != nil {
+		return lint.Found("{macAddress} %s is in use by the older %s: the port has no effect", p.MAC, lint.Name(p, r))
+	}
+	return nil
+}
+
+func addresslessPort(db state.Snapshot, p *model.Port) lint.Findings {
+	if n := db.Network(p.NetworkID); p.Addressless() && (n == nil || n.ServesDHCP() && !n.ExternalIPv4) {
+		return lint.Found(`the port has no {ipAddress}, so its DHCP requests go to a server in the network and it may use any free address; "auto" gives it one from kvnet`)
+	}
+	return nil
+}
+
+func declinedLease(db state.Snapshot, p *model.Port) lint.Findings {
+	if why := DeclinedAddress(db.View, p); why != "" {
+		return lint.Found("%s", why)
+	}
+	return nil
 }
 
 // clusterIngressWarnings says why the rules with cluster admit nobody to a port of a network with clusterIngress.
-func clusterIngressWarnings(db state.Snapshot, p *model.Port) []string {
+func clusterIngressWarnings(db state.Snapshot, p *model.Port) lint.Findings {
+	if n := db.Network(p.NetworkID); n == nil || !n.ClusterIngress {
+		return nil
+	}
 	hasRule := slices.ContainsFunc(p.SecurityGroups, func(id string) bool { return hasClusterRule(db.SecurityGroup(id)) })
 	if !hasRule || db.PortStatus(p) == nil || db.PortStatus(p).Interface == "" {
 		return nil
 	}
 	if p.Addressless() {
-		return []string{"its rules with cluster have no effect: kvnet does not know the VM's address"}
+		return lint.Found("its rules with cluster have no effect: kvnet does not know the VM's address")
 	}
 	for other := range db.PortsByVM(p.VMName) { // one interface of a VM is enough
 		if st := db.PortStatus(other); VMName(other) == VMName(p) && st != nil && st.ClusterIngress != "" {
 			return nil
 		}
 	}
-	return []string{"its rules with cluster have no effect yet: the VM was started without clusterIngress, so restart or migrate it"}
+	return lint.Found("its rules with cluster have no effect yet: the VM was started without {clusterIngress}, so restart or migrate it")
 }
 
 // DeclinedAddress says that the VM of a port refuses its lease, or returns "".
@@ -128,46 +142,65 @@ func DeclinedAddress(db state.View, p *model.Port) string {
 
 // addressWarnings compares the addresses of a port with those of its network. Without a router, a VM may
 // be the gateway.
-func addressWarnings(db state.Snapshot, p *model.Port, n *model.Network) (out []string) {
-	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+func addressWarnings(db state.Snapshot, p *model.Port) lint.Findings {
+	n := db.Network(p.NetworkID)
+	if n == nil {
+		return nil
+	}
+	var out fieldtext.List
 	gateway := handlers.GatewayAddress(db.View, n.ID)
 	for h := range db.AddressHolders(n.ID, p.IP) {
 		switch {
 		case h.Role == ipam.Gateway && h.Network == n.ID && gateway == p.IP:
-			add("ipAddress %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID))
+			out.Add("{ipAddress} %s is the gateway of network %s, where its router answers", p.IP, model.Shown(n.ID))
 		case h.Role == ipam.Gateway && handlers.GatewayAddress(db.View, h.Network) == p.IP:
-			add("ipAddress %s is the gateway of network %s on the same physical network, where its router answers", p.IP, model.Shown(h.Network))
+			out.Add("{ipAddress} %s is the gateway of %s on the same physical network, where its router answers", p.IP, nameOfNetwork(db, p, h.Network))
 		case h.Role == ipam.VIP && h.Network == n.ID && p.IP.Is4():
-			add("ipAddress %s is the VIP of a load balancer in network %s, where its router answers", p.IP, model.Shown(n.ID))
+			out.Add("{ipAddress} %s is the VIP of a load balancer in network %s, where its router answers", p.IP, model.Shown(n.ID))
 		case h.Role == ipam.NextHop && db.Router(h.Key).Peer.MAC != p.MAC:
-			add("ipAddress %s is a router's peerRouter.ip, so the VM can receive that router's external traffic: "+
-				"choose another address or, if the VM is the upstream router, write its MAC as peerRouter.mac", p.IP)
+			out.Add("{ipAddress} %s is a router's {peerRouter.ip}, so the VM can receive that router's external traffic: "+
+				"choose another address or, if the VM is the upstream router, write its MAC as {peerRouter.mac}", p.IP)
 		}
 	}
 	for _, a := range p.AllowedAddresses {
 		switch h, ok := reserved.Holder(db.View, n.ID, a.Addr()); {
 		case !a.IsSingleIP():
 		case a.Addr() == gateway && db.Policy().Guarded():
-			add("allowedAddresses: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID))
+			out.Add("{allowedAddresses}: %s is the gateway of network %s, which its router keeps: ARP from the VM for it is dropped", gateway, model.Shown(n.ID))
 		case ok && h.Network == n.ID: // addressConflicts warns of other networks
-			add("allowedAddresses: %s is %s, and kvnet responds for it: remove it", a.Addr(), h.Role)
+			out.Add("{allowedAddresses}: %s is %s, and kvnet responds for it: remove it", a.Addr(), h.Role)
 		}
 	}
-	return append(dedup.List(out), lint.OutsideNetwork(p, n)...)
+	return lint.FromTexts(dedup.List(out))
 }
 
-// workerWarnings says that the worker of a FLAT or VLAN port is not known, or lacks the network's uplink.
-func workerWarnings(db state.Snapshot, p *model.Port, n *model.Network) []*model.Problem {
+// unboundPort says that the worker of a FLAT or VLAN port is not known.
+func unboundPort(db state.Snapshot, p *model.Port) lint.Findings {
+	if db.Network(p.NetworkID) == nil {
+		return nil
+	}
 	// At the write, an interface that names the port is not bound to it yet. Without an unbound interface, nobody can pose as it.
 	if handlers.MayBeAnywhere(db.View, p) && len(decide.InterfacesOf(db, p)) == 0 && len(handlers.FallbackSwitches(db.View)) > 0 {
-		return []*model.Problem{{Code: model.CodePortUnbound, Field: "deviceId", Message: PortOnAnyWorker}}
+		return lint.Found(PortOnAnyWorker)
 	}
-	if namesNoNode(db, p) {
-		return warnf("deviceId %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID)
+	return nil
+}
+
+func unknownDevice(db state.Snapshot, p *model.Port) lint.Findings {
+	if db.Network(p.NetworkID) != nil && namesNoNode(db, p) {
+		return lint.Found("{deviceId} %s is no node's integrationBridge, so the VM has no traffic: correct it, or leave it out", p.DeviceID)
+	}
+	return nil
+}
+
+func workerWithoutUplink(db state.Snapshot, p *model.Port) lint.Findings {
+	n := db.Network(p.NetworkID)
+	if n == nil || n.Type.IsTunnel() {
+		return nil
 	}
 	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
-		return warnf("worker %s does not have physicalNetwork %s of network %s in its phyIntfs: the VM reaches only VMs on that worker",
-			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID))
+		return lint.Found("worker %s does not have {physicalNetwork} %s of network %s in its {phyIntfs}: the VM reaches only VMs on that worker",
+			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID)).At("networkId")
 	}
 	return nil
 }

@@ -13,54 +13,6 @@ import (
 	"kvnet/southbound/reconcile"
 )
 
-// Problems returns the warnings of Standing as values. Cause and Field say what to correct, where that is known.
-func Problems(db state.Snapshot, o model.Object) (out []*model.Problem) {
-	switch x := o.(type) {
-	case *model.Node: // its networks have their own warnings
-		out = warn(x.Warnings(), unusedUplinks(db, x))
-	case *model.Router:
-		later := *x
-		later.Gateway = ""
-		out = bounded(warnings(db, &later))
-	default:
-		out = bounded(warnings(db, o))
-	}
-	for _, p := range out {
-		p.Object = model.RefOf(o)
-		p.Cause = cmp.Or(p.Cause, p.Object)
-	}
-	return out
-}
-
-// warn turns sentences about an object into warnings.
-func warn(sentences ...[]string) []*model.Problem {
-	return warnOf(model.Ref{}, "", slices.Concat(sentences...)...)
-}
-
-func warnf(format string, args ...any) []*model.Problem {
-	return warnOf(model.Ref{}, "", fmt.Sprintf(format, args...))
-}
-
-// warnOf is warn with a known cause. Without a field, the cause is missing or unreachable.
-func warnOf(cause model.Ref, field string, sentences ...string) (out []*model.Problem) {
-	for _, s := range sentences {
-		out = append(out, &model.Problem{Code: model.CodeWarning, Cause: cause, Field: field, Message: s})
-	}
-	return out
-}
-
-func messages(problems []*model.Problem) (out []string) {
-	for _, p := range problems {
-		out = append(out, p.Message)
-	}
-	return out
-}
-
-// Individual returns the Problems of an object without those that many ports share, which callers summarise.
-func Individual(db state.Snapshot, o model.Object) []*model.Problem {
-	return slices.DeleteFunc(Problems(db, o), func(p *model.Problem) bool { return p.Code != model.CodeWarning })
-}
-
 // DownMembers returns a problem for each member of a load balancer that fails its health check, with its port as
 // the cause. A member's IPv6 address is reported only if its IPv4 address is not.
 func DownMembers(db state.Snapshot, lb *model.LoadBalancer) (out []*model.Problem) {

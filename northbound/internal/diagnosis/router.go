@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -11,60 +10,48 @@ import (
 	"kvnet/northbound/internal/lint"
 )
 
-// SegmentConflicts says which older network has the tunnel key or the VLAN of a stored network.
-func SegmentConflicts(db state.Snapshot, n *model.Network) []string {
-	if n.VLAN() == 0 {
-		return segmentWarnings(db, n)
-	}
-	for other := range db.NetworksByVLAN(n.VLAN()) {
-		if model.Older(other, n) { // spares the usual network a pass over all nodes
-			return vlanConflict(db, n, carriers(db, n))
-		}
-	}
-	return nil
-}
-
-// segmentWarnings says that a tunnel network waits for its segment id.
-func segmentWarnings(db state.Snapshot, n *model.Network) []string {
-	segment, ok := n.Segment()
-	if !ok || !n.Type.IsTunnel() {
-		return nil
-	}
-	if first := db.NetworkBySegment(segment); first != nil && first.ID != n.ID {
-		return []string{fmt.Sprintf("the network has no effect as long as the older %s has segmentId %d, too", model.NameFor(n, first), segment)}
-	}
-	return nil
-}
-
-// routerWarnings says what of a written router can't be as it is written.
-func routerWarnings(db state.Snapshot, r *model.Router) []*model.Problem {
-	ref, gateway := model.RefOf(r), model.Ref{Kind: model.KindNode}
+// gatewayOf returns the elected gateway of a router. Its key is empty if there is none.
+func gatewayOf(db state.Snapshot, r *model.Router) model.Ref {
+	gateway := model.Ref{Kind: model.KindNode}
 	if st := db.RouterStatus(r.Name); st != nil {
 		gateway.Key = st.Gateway
 	}
-	out := slices.Concat(warnOf(ref, "mac", macWarnings(db, r)...), warnOf(ref, "external.ip", externalAddressWarnings(db, r)...),
-		warnOf(gateway, "phyIntfs", gatewayUplinkWarnings(db, r)...), warn(decide.RouteWarnings(db.View, r), decide.RouteExternalWarnings(db.View, r)))
-	if w := deafGateway(db, r.Name); w != "" {
-		out = append(out, warnOf(gateway, "", w)...)
+	return gateway
+}
+
+func idleRoutes(db state.Snapshot, r *model.Router) lint.Findings {
+	return lint.FromTexts(decide.LintRoutes(db.View, r))
+}
+
+func unroutedPrefixes(db state.Snapshot, r *model.Router) lint.Findings {
+	return lint.FromTexts(decide.LintRouteExternal(db.View, r))
+}
+
+// noWayOut says that the host of a router on the node egress does not forward. The router still joins its networks.
+func noWayOut(db state.Snapshot, r *model.Router) lint.Findings {
+	if r.External == nil || !db.Network(r.External.NetworkID).IsNodeEgress() {
+		return nil
 	}
-	if r.Gateway != "" {
-		if why := unfit(db, r); why != "" {
-			out = append(out, warnOf(ref, "gateway", fmt.Sprintf("gateway %s has no effect: %s", model.Shown(r.Gateway), why))...)
-		}
+	gateway := gatewayOf(db, r)
+	if fault := decide.EgressFault(db.View, gateway.Key); !fault.IsZero() {
+		return lint.Found("VMs have no way out through gateway %s: %s", gateway.Key, fault.Cause).CausedBy(gateway, "")
 	}
-	for _, id := range r.Internal {
-		for other := range db.RoutersByInternal(id) {
-			if other.Name != r.Name {
-				out = append(out, warnOf(ref, "internal", lint.SharedNetwork(id, other.Name))...)
-				break
-			}
-		}
+	return nil
+}
+
+// unfitGateway warns of a requested gateway that does not get the router.
+func unfitGateway(db state.Snapshot, r *model.Router) lint.Findings {
+	if r.Gateway == "" {
+		return nil
 	}
-	return out
+	if why := unfit(db, r); why != "" {
+		return lint.Found("{gateway} %s has no effect: %s", model.Shown(r.Gateway), why)
+	}
+	return nil
 }
 
 // macWarnings says that an older router or port has a router's MAC.
-func macWarnings(db state.Snapshot, r *model.Router) []string {
+func macWarnings(db state.Snapshot, r *model.Router) lint.Findings {
 	used := db.RouterMAC(r)
 	if used == r.MAC {
 		return nil
@@ -74,14 +61,14 @@ func macWarnings(db state.Snapshot, r *model.Router) []string {
 	if used.IsZero() {
 		result = fmt.Sprintf("this router has no effect, because its substitute %s is taken too", r.SubstituteMAC())
 	}
-	return []string{fmt.Sprintf("mac %s is in use by the older %s: %s", r.MAC, model.NameFor(r, holder), result)}
+	return lint.Found("{mac} %s is in use by the older %s: %s", r.MAC, lint.Name(r, holder), result)
 }
 
 // externalAddressWarnings says that an older router or floating IP has a router's external address, or
 // that the router takes it from a floating IP.
-func externalAddressWarnings(db state.Snapshot, r *model.Router) (out []string) {
+func externalAddressWarnings(db state.Snapshot, r *model.Router) (out lint.Findings) {
 	if conflict := handlers.CheckSNATAddress(db.View, r); conflict != nil {
-		return []string{fmt.Sprintf("external.ip %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)}
+		return lint.Found("{external.ip} %s is taken, so this router does no SNAT: it needs %s", r.SNATIP(), conflict.Message)
 	}
 	if r.External == nil || r.IsTeams() { // a team neither chooses the address nor sees the names of others
 		return nil
@@ -92,8 +79,8 @@ func externalAddressWarnings(db state.Snapshot, r *model.Router) (out []string) 
 			continue // the floating IP came later, and has the warning
 		}
 		if own := db.Router(f.RouterName); own != nil && own.External != nil && own.External.NetworkID == r.External.NetworkID && !f.SharesWith(r) {
-			out = append(out, fmt.Sprintf("external.ip %s is also the address of floating IP %s of router %s, which therefore has no effect",
-				r.SNATIP(), model.Shown(f.ID), model.Shown(f.RouterName)))
+			out.Add("{external.ip} %s is also the address of %s of %s, which therefore has no effect",
+				r.SNATIP(), lint.Name(r, f), lint.Name(r, own))
 		}
 	}
 	return out
@@ -123,16 +110,17 @@ func unfit(db state.Snapshot, r *model.Router) string {
 	return ""
 }
 
-// deafGateway says that the write of a router has no effect yet, because its gateway
+// disconnectedGateway says that the write of a router has no effect yet, because its gateway
 // can't be reached. If the write names another gateway, that is still to be decided.
-func deafGateway(db state.Snapshot, router string) string {
-	r, st := db.Router(router), db.RouterStatus(router)
+func disconnectedGateway(db state.Snapshot, written *model.Router) lint.Findings {
+	r, st := db.Router(written.Name), db.RouterStatus(written.Name)
 	if r == nil || st == nil || r.GatewayWrite != st.GatewayWrite {
-		return ""
+		return nil
 	}
 	n := db.Node(st.Gateway)
 	if n == nil || db.Switch(n.GatewayDPID()) == nil || decide.Heard(db, n) {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("the change waits for gateway %q, which is not connected; to move the router, set its gateway field", model.Shown(n.Hostname))
+	return lint.Found("the change waits for gateway %q, which is not connected; to move the router, set its gateway field", model.Shown(n.Hostname)).
+		CausedBy(model.RefOf(n), "")
 }

@@ -8,10 +8,11 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
 )
 
-// uplinkWarnings says where a FLAT or VLAN network has no uplink, an ambiguous one, or a taken VLAN id.
-func uplinkWarnings(db state.Snapshot, n *model.Network) (out []string) {
+// networkWithoutUplink says that no node has the uplink of a FLAT or VLAN network.
+func networkWithoutUplink(db state.Snapshot, n *model.Network) (out lint.Findings) {
 	if n.Type.IsTunnel() {
 		return nil
 	}
@@ -20,12 +21,22 @@ func uplinkWarnings(db state.Snapshot, n *model.Network) (out []string) {
 		named = named || len(node.UplinksFor(n)) > 0
 	}
 	if n.IsNodeEgress() && !named {
-		out = append(out, fmt.Sprintf("physicalNetwork: no node has %s, so VMs reach nothing outside: "+
-			"in Kubernetes, check the chart's nodeEgress and nodeEgressSelector", model.NodeEgress))
+		out.Add("{physicalNetwork}: no node has %s, so VMs reach nothing outside: "+
+			"in Kubernetes, check the chart's nodeEgress and nodeEgressSelector", model.NodeEgress)
 	} else if n.PhysicalNetwork != "" && !named {
-		out = append(out, fmt.Sprintf("physicalNetwork: no node has %s in its phyIntfs, so the network has no uplink", model.Shown(n.PhysicalNetwork)))
+		out.Add("{physicalNetwork}: no node has %s in its {phyIntfs}, so the network has no uplink", model.Shown(n.PhysicalNetwork))
 	}
-	return append(out, uplinkConflicts(db, n, carriers(db, n))...)
+	return out
+}
+
+// onCarriers makes a check of a function that examines a FLAT or VLAN network on some nodes.
+func onCarriers(run func(state.Snapshot, *model.Network, []*model.Node) lint.Findings) lint.Func {
+	return lint.For(func(db state.Snapshot, n *model.Network) lint.Findings {
+		if n.Type.IsTunnel() {
+			return nil
+		}
+		return run(db, n, carriers(db, n))
+	})
 }
 
 // carriers returns the nodes that carry a FLAT or VLAN network.
@@ -47,8 +58,8 @@ func exists[T any](all iter.Seq[T]) bool {
 	return false
 }
 
-// uplinkConflicts returns at most one warning of each kind, about the first node that it applies to.
-func uplinkConflicts(db state.Snapshot, n *model.Network, nodes []*model.Node) (out []string) {
+// ambiguousUplink returns at most one warning, about the first node that it applies to.
+func ambiguousUplink(db state.Snapshot, n *model.Network, nodes []*model.Node) (out lint.Findings) {
 	var ambiguous []string
 	var choice handlers.Uplinks
 	for _, node := range nodes {
@@ -59,21 +70,20 @@ func uplinkConflicts(db state.Snapshot, n *model.Network, nodes []*model.Node) (
 			ambiguous = append(ambiguous, node.Hostname)
 		}
 	}
-	out = vlanConflict(db, n, nodes)
 	if len(ambiguous) > 0 {
-		out = append(out, fmt.Sprintf("physicalNetwork is not set, and several uplinks fit on %s: of %s, %s uses %s for the network; set physicalNetwork to choose",
-			someNodes(ambiguous), list(choice.Candidates), model.Shown(ambiguous[0]), list(choice.Names)))
+		out.Add("{physicalNetwork} is not set, and several uplinks fit on %s: of %s, %s uses %s for the network; set {physicalNetwork} to choose",
+			someNodes(ambiguous), list(choice.Candidates), model.Shown(ambiguous[0]), list(choice.Names))
 	}
 	return out
 }
 
 // vlanConflict says which older network has the VLAN id of a network on some nodes, or by its
 // physicalNetwork if there are none.
-func vlanConflict(db state.Snapshot, n *model.Network, nodes []*model.Node) []string {
+func vlanConflict(db state.Snapshot, n *model.Network, nodes []*model.Node) lint.Findings {
 	if len(nodes) == 0 {
 		for other := range db.NetworksByVLAN(n.VLAN()) {
 			if n.VLAN() != 0 && other.ID != n.ID && other.PhysicalNetwork == n.PhysicalNetwork && model.Older(other, n) {
-				return []string{sharedVLAN(n, other, "")}
+				return sharedVLAN(n, other, "")
 			}
 		}
 	}
@@ -87,16 +97,16 @@ func vlanConflict(db state.Snapshot, n *model.Network, nodes []*model.Node) []st
 	if len(shared) == 0 {
 		return nil
 	}
-	return []string{sharedVLAN(n, db.Network(older), " of "+someNodes(shared))}
+	return sharedVLAN(n, db.Network(older), " of "+someNodes(shared))
 }
 
-func sharedVLAN(n, older *model.Network, where string) string {
+func sharedVLAN(n, older *model.Network, where string) lint.Findings {
 	result := "the two are one broadcast domain there"
 	if n.Strict {
 		result = "this network has no effect there"
 	}
-	return fmt.Sprintf("segmentId %d is the VLAN id of the older %s on the same physical network%s: %s; change segmentId or physicalNetwork",
-		n.VLAN(), model.NameFor(n, older), where, result)
+	return lint.Found("{segmentId} %d is the VLAN id of the older %s on the same physical network%s: %s; change {segmentId} or {physicalNetwork}",
+		n.VLAN(), lint.Name(n, older), where, result)
 }
 
 func someNodes(hostnames []string) string {
@@ -116,7 +126,7 @@ func list(names []string) string {
 }
 
 // unusedUplinks says which of a worker's physical networks are beyond the limit.
-func unusedUplinks(db state.Snapshot, node *model.Node) []string {
+func unusedUplinks(db state.Snapshot, node *model.Node) lint.Findings {
 	used := handlers.PhysicalNetworksOf(db.View, node.Hostname)
 	if !node.RunsVMs() || len(used) < handlers.MaxUplinks {
 		return nil
@@ -130,18 +140,19 @@ func unusedUplinks(db state.Snapshot, node *model.Node) []string {
 	if len(unused) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("phyIntfs of node %s: a worker uses only its first %d physical networks, so nothing is forwarded on %s",
-		model.Shown(node.Hostname), handlers.MaxUplinks, list(unused))}
+	return lint.Found("{phyIntfs} of node %s: a worker uses only its first %d physical networks, so nothing is forwarded on %s",
+		model.Shown(node.Hostname), handlers.MaxUplinks, list(unused))
 }
 
 // networksOnNode returns the warnings that a node's uplinks cause for networks.
-func networksOnNode(db state.Snapshot, node *model.Node) (out []string) {
+func networksOnNode(db state.Snapshot, node *model.Node) (out lint.Findings) {
 	for n := range db.Networks() {
 		if n.Type.IsTunnel() || !carries(db, node, n) {
 			continue
 		}
-		for _, w := range uplinkConflicts(db, n, []*model.Node{node}) {
-			out = append(out, fmt.Sprintf("network %s: %s", model.Shown(n.ID), w))
+		only := []*model.Node{node}
+		for _, w := range append(vlanConflict(db, n, only), ambiguousUplink(db, n, only)...) {
+			out.Add("%s: %s", lint.Name(node, n), w)
 		}
 	}
 	return out
@@ -154,7 +165,7 @@ func lacksUplink(node *model.Node, n *model.Network) bool {
 
 // gatewayUplinkWarnings names the networks that a router's gateway has no uplink to. Before a gateway is
 // elected, it names those that no gateway has one to.
-func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out []string) {
+func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out lint.Findings) {
 	var gateways []*model.Node
 	who := "no gateway has"
 	if node := db.Node(handlers.SiteOf(db.View, r.Name).Hostname); node != nil {
@@ -165,8 +176,8 @@ func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out []string) {
 	check := func(field, id string) {
 		n := db.Network(id)
 		if len(gateways) > 0 && !slices.ContainsFunc(gateways, func(g *model.Node) bool { return !lacksUplink(g, n) }) {
-			out = append(out, fmt.Sprintf("%s: the router does not reach network %s, because %s its physicalNetwork %s in phyIntfs",
-				field, model.Shown(id), who, model.Shown(n.PhysicalNetwork)))
+			out.Add("{%s}: the router does not reach network %s, because %s its {physicalNetwork} %s in {phyIntfs}",
+				field, model.Shown(id), who, model.Shown(n.PhysicalNetwork))
 		}
 	}
 	for _, id := range r.Internal {
@@ -175,5 +186,5 @@ func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out []string) {
 	if r.External != nil {
 		check("external", r.External.NetworkID)
 	}
-	return out
+	return out.CausedBy(gatewayOf(db, r), "phyIntfs")
 }

@@ -7,38 +7,39 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
 // IPv6 warns of the IPv6 values of an object that have no effect in its networks.
-func IPv6(o model.Object, network func(id string) *model.Network) []string {
+func IPv6(db state.Snapshot, o model.Object) Findings {
 	switch x := o.(type) {
 	case *model.Network:
 		if i := slices.IndexFunc(x.DNSes, netip.Addr.Is6); i >= 0 && x.Prefix().Addr().Is4() && !x.CIDR6.IsValid() {
-			return []string{fmt.Sprintf("the DNS server %s has no effect without cidr6", x.DNSes[i])}
+			return Found("the DNS server %s has no effect without {cidr6}", x.DNSes[i]).At("dnses")
 		}
 	case *model.Port:
-		if n := network(x.NetworkID); n != nil {
+		if n := db.Network(x.NetworkID); n != nil {
 			return portIPv6(x, n)
 		}
 	case *model.LoadBalancer:
-		if n := network(x.NetworkID); n != nil {
+		if n := db.Network(x.NetworkID); n != nil {
 			return loadBalancerIPv6(x, n)
 		}
 	case *model.Router:
-		return append(externalIPv6(x, network), overlappingIPv6(x, network)...)
+		return append(externalIPv6(db, x), overlappingIPv6(db, x)...)
 	case *model.FloatingIP:
 		if x.FloatingIP.Is6() || x.FixedIP.Is6() {
-			return []string{"the floating IP has no effect: IPv6 has no NAT, and a router with routeExternal6 makes VMs reachable at their own addresses"}
+			return Found("the floating IP has no effect: IPv6 has no NAT, and a router with {routeExternal6} makes VMs reachable at their own addresses").At("floatingIp")
 		}
 	}
 	return nil
 }
 
 // misplacedIPv6 warns of IPv6 addresses in the fields that are for IPv4.
-func misplacedIPv6(o model.Object) (out []string) {
+func misplacedIPv6(o model.Object) (out Findings) {
 	check := func(field string, ip netip.Addr) {
 		if ip.Is6() {
-			out = append(out, fmt.Sprintf("%s %s has no effect: write an IPv4 address there, and this one as %[1]s6", field, ip))
+			out.Add("{%s} %s has no effect: write an IPv4 address there, and this one as %[1]s6", field, ip)
 		}
 	}
 	switch x := o.(type) {
@@ -51,7 +52,7 @@ func misplacedIPv6(o model.Object) (out []string) {
 	case *model.Network:
 		for i, r := range x.HostRoutes {
 			if isIPv6(r.Destination) && !x.CIDR6.IsValid() || !isIPv6(r.Destination) && r.Nexthop.Is6() {
-				return []string{fmt.Sprintf("hostRoutes[%d] has no effect: an IPv6 route needs cidr6, and an IPv4 route an IPv4 nexthop", i)}
+				return Found("{hostRoutes[%d]} has no effect: an IPv6 route needs {cidr6}, and an IPv4 route an IPv4 {nexthop}", i)
 			}
 		}
 	}
@@ -59,21 +60,21 @@ func misplacedIPv6(o model.Object) (out []string) {
 }
 
 // notInNetwork warns of an address that is set, and is not in a network's cidr6.
-func notInNetwork(field string, ip netip.Addr, n *model.Network) []string {
+func notInNetwork(field string, ip netip.Addr, n *model.Network) Findings {
 	switch {
 	case !ip.IsValid():
 	case !n.CIDR6.IsValid():
-		return []string{fmt.Sprintf("%s has no effect: network %s has no cidr6", field, model.Shown(n.ID))}
+		return Found("{%s} has no effect: network %s has no {cidr6}", field, model.Shown(n.ID))
 	case ip != model.DerivedVIP6 && !n.CIDR6.Contains(ip):
-		return []string{fmt.Sprintf("%s has no effect: %s is outside of network %s, %s", field, ip, model.Shown(n.ID), n.CIDR6)}
+		return Found("{%s} has no effect: %s is outside of network %s, %s", field, ip, model.Shown(n.ID), n.CIDR6)
 	}
 	return nil
 }
 
-func portIPv6(p *model.Port, n *model.Network) []string {
+func portIPv6(p *model.Port, n *model.Network) Findings {
 	out := notInNetwork("ipAddress6", p.IP6, n)
 	if a := n.Addressing6(); a.Prefix.Contains(p.IP6) && a.Mode != model.ModeDHCPv6 && p.IP6 != model.WithMAC(a.Prefix, p.MAC) {
-		out = append(out, fmt.Sprintf("ipAddress6 %s must be configured in the guest: network %s has ipv6Mode %s, so kvnet leases no IPv6 address", p.IP6, model.Shown(n.ID), a.Mode))
+		out.Add("{ipAddress6} %s must be configured in the guest: network %s has {ipv6Mode} %s, so kvnet leases no IPv6 address", p.IP6, model.Shown(n.ID), a.Mode)
 	}
 	if i := slices.IndexFunc(p.AllowedAddresses, isIPv6); i >= 0 && !n.CIDR6.IsValid() {
 		out = append(out, notInNetwork(fmt.Sprintf("allowedAddresses[%d]", i), p.AllowedAddresses[i].Addr(), n)...)
@@ -83,10 +84,10 @@ func portIPv6(p *model.Port, n *model.Network) []string {
 
 func isIPv6(p netip.Prefix) bool { return p.Addr().Is6() }
 
-func loadBalancerIPv6(l *model.LoadBalancer, n *model.Network) []string {
+func loadBalancerIPv6(l *model.LoadBalancer, n *model.Network) Findings {
 	if !l.VIP6.IsValid() {
 		if i := slices.IndexFunc(l.Members, netip.Addr.Is6); i >= 0 && l.VIP.Is4() {
-			return []string{fmt.Sprintf("members: %s has no effect without vip6", l.Members[i])}
+			return Found("{members}: %s has no effect without {vip6}", l.Members[i])
 		}
 		return nil
 	}
@@ -95,29 +96,29 @@ func loadBalancerIPv6(l *model.LoadBalancer, n *model.Network) []string {
 		return out
 	}
 	if n.IPv6Mode == model.ModeExternal {
-		return []string{fmt.Sprintf("vip6 has no effect: network %s has ipv6Mode %s, so no router of kvnet serves its IPv6", model.Shown(n.ID), n.IPv6Mode)}
+		return Found("{vip6} has no effect: network %s has {ipv6Mode} %s, so no router of kvnet serves its IPv6", model.Shown(n.ID), n.IPv6Mode)
 	}
 	if i := slices.IndexFunc(l.Members, func(ip netip.Addr) bool { return ip.Is6() && !n.CIDR6.Contains(ip) }); i >= 0 {
-		out = notInNetwork("a member", l.Members[i], n)
+		out = Found("a member has no effect: %s is outside of network %s, %s", l.Members[i], model.Shown(n.ID), n.CIDR6).At("members")
 	}
 	for _, f := range model.Families {
 		if len(l.SourceRanges) > 0 && !slices.ContainsFunc(l.SourceRanges, func(p netip.Prefix) bool { return f.Has(p.Addr()) }) {
-			out = append(out, fmt.Sprintf("sourceRanges has no %s prefix, so no %s client may connect", f, f))
+			out.Add("{sourceRanges} has no %s prefix, so no %s client may connect", f, f)
 		}
 	}
 	return out
 }
 
-func externalIPv6(r *model.Router, network func(id string) *model.Network) (out []string) {
+func externalIPv6(db state.Snapshot, r *model.Router) (out Findings) {
 	if r.External == nil {
 		return nil
 	}
-	n := network(r.External.NetworkID)
+	n := db.Network(r.External.NetworkID)
 	check := func(field string, ip netip.Addr) {
 		switch {
 		case !ip.IsValid():
 		case !r.RouteExternal6:
-			out = append(out, field+" has no effect without routeExternal6")
+			out.Add("{%s} has no effect without {routeExternal6}", field)
 		case n != nil && n.CIDR6.IsValid() && !model.LinkLocal.Contains(ip):
 			out = append(out, notInNetwork(field, ip, n)...)
 		}
@@ -129,23 +130,23 @@ func externalIPv6(r *model.Router, network func(id string) *model.Network) (out 
 }
 
 // overlappingIPv6 compares whole prefixes, because all have one length.
-func overlappingIPv6(r *model.Router, network func(id string) *model.Network) (out []string) {
+func overlappingIPv6(db state.Snapshot, r *model.Router) (out Findings) {
 	ids := r.Internal
 	if r.External != nil && r.RouteExternal6 {
 		ids = append(slices.Clip(ids), r.External.NetworkID)
 	}
 	first := map[netip.Prefix]string{}
 	for _, id := range ids {
-		n := network(id)
+		n := db.Network(id)
 		if n == nil || !n.CIDR6.IsValid() {
 			continue
 		}
 		if other, ok := first[n.CIDR6]; !ok {
 			first[n.CIDR6] = id
 		} else if other != id {
-			out = append(out, fmt.Sprintf("networks %s and %s both have %s, so the router cannot tell them apart: give one another cidr6, or remove it from the router",
-				model.Shown(other), model.Shown(id), n.CIDR6))
+			out.Add("networks %s and %s both have %s, so the router cannot tell them apart: give one another {cidr6}, or remove it from the router",
+				model.Shown(other), model.Shown(id), n.CIDR6)
 		}
 	}
-	return out
+	return out.At("internal")
 }

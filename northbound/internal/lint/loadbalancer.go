@@ -1,26 +1,30 @@
 package lint
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
 	"kvnet/model"
 )
 
-// loadBalancerSlips warns of values with which a load balancer forwards nothing.
-func loadBalancerSlips(lb *model.LoadBalancer) (out []string) {
+// idleLoadBalancer warns of values with which a load balancer forwards nothing.
+func idleLoadBalancer(lb *model.LoadBalancer) (out Findings) {
 	if len(lb.Rules) == 0 && len(lb.Members) > 0 {
-		out = append(out, "rules is empty, so the members get no connections: list the protocols and ports")
+		out.Add("{rules} is empty, so the members get no connections: list the protocols and ports")
 	}
 	if slices.Contains(lb.Members, lb.VIP) {
-		out = append(out, fmt.Sprintf("members: %s is the vip itself: list the addresses of the VMs", lb.VIP))
+		out.Add("{members}: %s is the {vip} itself: list the addresses of the VMs", lb.VIP)
 	}
+	return out
+}
+
+// idleSourceRanges warns of source ranges that admit everybody, or nobody.
+func idleSourceRanges(lb *model.LoadBalancer) (out Findings) {
 	if open, narrow := widestAndInside(lb.SourceRanges); narrow.IsValid() {
-		out = append(out, fmt.Sprintf("sourceRanges %s restricts nothing beside %s, which admits every client: remove one of them", narrow, open))
+		out.Add("{sourceRanges} %s restricts nothing beside %s, which admits every client: remove one of them", narrow, open)
 	}
 	if i := slices.IndexFunc(lb.SourceRanges, isNoHost); i >= 0 {
-		out = append(out, fmt.Sprintf("sourceRanges %s admits no client: write %s/0 for all addresses", lb.SourceRanges[i], lb.SourceRanges[i].Addr()))
+		out.Add("{sourceRanges} %s admits no client: write %s/0 for all addresses", lb.SourceRanges[i], lb.SourceRanges[i].Addr())
 	}
 	return out
 }

@@ -1,25 +1,28 @@
 package lint
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
 	"kvnet/model"
 )
 
-// networkSlips warns of a network's values that guests do not get, or cannot use.
-func networkSlips(n *model.Network) (out []string) {
+func zeroLengthCIDR(n *model.Network) (out Findings) {
 	if n.Prefix().Bits() == 0 {
-		out = append(out, fmt.Sprintf("cidr %s has length 0, which puts every address into the network: write its length", n.Prefix()))
+		out.Add("{cidr} %s has length 0, which puts every address into the network: write its length", n.Prefix())
 	}
+	return out
+}
+
+// idleHostRoutes warns of routes that guests do not get, or cannot use.
+func idleHostRoutes(n *model.Network) (out Findings) {
 	for i, r := range n.HostRoutes {
 		switch {
 		case isIPv6(r.Destination):
 		case !n.ServesDHCP():
-			return append(out, fmt.Sprintf("hostRoutes[%d] has no effect: dhcp is false", i))
+			return append(out, Found("{hostRoutes[%d]} has no effect: {dhcp} is false", i)...)
 		case r.Nexthop.Is4() && !r.Nexthop.IsUnspecified() && !isOnLink(n, r.Nexthop):
-			out = append(out, fmt.Sprintf("hostRoutes[%d].nexthop %s is outside of cidr %s, so guests ignore the route: name a host of the network", i, r.Nexthop, n.Prefix()))
+			out.Add("{hostRoutes[%d].nexthop} %s is outside of {cidr} %s, so guests ignore the route: name a host of the network", i, r.Nexthop, n.Prefix())
 		}
 	}
 	return out
@@ -30,4 +33,15 @@ func isOnLink(n *model.Network, ip netip.Addr) bool {
 	return ip == n.GatewayIP || n.Prefix().Contains(ip) || slices.ContainsFunc(n.HostRoutes, func(r model.HostRoute) bool {
 		return r.Nexthop.IsUnspecified() && r.Destination.Contains(ip)
 	})
+}
+
+// The MTUs that carry IPv4 (RFC 791).
+const minMTU, maxMTU = 68, 65535
+
+// unusableMTU warns of an MTU that cannot carry IPv4.
+func unusableMTU(n *model.Network) Findings {
+	if n.MTU > 0 && n.MTU < minMTU || n.MTU > maxMTU {
+		return Found("{mtu} %d cannot work: IPv4 needs %d to %d", n.MTU, minMTU, maxMTU)
+	}
+	return nil
 }

@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"net/netip"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 )
 
 // emptyPrefixes warns of 0.0.0.0/32 and ::/128, which people write for "any" and which match no host.
-func emptyPrefixes(o model.Object) (out []string) {
+func emptyPrefixes(o model.Object) (out Findings) {
 	check := func(field string, i int, p netip.Prefix) {
 		if isNoHost(p) {
-			out = append(out, NoHost(fmt.Sprintf(field, i), p))
+			out = append(out, Finding{Text: NoHost(fmt.Sprintf(field, i), p)})
 		}
 	}
 	switch x := o.(type) {
@@ -41,8 +42,8 @@ func emptyPrefixes(o model.Object) (out []string) {
 }
 
 // NoHost is the warning for a field whose prefix has only the unspecified address.
-func NoHost(field string, p netip.Prefix) string {
-	return fmt.Sprintf("%s %s matches no host: write %s/0 for all addresses", field, p, p.Addr())
+func NoHost(field string, p netip.Prefix) fieldtext.Text {
+	return fieldtext.New("{%s} %s matches no host: write %s/0 for all addresses", field, p, p.Addr())
 }
 
 // HasNoPeer reports whether the prefix of a rule has only the unspecified address. DHCP clients send from that, so

@@ -1,9 +1,9 @@
 package lint
 
 import (
-	"fmt"
 	"strings"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 )
 
@@ -36,16 +36,13 @@ const (
 	protoICMPv6 = 58
 )
 
-// ruleSlips warns of a 0 that makes a rule allow more, as a template writes it for an unset number, and of
+// misreadRules warns of a 0 that makes a rule allow more, as a template writes it for an unset number, and of
 // ports that restrict nothing.
-func ruleSlips(g *model.SecurityGroup) (out []string) {
+func misreadRules(g *model.SecurityGroup) (out Findings) {
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		if _, noEffect := r.List(); noEffect != "" || r.Protocol == nil {
 			continue
-		}
-		warn := func(format string, args ...any) {
-			out = append(out, fmt.Sprintf("rules[%d].", i)+fmt.Sprintf(format, args...))
 		}
 		low, high := valueOf(r.PortRangeMin), valueOf(r.PortRangeMax)
 		field := "portRangeMin"
@@ -55,18 +52,18 @@ func ruleSlips(g *model.SecurityGroup) (out []string) {
 		number, _ := r.ProtocolNumber()
 		switch use := PortUseOf(*r.Protocol); {
 		case number == 0 && strings.HasPrefix(*r.Protocol, "0"):
-			warn("protocol is 0, which allows every protocol: name one, or write ANY if that is meant")
+			out.Add("{rules[%d].protocol} is 0, which allows every protocol: name one, or write ANY if that is meant", i)
 		case number == protoICMPv6 && r.Family() == model.IPv4:
-			warn("protocol %d is ICMPv6, which an IPv4 rule never matches: set etherType to IPv6", number)
+			out.Add("{rules[%d].protocol} %d is ICMPv6, which an IPv4 rule never matches: set {etherType} to IPv6", i, number)
 		case number == 0, r.PortRangeMin == nil && r.PortRangeMax == nil:
 		case use == Ports && low == 0 && high == 0:
-			warn("%s is 0, which allows all ports: write a port, or leave the range out if that is meant", field)
+			out.Add("{rules[%d].%s} is 0, which allows all ports: write a port, or leave the range out if that is meant", i, field)
 		case use == Ports && r.PortRangeMin != nil && low == 0 && high < maxPort:
-			warn("portRangeMin is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", high)
+			out.Add("{rules[%d].portRangeMin} is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", i, high)
 		case use == TypeAndCode && isPortRangeForICMP(low, high):
-			warn("portRangeMax is the ICMP code, and type %d has no code %d: leave it out, or both fields for all types", low, high)
+			out.Add("{rules[%d].portRangeMax} is the ICMP code, and type %d has no code %d: leave it out, or both fields for all types", i, low, high)
 		case use == NoPorts && (low != 0 || high != 0):
-			warn("%s has no effect: protocol %d has no ports, so the rule allows all of its packets", field, number)
+			out.Add("{rules[%d].%s} has no effect: protocol %d has no ports, so the rule allows all of its packets", i, field, number)
 		}
 	}
 	return out
@@ -78,14 +75,14 @@ func isPortRangeForICMP(icmpType, code int32) bool {
 	return code == lastCode || code == icmpType && (icmpType == echoRequest || icmpType == echoRequest6)
 }
 
-// peerSlips warns of a rule that has its peers in securityGroupId, and thus allows all.
-func peerSlips(g *model.SecurityGroup) (out []string) {
+// misplacedPeers warns of a rule that has its peers in securityGroupId, and thus allows all.
+func misplacedPeers(g *model.SecurityGroup) (out Findings) {
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		list, noEffect := r.List()
 		if noEffect == "" && r.SecurityGroupID != "" && r.SecurityGroupID != g.ID && list.Group == "" && !r.RemoteIPPrefix.IsValid() {
-			out = append(out, fmt.Sprintf("rules[%d].securityGroupId %s has no effect, and the rule allows every address: write remoteGroupId for the VMs of that group, or else %s here",
-				i, model.Shown(r.SecurityGroupID), model.Shown(g.ID)))
+			out.Add("{rules[%d].securityGroupId} %s has no effect, and the rule allows every address: write {remoteGroupId} for the VMs of that group, or else %s here",
+				i, model.Shown(r.SecurityGroupID), model.Shown(g.ID))
 		}
 	}
 	return out
@@ -96,4 +93,10 @@ func valueOf(port *int32) int32 {
 		return 0
 	}
 	return *port
+}
+
+// OpenRule returns the finding of the check RuleWithoutPeer. The field at path has a value, such as "false" or "empty", that names no peer.
+func OpenRule(path, value string) Finding {
+	text := fieldtext.New("{%s} is %s, and the rule names no other peer, so it admits every address: remove the rule to admit nobody, or else this field", path, value)
+	return Finding{Text: text, Check: Checks.Named("RuleWithoutPeer")}
 }

@@ -12,6 +12,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 )
 
 // Result says how an object works.
@@ -27,6 +28,11 @@ func (r Result) Ready() bool { return len(r.Blocking) == 0 }
 
 // Of evaluates an object. waits are what its rules wait for, from diagnosis.Causes.
 func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
+	return WithFindings(db, o, waits, diagnosis.Findings(db, o, lint.Degraded))
+}
+
+// WithFindings is Of for a caller that selects or renames the object's findings.
+func WithFindings(db state.Snapshot, o model.Object, waits []*model.Problem, findings lint.Findings) Result {
 	var whole, parts []*model.Problem
 	for _, p := range waits {
 		switch {
@@ -48,7 +54,10 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 	if p := missingUplink(db, o); p != nil {
 		return Result{Blocking: []*model.Problem{p}}
 	}
-	warnings := diagnosis.Problems(db, o)
+	warnings := findings.Bounded().Problems()
+	if slices.ContainsFunc(findings, func(f lint.Finding) bool { return f.Check.Severity == lint.Blocking }) {
+		return Result{Blocking: warnings}
+	}
 	switch x := o.(type) {
 	case *model.LoadBalancer:
 		parts = append(parts, idleMembers(db, x)...)
@@ -59,29 +68,12 @@ func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
 		if why := routesNothing(db, x); len(why) > 0 {
 			return Result{Blocking: why}
 		}
-		parts = append(parts, noWayOut(db, x)...)
 		if st := db.RouterStatus(x.Name); st != nil && st.FailedGateway != "" && st.Gateway != "" {
 			failed := model.Ref{Kind: model.KindNode, Key: st.FailedGateway}
 			parts = append(parts, model.Problemf(model.CodeWarning, failed, "gateway %s has failed; the router moved to %s", failed.Key, st.Gateway))
 		}
-	case *model.SecurityGroup: // one that does not hold as written must not look ready
-		return Result{Blocking: warnings}
 	}
 	return Result{Notes: append(parts, warnings...)}
-}
-
-// noWayOut says that the host of a router on the node egress does not forward. The router still joins its networks.
-func noWayOut(db state.Snapshot, r *model.Router) []*model.Problem {
-	st := db.RouterStatus(r.Name)
-	if st == nil || r.External == nil || !db.Network(r.External.NetworkID).IsNodeEgress() {
-		return nil
-	}
-	fault := decide.EgressFault(db.View, st.Gateway)
-	if fault.IsZero() {
-		return nil
-	}
-	gateway := model.Ref{Kind: model.KindNode, Key: st.Gateway}
-	return []*model.Problem{model.Problemf(model.CodeWarning, gateway, "VMs have no way out through gateway %s: %s", st.Gateway, fault.Cause)}
 }
 
 // routesNothing says why a router with routeExternal routes none of its networks.

@@ -1,0 +1,224 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/internal/lint"
+)
+
+var update = flag.Bool("update", false, "write the recorded findings")
+
+// exampleSite is what the examples of the checks change. It has no finding.
+var exampleSite = []string{
+	"node/w1 {managementIp: 192.0.2.11, integrationBridge: 'of:0000000000000001', phyIntfs: [{network: lan, intf: eth1}]}",
+	"network/app {cidr: 10.1.0.0/24, segmentId: 100, dnsDomain: internal}",
+	"network/out {cidr: 203.0.113.0/24, physicalNetwork: lan, segmentId: null, dnsDomain: null}",
+	"security-group/web {rules: [{direction: ingress, protocol: TCP, portRangeMin: 80, portRangeMax: 80}]}",
+	"router/edge {mac: '02:00:00:00:01:01', internal: [app], enableSnat: true, external: {network: out, ip: 203.0.113.2}, peerRouter: {ip: 203.0.113.1}}",
+	"port/web {networkId: app, macAddress: '02:00:00:00:00:01', ipAddress: 10.1.0.10, deviceId: 'of:0000000000000001', securityGroups: [web]}",
+	"loadbalancer/shop {networkId: app, vip: 10.1.0.100, members: [10.1.0.10], rules: [{protocol: TCP, portRangeMin: 80, portRangeMax: 80}]}",
+	"floating-ip/ssh {routerName: edge, floatingIp: 203.0.113.10, vmName: web, fixedIp: 10.1.0.10}",
+}
+
+// exampleLab is a server with the exampleSite.
+type exampleLab struct {
+	*liveServer
+	// objects has the fields by KIND/NAME, and first that name by kind.
+	objects map[string]map[string]any
+	first   map[string]string
+}
+
+func startExampleSite(t *testing.T) exampleLab {
+	l := exampleLab{startServer(t), map[string]map[string]any{}, map[string]string{}}
+	l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, FloatingIPsByAge: true})
+	for _, write := range exampleSite {
+		l.expect(l.apply(l.file(write)), `^\S+ created\n$`)
+	}
+	return l
+}
+
+func (l exampleLab) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// decide adds what a leader would have stored.
+func (l exampleLab) decide(o model.Object) {
+	l.must(l.db.Apply(l.db.Snapshot().Revision(), []state.Event{{Kind: o.Kind(), Key: o.Key(), Object: o}}))
+}
+
+// file returns the whole object after a write in the form of lint.Check.Example.
+func (l exampleLab) file(write string) string {
+	id, patch, _ := strings.Cut(write, " ")
+	kind, name, _ := strings.Cut(id, "/")
+	l.first[kind] = cmp.Or(l.first[kind], id)
+	o := l.objects[id]
+	if o == nil {
+		o = map[string]any{"kind": kind}
+		maps.Copy(o, l.objects[l.first[kind]])
+		o[cmp.Or(map[string]string{"node": "hostname", "port": "vmName", "floating-ip": "id"}[kind], "name")] = name
+		l.objects[id] = o
+	}
+	var changes map[string]any
+	l.must(yaml.Unmarshal([]byte(patch), &changes))
+	maps.Copy(o, changes)
+	maps.DeleteFunc(o, func(_ string, value any) bool { return value == nil })
+	text, err := json.Marshal(o)
+	l.must(err)
+	return string(text)
+}
+
+// prepare applies all writes but the last, and returns that one's file.
+func (l exampleLab) prepare(example string) string {
+	writes := strings.Split(example, "; ")
+	for _, write := range writes[:len(writes)-1] {
+		l.output(l.admin, "", l.apply(l.file(write)))
+	}
+	return l.file(writes[len(writes)-1])
+}
+
+func (l exampleLab) output(c client.Client, mode DryRun, cmd command) string {
+	out, _, err := l.run(c, mode, cmd)
+	l.must(err)
+	return out
+}
+
+// observe adds the settings and observations that an example needs, and that no write can make.
+func (l exampleLab) observe(check string) {
+	db := l.db.Snapshot()
+	port := db.Port(model.MAC{2, 0, 0, 0, 0, 1})
+	router := db.Router("edge")
+	onW1 := &model.RouterStatus{Name: router.Name, Life: router.Created, Gateway: "w1"}
+	host := func(h model.Host) {
+		h.Hostname = "w1"
+		l.db.HostsObserved([]state.Observation{{Hostname: h.Hostname, Host: &h}})
+	}
+	switch check {
+	case "SecurityGroupsOff", "NeedsSecurityGroups":
+		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOff})
+	case "OpenPort":
+		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
+	case "DeclinedAddress":
+		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Declined: port.IP})
+	case "ClusterIngressInactive":
+		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Interface: "tap0"})
+	case diagnosis.MTUExceedsUnderlay:
+		host(model.Host{Agent: model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1500}}}})
+	case diagnosis.NoWayOut:
+		l.decide(onW1)
+		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})
+	case "GatewayDisconnected":
+		l.output(l.admin, "", l.apply(l.file("node/w1 {type: GATEWAY}")))
+		l.decide(onW1)
+		l.db.SwitchConnected(model.Switch{DPID: 1}, nil)
+		l.db.SwitchDisconnected(1, "closed")
+	case "SharedPortInUse":
+		l.decide(onW1)
+	case "HeldDown":
+		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeComplete})
+		l.decide(&model.HoldDown{Meta: model.Meta{Created: 1, Modified: 1}, Identifier: model.HoldDownSurvey})
+	}
+}
+
+// The recording has the texts, which REST's clients may depend on.
+func TestEachExampleGetsItsFindingFromAFileAndFromREST(t *testing.T) {
+	t.Parallel()
+	const path = "testdata/findings.txt"
+	recorded, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := make([]string, len(diagnosis.Checks))
+	if *update {
+		t.Cleanup(func() {
+			if err := os.WriteFile(path, []byte(strings.Join(lines, "")), 0o644); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	for i, check := range diagnosis.Checks {
+		t.Run(check.Name, func(t *testing.T) {
+			t.Parallel()
+			lines[i] = fmt.Sprintf("%s: %s\n", check.Name, tryExample(t, check))
+			if !*update && !strings.Contains(string(recorded), lines[i]) {
+				t.Errorf("%s lacks %s", path, lines[i])
+			}
+		})
+	}
+}
+
+// tryExample returns the finding of a check's example, and expects it on every path.
+func tryExample(t *testing.T, check *lint.Check) lint.Finding {
+	l := startExampleSite(t)
+	l.observe(check.Name)
+	file := l.prepare(check.Example)
+	outputs := map[string]string{"a dry run": l.output(l.admin, DryRunServer, l.apply(file))}
+	if slices.Contains(lint.Checks, check) {
+		outputs["the client's own checks"] = l.output(l.released, DryRunServer, l.apply(file))
+	}
+
+	m, err := ReadManifest([]string{"-"}, strings.NewReader(file), nil)
+	l.must(err)
+	changes, err := Session{Client: l.admin}.plan(t.Context(), m)
+	l.must(err)
+	request, err := changes[0].request()
+	l.must(err)
+	warnings, err := l.admin.Write(t.Context(), request.Method, request.Path, request.Body)
+	l.must(err)
+	outputs["REST"] = strings.Join(warnings, "\n")
+
+	found := lint.OpenRule(check.Field, "false")
+	if check.Run != nil {
+		db := l.db.Snapshot()
+		written := modelOf(changes[0].body)
+		stored := db.Get(written.Kind(), written.Key())
+		all := diagnosis.Findings(db, stored, lint.OnWrite)
+		i := slices.IndexFunc(all, func(f lint.Finding) bool { return f.Check == check && f.Field == check.Field })
+		if i < 0 {
+			t.Fatalf("no finding about %s in %q", check.Field, all)
+		}
+		found = all[i]
+		if check.Severity > lint.OnWrite {
+			outputs["the stored object"] = strings.Join(diagnosis.Standing(db, stored), "\n")
+		}
+	}
+	for source, output := range outputs {
+		if strings.Count(output, found.String()) != 1 || strings.Contains(output, "%!") {
+			t.Errorf("want %q once from %s, got\n%s", found, source, output)
+		}
+	}
+	expectOnlyPathsToNameFields(t, found)
+	return found
+}
+
+// expectOnlyPathsToNameFields fails if a team would read a name that only REST has.
+func expectOnlyPathsToNameFields(t *testing.T, f lint.Finding) {
+	words := f.Renamed(func(string) string { return "" }).String()
+	for _, body := range []any{api.Network{}, api.Router{}, api.FloatingIP{}, api.LoadBalancer{}, api.SecurityGroupRule{}} {
+		for _, field := range fields.Of(reflect.TypeOf(body)) {
+			isWord := field.Name == strings.ToLower(field.Name)
+			if len(field.Teams) > 0 && !isWord && strings.Contains(words, field.Name) {
+				t.Errorf("%s needs braces in %q", field.Name, f)
+			}
+		}
+	}
+}
