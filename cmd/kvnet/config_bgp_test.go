@@ -33,6 +33,7 @@ func TestABadBGPSettingIsRefusedWithItsFieldAndCause(t *testing.T) {
 		"{peers: [{" + valid + "}]}":      "asn is required",
 		"{asn: 1.5}":                      "asn must be a whole number",
 		"{asn: 4294967295}":               "asn 4294967295 is not from 1 to 4294967294",
+		"{asn: 64512.100}":                "write 4227858532",
 		"{asn: 23456}":                    "asn 23456 is reserved",
 		"{asn: 64512}":                    "peers has 0 entries, but needs 1 to 32",
 		"{asn: 64512, restartTime: 2h}":   `restartTime "2h" is not a duration from 1s to 4095s`,

@@ -168,19 +168,25 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 	if r.size += len(n.Text) + len(`{},`); r.size > maxObjectSize {
 		return document.Errorf(n.Line, "the object exceeds the limit of %d bytes", maxObjectSize)
 	}
+	rangeExample := ""
 	switch v.Type() {
 	case reflect.TypeFor[api.RouterExternals]():
 		n = externalList(n)
 	case reflect.TypeFor[api.IPPool](), reflect.TypeFor[api.FloatingPool]():
 		n = rangeObject(n, addressRange)
+		rangeExample = "192.0.2.10-192.0.2.20"
 	case reflect.TypeFor[api.MACRange]():
 		n = rangeObject(n, macRange)
+		rangeExample = "02:00:00:00:01:00-02:00:00:00:01:ff"
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		return r.value(n, v.Elem(), f, path)
 	case reflect.Struct:
+		if n.Kind != document.Object && rangeExample != "" {
+			return document.Errorf(n.Line, "%s needs one range, not %s: write FIRST-LAST with both in full and the lower first, such as %s", path, n, rangeExample)
+		}
 		if n.Kind != document.Object {
 			return document.Errorf(n.Line, "%s needs an object, not %s: write fields such as %s", path, n, fields.Of(v.Type())[0].Name)
 		}

@@ -72,7 +72,7 @@ func TestARefusalSaysWhatToWrite(t *testing.T) {
 		{physicalText + "blockedPrefixes: ['%s']", "10.0.0.0/8,192.168.0.0/16", "separate items"},
 		{physicalText + "dnses: ['%s']", "1.1.1.1, 8.8.8.8", "separate items"},
 		{physicalText + "dhcpOptions: {ntpServers: [%s]}", "0.pool.ntp.org", "does not resolve names"},
-		{physicalText + "floatingPool: %s", "198.18.0.5/24", "write fields such as start"},
+		{physicalText + "floatingPool: %s", "198.18.0.5/24", "write FIRST-LAST"},
 		{changed(portText, "auto", "%s"), "dhcp", "write auto"},
 		{ruleTemplate, "protocol: TCP, portRangeMin: 80-90", "write portRangeMin: 80 and portRangeMax: 90"},
 		{portText + "ipAddress6: '%s'", "[2001:db8:1::a]", "write 2001:db8:1::a without the brackets"},
@@ -149,6 +149,20 @@ func TestARuleWhoseOnlyPeerIsTurnedOffGetsAWarning(t *testing.T) {
 	} {
 		if _, warnings, err := planned(fmt.Sprintf(ruleTemplate, fields)); err != nil || strings.Contains(warnings, "admits every address") != want {
 			t.Errorf("%s: %q, %v", fields, warnings, err)
+		}
+	}
+}
+
+func TestARefusalShowsTheFormToWrite(t *testing.T) {
+	for field, want := range map[string]string{
+		"floatingPool: 198.18.0.10-20":          "FIRST-LAST",
+		"ipPool: 10.1.0.20-10.1.0.10":           "the lower first",
+		"grantedMacs: ['02:aa:00:00:00:00-ff']": "FIRST-LAST",
+		"ipv4Mode: External":                    "write dhcp: false",
+		"external: true":                        "a router's external",
+	} {
+		if _, _, err := planned("{kind: network, name: n, cidr: 10.1.0.0/24, " + field + "}"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %q", field, err, want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -100,7 +101,19 @@ func plain(name string, n *document.Node, t reflect.Type) (v any, err error) {
 		return fields, nil
 	}
 	shapes := map[reflect.Kind]string{reflect.String: "a single value", reflect.Bool: "true or false", reflect.Int64: "a whole number", reflect.Slice: "a list"}
-	return nil, document.Errorf(n.Line, "%s must be %s", model.Shown(name), cmp.Or(shapes[t.Kind()], "a mapping"))
+	return nil, document.Errorf(n.Line, "%s must be %s%s", model.Shown(name), cmp.Or(shapes[t.Kind()], "a mapping"), asdotHint(name, n.Text))
+}
+
+// asdotHint converts an AS number with a dot (RFC 5396). That form is refused, because tools that rewrite YAML
+// turn 64512.100 into 64512.1, which is another AS.
+func asdotHint(name, text string) string {
+	first, second, _ := strings.Cut(text, ".")
+	high, highErr := strconv.ParseUint(first, 10, 16)
+	low, lowErr := strconv.ParseUint(second, 10, 16)
+	if name != "asn" || highErr != nil || lowErr != nil {
+		return ""
+	}
+	return fmt.Sprintf(": for %s in asdot notation, write %d", text, high<<16|low)
 }
 
 // memberType returns the type of a map's values, or of a struct's field with a JSON name. It is nil for an unknown field.
