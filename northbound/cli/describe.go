@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -57,17 +58,14 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 		title = "Spec (from " + story.Origin + ")"
 	}
 	p.sentences(title, strings.Split(strings.TrimSpace(string(object)), "\n"))
-	var decided, waiting [][]string
+	var decided [][]string
 	for _, d := range story.Decided {
 		decided = append(decided, []string{d.Name + ":", d.Value})
-	}
-	for _, w := range story.Waiting {
-		waiting = append(waiting, []string{w.For, "(" + w.Owner + ")"})
 	}
 	p.section("Status", decided)
 	p.sentences("Problems", story.Problems)
 	p.sentences("Warnings", story.Warnings)
-	p.section("Waiting for", waiting)
+	p.section("Waiting for", waitingRows(story))
 	s.describeTraffic(ctx, &p, k, r.key)
 	rules, err := s.flowRows(ctx, story.Flows)
 	if err != nil {
@@ -78,6 +76,24 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 		p.section("Events", events.lines(Table, eventRows(story.Events)))
 	}
 	return s.print(p.String())
+}
+
+// waitingRows has one row for each thing that rules wait for, with the owners of those rules.
+func waitingRows(story api.Story) (rows [][]string) {
+	var awaited []string
+	owners := map[string][]string{}
+	for _, w := range story.Waiting {
+		awaited = append(awaited, w.For)
+		owners[w.For] = append(owners[w.For], w.Owner)
+	}
+	for _, what := range dedup.List(awaited) {
+		names := dedup.List(owners[what])
+		if more := len(names) - maxNamed; more > 0 {
+			names = append(names[:maxNamed], fmt.Sprintf("%d more", more))
+		}
+		rows = append(rows, []string{what, "(" + strings.Join(names, ", ") + ")"})
+	}
+	return rows
 }
 
 func (s Session) story(ctx context.Context, k *Kind, r row) (story api.Story, err error) {
