@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/fields"
 )
 
 // LiftedRestrictions warns of each field with the tag restricts that a stored object had and its next version lacks.
@@ -67,7 +68,7 @@ func lifted(path string, before, now reflect.Value) (out []string) {
 		case field.Tag.Get("restricts") == "true":
 			if has.IsZero() && !had.IsZero() && !reflect.Indirect(had).IsZero() {
 				out = append(out, fmt.Sprintf("%s was %s and is now removed, which lifts that restriction: %s",
-					joinPath(path, name), cutValue(fmt.Sprint(reflect.Indirect(had))), repeatIt))
+					joinPath(path, name), cutValue(fields.Show(had)), repeatIt))
 			}
 		case field.Type.Kind() == reflect.Pointer && field.Type.Elem().Kind() == reflect.Struct:
 			out = append(out, lifted(joinPath(path, name), had, has)...)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -156,6 +157,9 @@ func TestEachExampleGetsItsFindingFromAFileAndFromREST(t *testing.T) {
 		})
 	}
 	for i, check := range diagnosis.Checks {
+		if check.Example == "" && check.Run == nil { // only Kubernetes objects can have it
+			continue
+		}
 		t.Run(check.Name, func(t *testing.T) {
 			t.Parallel()
 			lines[i] = fmt.Sprintf("%s: %s\n", check.Name, tryExample(t, check))
@@ -200,6 +204,9 @@ func tryExample(t *testing.T, check *lint.Check) lint.Finding {
 		if check.Severity > lint.OnWrite {
 			outputs["the stored object"] = strings.Join(diagnosis.Standing(db, stored), "\n")
 		}
+		if check.Name != "ClientAddressHidden" { // it needs a shared VIP, which namespaces cannot have
+			l.expectNoForeignNames(stored)
+		}
 	}
 	for source, output := range outputs {
 		if strings.Count(output, found.String()) != 1 || strings.Contains(output, "%!") {
@@ -208,6 +215,30 @@ func tryExample(t *testing.T, check *lint.Check) lint.Finding {
 	}
 	expectOnlyPathsToNameFields(t, found)
 	return found
+}
+
+// expectNoForeignNames moves the other objects of the subject's kind to another namespace.
+func (l exampleLab) expectNoForeignNames(subject model.Object) {
+	fork := l.db.Snapshot().Fork()
+	var foreign []string
+	for o := range l.db.Snapshot().Objects(subject.Kind()) {
+		moved := reflect.New(reflect.TypeOf(o).Elem())
+		moved.Elem().Set(reflect.ValueOf(o).Elem())
+		origin := moved.Interface().(interface{ WrittenBy() *model.Origin }).WrittenBy()
+		origin.Namespace = "red"
+		if o.Key() != subject.Key() {
+			origin.Namespace = "blue"
+			foreign = append(foreign, model.RefOf(o).String(), "blue/")
+		}
+		l.must(fork.Apply(fork.Snapshot().Revision(), []state.Event{{Kind: o.Kind(), Key: o.Key(), Object: moved.Interface().(model.Object)}}))
+	}
+	db := fork.Snapshot()
+	said := fmt.Sprint(diagnosis.Standing(db, db.Get(subject.Kind(), subject.Key())))
+	for _, name := range foreign {
+		if strings.Contains(said, name) {
+			l.t.Errorf("%s of another namespace is named in %s", name, said)
+		}
+	}
 }
 
 // expectOnlyPathsToNameFields fails if a team would read a name that only REST has.
@@ -220,5 +251,69 @@ func expectOnlyPathsToNameFields(t *testing.T, f lint.Finding) {
 				t.Errorf("%s needs braces in %q", field.Name, f)
 			}
 		}
+	}
+}
+
+func TestAWriteNamesWhatItHarmsAndDrops(t *testing.T) {
+	t.Parallel()
+	const pool = "network/out {floatingPool: 198.18.0.0/28}; floating-ip/ssh {floatingIp: 198.18.0.5}; "
+	const second = "port/db {macAddress: '02:00:00:00:00:02', ipAddress: 10.1.0.11}; "
+	const http = "protocol: TCP, portRangeMin: 80, portRangeMax: 80"
+	for example, want := range map[string]string{
+		pool + "network/out {floatingPool: 198.18.1.0/28}":                          "this affects floating IP ssh: the floating IP gets no upstream route",
+		pool + "network/out {floatingPool: 198.18.1.0/28}; network/out {mtu: 1400}": "",
+		pool + "network/out {floatingPool: 198.18.0.0/27}":                          "",
+		pool + "network/out {floatingPool: null}":                                   "floatingPool was {start: 198.18.0.0, end: 198.18.0.15} and is now removed",
+		pool + "router/edge {enableSnat: false}":                                    "this affects floating IP ssh",
+		second + "network/app {cidr6: 'fd00::/64'}":                                 "etherType IPv6; likewise VM db",
+
+		"network/out {cidr: 198.51.100.0/24}":              "outside of its cidr 198.51.100.0/24: floating IP ssh (203.0.113.10), router edge (203.0.113.2)",
+		"port/web {vmName: www}":                           "this affects floating IP ssh: the floating IP has no effect until VM web",
+		"port/web {ipAddress: 10.1.0.11}":                  "no VM has 10.1.0.10 now, which is a member of these load balancers: shop",
+		"router/edge {external: null}":                     "their external network again: ssh",
+		"router/edge {internal: null}":                     "this affects floating IP ssh",
+		"security-group/web {rules: null}":                 "this affects load balancer shop: members' security groups allow no IPv4 client",
+		"node/w1 {phyIntfs: [{network: wan, intf: eth1}]}": "this affects network out: physicalNetwork: no node has lan",
+
+		"network/app {dnsDomain: null}":                                           "dnsDomain was internal and is now removed",
+		"network/app {dnsDomain: ''}":                                             "",
+		"network/db {segmentId: 101}; network/db {dnsDomain: null}":               "",
+		"network/app {clusterIngress: true}; network/app {clusterIngress: null}":  "clusterIngress was true and is now removed",
+		"network/app {clusterIngress: true}; network/app {clusterIngress: false}": "",
+
+		"network/out {grantedMacs: ['02:aa:00:00:00:01']}; network/out {grantedMacs: null}": "grantedMacs was [{start: 02:aa:00:00:00:01, end: 02:aa:00:00:00:01}]",
+
+		"loadbalancer/shop {rules: [{" + http + ", targetPort: 8080}]}; loadbalancer/shop {rules: [{" + http + "}]}": "rules[0].targetPort was 8080",
+	} {
+		t.Run(example, func(t *testing.T) {
+			t.Parallel()
+			l := startExampleSite(t)
+			file := l.prepare(example)
+			for _, mode := range []DryRun{DryRunServer, ""} {
+				got := l.output(l.admin, mode, l.apply(file))
+				if !strings.Contains(strings.ToLower(got), strings.ToLower(want)) || want == "" && strings.Contains(got, "Warning") {
+					t.Errorf("dry run %q: want %q, got\n%s", mode, want, got)
+				}
+			}
+		})
+	}
+}
+
+// BenchmarkPortsWithNames writes the ports of one network with a dnsDomain. Ten times as many should take ten times as long.
+func BenchmarkPortsWithNames(b *testing.B) {
+	for _, count := range []int{1000, 10000} {
+		b.Run(strconv.Itoa(count), func(b *testing.B) {
+			var file strings.Builder
+			file.WriteString("networks: [{name: n, cidr: 10.0.0.0/16, dnsDomain: internal}]\nsecurity-groups: [{name: g}]\nports:\n")
+			for i := range count {
+				fmt.Fprintf(&file, "- {vmName: vm%d, networkId: n, macAddress: '02:00:00:00:%02x:%02x', ipAddress: auto, securityGroups: [g]}\n", i, i/256, i%256)
+			}
+			l := startServer(b)
+			for b.Loop() {
+				if out, _, err := l.run(l.admin, DryRunServer, l.apply(file.String())); err != nil || strings.Contains(out, "Warning") {
+					b.Fatalf("%v\n%.500s", err, out)
+				}
+			}
+		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
@@ -155,7 +156,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfWrite(c, before, nil, obj)
+	s.warnOfWrite(c, diagnosis.Write{Before: before, New: obj})
 	c.Header("Location", location(c.Request, r.path, o.Key()))
 	return s.answerWrite(c, http.StatusCreated, obj)
 }
@@ -249,15 +250,10 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	warnAll(c, api.LiftedRestrictions(former, obj))
 	if takeover != "" {
 		warn(c, takeover)
 	}
-	if api.Unallocated(o) != nil {
-		s.warnOfWrite(c, before, former, obj)
-	} else {
-		s.warnOfWrite(c, before, former, o.Apply(nil))
-	}
+	s.warnOfWrite(c, diagnosis.Write{Before: before, Old: former, New: obj, Request: o})
 	return s.answerWrite(c, http.StatusOK, obj)
 }
 
@@ -279,7 +275,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfWrite(c, before, before.Get(r.kind, key), nil)
+	s.warnOfWrite(c, diagnosis.Write{Before: before, Old: before.Get(r.kind, key)})
 	empty(c, http.StatusNoContent)
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
@@ -38,9 +37,10 @@ func decodeWith[B any](c *gin.Context, read func([]byte, api.Options) (B, []stri
 
 func warnOf(c *gin.Context, findings lint.Findings) { warnAll(c, findings.Strings()) }
 
-// warnOfWrite adds the warnings about a write that is stored. old is nil for a creation, and next for a deletion.
-func (s *Server) warnOfWrite(c *gin.Context, before state.Snapshot, old, next model.Object) {
-	warnOf(c, diagnosis.Written(diagnosis.Write{Before: before, After: s.db.Snapshot(), Old: old, New: next}))
+// warnOfWrite adds the warnings about a write that has just been stored.
+func (s *Server) warnOfWrite(c *gin.Context, w diagnosis.Write) {
+	w.After = s.db.Snapshot()
+	warnOf(c, diagnosis.Written(w))
 }
 
 func warnAll(c *gin.Context, messages []string) {

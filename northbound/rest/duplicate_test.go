@@ -35,7 +35,7 @@ func TestTwoObjectsWithOneDNSNameAreBothNamed(t *testing.T) {
 		write{"PUT", "/loadbalancer/db", balancerBody("db", "10.0.0.4", `"10.0.0.14","10.0.0.11"`), "db.internal leads to VM db instead of the vip"},
 		write{"POST", "/loadbalancer", balancerBody("shop", "10.0.0.5", `"10.0.0.11"`), ""},
 		write{"POST", "/port", vmBody("shop", 15), "shop.internal now leads to this VM instead of load balancer shop"},
-		write{"PUT", "/network/n", tenantBody("n"), ""},
+		write{"PUT", "/network/n", tenantBody("n"), "dnsDomain was internal and is now removed"},
 		write{"POST", "/port", vmBody("shop.test", 16), ""},
 	)
 }

@@ -119,7 +119,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfWrite(c, before, nil, stored)
+	s.warnOfWrite(c, diagnosis.Write{Before: before, New: stored})
 	c.Header("Location", location(c.Request, networksPath, n.Key()))
 	empty(c, http.StatusCreated)
 	return nil
@@ -165,8 +165,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 		return storeFault(err)
 	}
 	s.settle(c, rev)
-	s.warnOfWrite(c, before, former, stored)
-	warnAll(c, api.LiftedRestrictions(former, stored))
+	s.warnOfWrite(c, diagnosis.Write{Before: before, Old: former, New: stored, Request: n})
 	empty(c, http.StatusOK)
 	return nil
 }
@@ -199,7 +198,7 @@ func (s *Server) deleteNetwork(c *gin.Context) error {
 	if n := db.Network(id); n != nil && s.managesBridges {
 		warnOf(c, diagnosis.KeptBridges(db, n))
 	}
-	s.warnOfWrite(c, db, &model.Network{ID: id}, nil)
+	s.warnOfWrite(c, diagnosis.Write{Before: db, Old: &model.Network{ID: id}})
 	empty(c, http.StatusNoContent)
 	return nil
 }

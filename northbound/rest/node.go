@@ -315,7 +315,7 @@ func (s *Server) deleteNode(c *gin.Context) error {
 	}
 	s.settle(c, rev)
 	if node != nil {
-		s.warnOfWrite(c, before, node, nil)
+		s.warnOfWrite(c, diagnosis.Write{Before: before, Old: node})
 		warnOf(c, diagnosis.DeletedWhileAbsent(before, node))
 	}
 	empty(c, http.StatusNoContent)

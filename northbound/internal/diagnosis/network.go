@@ -16,16 +16,27 @@ func isRouterAddress(db state.Snapshot, n *model.Network, ip netip.Addr) bool {
 	return ip.IsValid() && isGateway && handlers.GatewayAddress(db.View, n.ID).IsValid()
 }
 
-// routerAsServer warns of a habit from home routers, which also serve names, time and boot files.
-func routerAsServer(db state.Snapshot, n *model.Network) (out lint.Findings) {
-	resolves := "no names"
-	if hasLocalNames(n) {
-		resolves = "only local names"
-	}
+func routerAsDNSServer(db state.Snapshot, n *model.Network, resolves string) (out lint.Findings) {
 	for _, ip := range n.DNSes {
 		if isRouterAddress(db, n, ip) {
 			out.Add("the DNS server %s is the address of the network's router, which resolves %s: name a DNS server that the VMs can reach", ip, resolves)
 		}
+	}
+	return out
+}
+
+// onlyLocalNames is advice, because an isolated network may need no other names.
+func onlyLocalNames(db state.Snapshot, n *model.Network) lint.Findings {
+	if !hasLocalNames(n) {
+		return nil
+	}
+	return routerAsDNSServer(db, n, "only local names")
+}
+
+// routerAsServer warns of a habit from home routers, which also serve names, time and boot files.
+func routerAsServer(db state.Snapshot, n *model.Network) (out lint.Findings) {
+	if !hasLocalNames(n) {
+		out = routerAsDNSServer(db, n, "no names")
 	}
 	for _, ip := range n.DHCPOptions.NTPServers {
 		if isRouterAddress(db, n, ip) {

@@ -61,8 +61,13 @@ var stateChecks = lint.Table{
 		NotInKubernetes: lint.Refused,
 	},
 	{
-		Name: "RouterAsServer", Severity: lint.Advisory, Field: "dnses", Run: lint.For(routerAsServer),
+		Name: "RouterAsServer", Severity: lint.Degraded, Field: "dnses", Run: lint.For(routerAsServer),
 		Summary: "A DNS, time or boot server is the address of kvnet's router.",
+		Example: "network/app {dnses: [10.1.0.1], dnsDomain: ''}",
+	},
+	{
+		Name: "OnlyLocalNames", Severity: lint.Advisory, Field: "dnses", Run: lint.For(onlyLocalNames),
+		Summary: "A DNS server is the address of kvnet's router, where only the VMs' names resolve.",
 		Example: "network/app {dnses: [10.1.0.1]}",
 	},
 	{

@@ -2,10 +2,12 @@ package diagnosis
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/internal/reserved"
 )
@@ -15,17 +17,28 @@ type Write struct {
 	Before, After state.Snapshot
 	// Old is nil for a creation, and New for a deletion.
 	Old, New model.Object
+	// Request is the body of a replacement.
+	Request api.Object
+}
+
+// asWritten returns New without what it keeps of Old, such as a router's gateway.
+func (w Write) asWritten() model.Object {
+	if w.Request == nil || w.New.Kind() == model.KindNetwork || api.Unallocated(w.Request) != nil {
+		return w.New
+	}
+	return w.Request.Apply(nil)
 }
 
 // Written returns the warnings for a write: the object's findings, and what it does to others.
 func Written(w Write) lint.Findings {
-	out := orphaned(w)
+	out := append(orphaned(w), droppedFields(w)...)
 	if w.New != nil {
-		out = slices.Concat(out, Findings(w.After, w.New, lint.OnWrite).Bounded(), reservedFromVMs(w.After, w.New))
+		out = slices.Concat(out, Findings(w.After, w.asWritten(), lint.OnWrite).Bounded(), reservedFromVMs(w.After, w.New))
 	}
 	if n, ok := w.New.(*model.Network); ok {
-		out = append(out, leftOutside(w.After, n)...)
-		if old, ok := w.Old.(*model.Network); ok {
+		old, _ := w.Old.(*model.Network)
+		out = append(out, leftOutside(w.After, old, n)...)
+		if old != nil {
 			out = append(out, changedIPv6(w.After, old.Addressing6(), n)...)
 		}
 	}
@@ -41,8 +54,8 @@ func reservedFromVMs(db state.Snapshot, o model.Object) lint.Findings {
 	return listObjects("these VMs need other addresses, because kvnet responds for theirs: ", vms)
 }
 
-// leftOutside lists the objects of a network whose addresses are not in its prefix.
-func leftOutside(db state.Snapshot, n *model.Network) lint.Findings {
+// leftOutside lists the objects of a network whose addresses are not in its prefix. old may be nil.
+func leftOutside(db state.Snapshot, old, n *model.Network) lint.Findings {
 	prefix := n.Prefix()
 	if !prefix.IsValid() {
 		return nil
@@ -58,6 +71,18 @@ func leftOutside(db state.Snapshot, n *model.Network) lint.Findings {
 			outside = append(outside, mention(p, "VM %s (%s)", model.Shown(p.QualifiedVMName()), p.IP))
 		}
 	}
+	// An external address may be outside on purpose, so it counts only if this write has put it there.
+	addExternal := func(o model.Object, ip netip.Addr) {
+		if old != nil && old.Prefix().Contains(ip) && !offers(n, ip) {
+			outside = append(outside, mention(o, "%s (%s)", model.RefOf(o), ip))
+		}
+	}
+	for r := range db.RoutersByExternal(n.ID) {
+		addExternal(r, r.SNATIP())
+		for f := range db.FloatingIPsByRouter(r.Name) {
+			addExternal(f, f.FloatingIP)
+		}
+	}
 	return listObjects(fmt.Sprintf("still in the network, but outside of its cidr %s: ", prefix), outside)
 }
 
@@ -67,7 +92,7 @@ func WrittenNodes(before, db state.Snapshot, nodes []*model.Node) (out lint.Find
 	for _, n := range nodes {
 		out = append(out, Findings(db, n, lint.OnWrite)...)
 		if old := before.Node(n.Hostname); old != nil {
-			others = append(others, dependents(Write{before, db, old, n})...)
+			others = append(others, dependents(Write{Before: before, After: db, Old: old, New: n})...)
 		}
 	}
 	return append(out, harmed(before, db, others, out)...).Bounded()

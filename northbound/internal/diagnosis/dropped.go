@@ -1,0 +1,71 @@
+package diagnosis
+
+import (
+	"maps"
+	"slices"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/internal/lint"
+)
+
+// droppedFields warns of the fields that an object in use has lost, because the request did not have them. A client
+// that is older than a field drops it with every write. All clients know ONOS's fields.
+func droppedFields(w Write) (out lint.Findings) {
+	if w.Request == nil {
+		return nil
+	}
+	for _, text := range api.LiftedRestrictions(w.Old, w.New) {
+		out.Add("%s", text)
+	}
+	if n, ok := w.New.(*model.Network); ok && !isUsed(w.After, n) {
+		return out
+	}
+	old := bodyOf(w.Old)
+	lost := fields.Omitted(old, bodyOf(w.New)) // the server keeps some fields that a request omits
+	omitted := fields.Omitted(old, w.Request)
+	for _, path := range slices.Sorted(maps.Keys(lost)) {
+		if value, ok := omitted[path]; ok && !hasLiftWarning[path] && !changesNothing(w, path) {
+			out.Add("{%s} was %s and is now removed: a write replaces the whole object, so repeat the field to keep it", path, model.Shown(fields.Show(value)))
+		}
+	}
+	return out.Bounded()
+}
+
+// hasLiftWarning are the fields that api.LiftedRestrictions reports although they lack the tag restricts.
+var hasLiftWarning = map[string]bool{"bandwidth": true, "dhcp": true, "physicalNetwork": true}
+
+// changesNothing reports whether a dropped field of a network had its default value.
+func changesNothing(w Write, path string) bool {
+	old, ok := w.Old.(*model.Network)
+	if !ok {
+		return false
+	}
+	n := w.New.(*model.Network)
+	return path == "dedicatedBridge" && old.HasDedicatedBridge() == n.HasDedicatedBridge() ||
+		path == "ipv6Mode" && old.Addressing6() == n.Addressing6()
+}
+
+func isUsed(db state.Snapshot, n *model.Network) bool {
+	return exists(db.PortsByNetwork(n.ID)) || exists(db.RoutersByInternal(n.ID)) || exists(db.RoutersByExternal(n.ID))
+}
+
+func bodyOf(o model.Object) any {
+	switch x := o.(type) {
+	case *model.Network:
+		return api.NetworkOf(x)
+	case *model.Port:
+		return api.PortOf(x)
+	case *model.Router:
+		return api.RouterOf(x, "", model.MAC{})
+	case *model.FloatingIP:
+		return api.FloatingIPOf(x)
+	case *model.LoadBalancer:
+		return api.LoadBalancerOf(x)
+	case *model.SecurityGroup:
+		return api.SecurityGroupOf(x)
+	}
+	return nil
+}
