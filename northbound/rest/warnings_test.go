@@ -89,3 +89,17 @@ func TestValuesWithoutEffectAreNamed(t *testing.T) {
 		write{"POST", "/loadbalancer", with(lb, `"name":"c","sourceRanges":["0.0.0.0/32"]`), "write 0.0.0.0/0"},
 	)
 }
+
+func TestAnEmptyListIsNoDroppedField(t *testing.T) {
+	t.Parallel()
+	const router = `{"name":"r","mac":"02:00:00:00:01:01","internal":["n"]}`
+	routed := with(router, `"routes":[{"destination":"10.7.0.0/16","nexthop":"10.0.0.5"}]`)
+	newLab(t).expectWarnings(t,
+		write{"POST", "/network", tenantBody("n"), ""},
+		write{"POST", "/router", routed, ""},
+		write{"PUT", "/router/r", with(router, `"routes":[]`), ""},
+		write{"PUT", "/router/r", router, ""},
+		write{"PUT", "/router/r", routed, ""},
+		write{"PUT", "/router/r", router, "routes was [{destination: 10.7.0.0/16, nexthop: 10.0.0.5}] and is now removed"},
+	)
+}

@@ -50,7 +50,7 @@ func addOmitted(out map[string]reflect.Value, path string, before, next reflect.
 		for _, f := range Of(before.Type()) {
 			name := strings.TrimPrefix(path+"."+f.Name, ".")
 			switch had, has := before.Field(f.Index), next.Field(f.Index); {
-			case f.ReadOnly, f.Restricts && path == "", had.IsZero():
+			case f.ReadOnly, f.Restricts && path == "", had.IsZero(), had.Kind() == reflect.Slice && had.Len() == 0:
 			case f.Extension && has.IsZero():
 				out[name] = had
 			default:
