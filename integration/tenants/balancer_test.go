@@ -285,6 +285,7 @@ func balancedAccess(s *site, b *balancer) {
 	client, neighbour := s.addVM("client", b.clients, w1, 10, only("egress", b.vip, otherTCPPort)), s.addVM("other", b.clients, w2, 11)
 	stranger := s.addVM("other", b.clients, w1, 12)
 	b.withTargetPorts()
+	s.setMembers(b) // with the member, its creation would warn that the group closes the UDP ports
 	s.setMembers(b, member)
 	expectNone := func(from *host) {
 		s.t.Helper()
