@@ -85,8 +85,6 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 				r.doubt = emptyRestriction(member.Line, path)
 			case f.Restricts && value.Kind == document.List && len(value.Items) == 0:
 				r.warn("%s is an empty list, which restricts nothing", path)
-			case isRule && member.Name == "cluster" && isFalse(value) && admitsAllAddresses(n):
-				r.warn("%s is false, and the rule names no other peer, so it admits every address: remove the rule to admit nobody, or else this field", path)
 			}
 			if err := r.value(value, v.Field(f.Index), f, path); err != nil {
 				return err
@@ -137,12 +135,6 @@ func restrictsRule(rule *document.Node, name string) bool {
 	return true
 }
 
-// admitsAllAddresses reports whether a rule is for ingress, and has neither a prefix nor a group as its peer.
-func admitsAllAddresses(rule *document.Node) bool {
-	direction := rule.Get("direction")
-	return !direction.Absent() && strings.EqualFold(direction.Text, "ingress") && rule.Get("remoteIpPrefix").Absent() && rule.Get("remoteGroupId").Absent()
-}
-
 // noAddress is the meaning of a port without ipAddress.
 const noAddress = "the VM gets no address from kvnet and may use any free one"
 
@@ -176,19 +168,25 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 	if r.size += len(n.Text) + len(`{},`); r.size > maxObjectSize {
 		return document.Errorf(n.Line, "the object exceeds the limit of %d bytes", maxObjectSize)
 	}
+	rangeExample := ""
 	switch v.Type() {
 	case reflect.TypeFor[api.RouterExternals]():
 		n = externalList(n)
 	case reflect.TypeFor[api.IPPool](), reflect.TypeFor[api.FloatingPool]():
 		n = rangeObject(n, addressRange)
+		rangeExample = "192.0.2.10-192.0.2.20"
 	case reflect.TypeFor[api.MACRange]():
 		n = rangeObject(n, macRange)
+		rangeExample = "02:00:00:00:01:00-02:00:00:00:01:ff"
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		return r.value(n, v.Elem(), f, path)
 	case reflect.Struct:
+		if n.Kind != document.Object && rangeExample != "" {
+			return document.Errorf(n.Line, "%s needs one range, not %s: write FIRST-LAST with both in full and the lower first, such as %s", path, n, rangeExample)
+		}
 		if n.Kind != document.Object {
 			return document.Errorf(n.Line, "%s needs an object, not %s: write fields such as %s", path, n, fields.Of(v.Type())[0].Name)
 		}

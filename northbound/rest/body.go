@@ -9,6 +9,8 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 )
 
 // decodeBody reads the body of a request, and adds a Warning header for each part that it ignores or changes.
@@ -33,11 +35,12 @@ func decodeWith[B any](c *gin.Context, read func([]byte, api.Options) (B, []stri
 	return body, err
 }
 
-// warnOf adds a Warning header for each problem.
-func warnOf(c *gin.Context, problems []*model.Problem) {
-	for _, p := range problems {
-		warn(c, p.Message)
-	}
+func warnOf(c *gin.Context, findings lint.Findings) { warnAll(c, findings.Strings()) }
+
+// warnOfWrite adds the warnings about a write that has just been stored.
+func (s *Server) warnOfWrite(c *gin.Context, w diagnosis.Write) {
+	w.After = s.db.Snapshot()
+	warnOf(c, diagnosis.Written(w))
 }
 
 func warnAll(c *gin.Context, messages []string) {

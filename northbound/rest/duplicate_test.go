@@ -25,7 +25,7 @@ const emptyGroup = `{"id":"g","name":"g"}`
 func TestTwoObjectsWithOneDNSNameAreBothNamed(t *testing.T) {
 	t.Parallel()
 	newLab(t).expectWarnings(t,
-		write{"POST", "/security-group", emptyGroup, ""},
+		write{"POST", "/security-group", with(emptyGroup, `"rules":[{"id":"r","securityGroupId":"g","direction":"ingress"}]`), ""},
 		write{"POST", "/network", with(tenantBody("n"), `"dnsDomain":"internal"`), ""},
 		write{"POST", "/port", vmBody("web.prod", 11), ""},
 		write{"POST", "/port", vmBody("web.prod", 12), ""},
@@ -35,7 +35,7 @@ func TestTwoObjectsWithOneDNSNameAreBothNamed(t *testing.T) {
 		write{"PUT", "/loadbalancer/db", balancerBody("db", "10.0.0.4", `"10.0.0.14","10.0.0.11"`), "db.internal leads to VM db instead of the vip"},
 		write{"POST", "/loadbalancer", balancerBody("shop", "10.0.0.5", `"10.0.0.11"`), ""},
 		write{"POST", "/port", vmBody("shop", 15), "shop.internal now leads to this VM instead of load balancer shop"},
-		write{"PUT", "/network/n", tenantBody("n"), ""},
+		write{"PUT", "/network/n", tenantBody("n"), "dnsDomain was internal and is now removed"},
 		write{"POST", "/port", vmBody("shop.test", 16), ""},
 	)
 }
