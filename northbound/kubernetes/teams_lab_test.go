@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os"
 	"slices"
@@ -40,6 +41,7 @@ type teamLab struct {
 	session *session
 	changes *state.Subscription
 	version int
+	applied map[string]int
 	looks   int
 	errs    map[subject]error
 	// viewLooks and viewWrites count for the read-only kinds, and looks and writes for the others.
@@ -52,7 +54,7 @@ type teamLab struct {
 
 // newTeamLab returns a cluster with the example's ProviderNetwork and the namespaces blue and red.
 func newTeamLab(t testing.TB) *teamLab {
-	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}, annotations: map[string]string{}}
+	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}, annotations: map[string]string{}, applied: map[string]int{}}
 	l.client = definitionClient{lab: l}
 	l.session = l.newSession()
 	l.changes, _ = l.db.Subscribe()
@@ -126,7 +128,11 @@ func (l *teamLab) set(o *object) {
 	old := l.objects[o.kind].at(o.path())
 	l.version++
 	o.ResourceVersion, o.Generation = fmt.Sprint(l.version), int64(l.version)
-	o.UID, o.CreationTimestamp = types.UID(fmt.Sprint("uid-", l.version)), metav1.NewTime(l.clock.Add(time.Duration(l.version)*time.Second))
+	// Segments and MACs follow from UIDs, so those must not depend on how often kvnet has written.
+	name := o.kind.originKind() + " " + o.path()
+	l.applied[name]++
+	o.UID = types.UID(fmt.Sprintf("uid-%08x-%d", crc32.ChecksumIEEE([]byte(name)), l.applied[name]))
+	o.CreationTimestamp = metav1.NewTime(l.clock.Add(time.Duration(l.version) * time.Second))
 	if old != nil {
 		o.UID, o.CreationTimestamp = old.UID, old.CreationTimestamp
 	}

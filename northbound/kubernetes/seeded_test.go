@@ -1,0 +1,201 @@
+package kubernetes
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+var update = flag.Bool("update", false, "rewrite testdata/seeded.txt")
+
+// seededValues are what the variables of seededManifests stand for.
+var seededValues = map[string][]string{
+	"NET":    {"app", "db"},
+	"ANY":    {"app", "app", "db", "lan", "blue/app", "other", "blue/old"},
+	"NETS":   {"app", "db", "app, db"},
+	"ROUTER": {"edge", "edge", "second"},
+	"NAME":   {"web", "second"},
+	"VM":     {"web-1", "web-2", "db-1", "two"},
+	"APP":    {"web", "db"},
+	"TEAM":   {"blue", "red"},
+	"NODE":   {"w1", "w2", "gw1"},
+	"PORT":   {"80", "8080"},
+	"CIDR":   {"10.10.0.0/24", "10.20.0.0/24"},
+	"IP":     {"10.10.0.9", "10.10.0.10", "10.20.0.9", "192.168.7.9"},
+	"SELECT": {"{}", "{}", "{matchLabels: {team: blue}}"},
+	"PEER":   {"", "network: app", "securityGroup: web", "securityGroup: second", "cidr: 10.10.0.0/24", "cluster: true", "cluster: false", "cidr: 0.0.0.0/32"},
+	"OF_NETWORK": {"", "dnsDomain: corp", "namespaceSelector: {}", "cidr6: 'fd00:1::/64'", "defaultRoute: false", "clusterIngress: true", "mtu: 1450",
+		"namespaceSelector: {matchLabels: {team: red}}", "dnsServers: [127.0.0.53]", "ipv6Mode: typo"},
+	"OF_ROUTER": {"", "external: outside", "external: outside", "external: outside, routeExternal: true",
+		"external: outside, routes: [{destination: 10.99.0.0/24, nextHop: 10.10.0.9}]"},
+	"OF_SERVICE": {"", `kvnet.io/internal: "true"`, "kvnet.io/network: db", "kvnet.io/share-address: router", "kvnet.io/internal: typo"},
+	"OF_OUTSIDE": {"", "dnsServers: [192.0.2.53]", "floatingPool: {start: 198.18.0.1, end: 198.18.0.250}", "routedPrefixes: [10.0.0.0/8]"},
+	"OF_LAN":     {"", "ipv4Mode: External", "dnsDomain: lan", `grantedMacs: [{start: "52:54:00:00:00:00", end: "52:54:00:00:00:ff"}]`},
+	"OF_OLD":     {"", `,"sharedWith":["red"]`, `,"sharedWith":[]`, `,"grantedAddresses":["10.10.0.0/24"]`, ",typo"},
+	"ASKS": {`"ipAddress":"10.10.0.9"`, `"ipAddress":"10.10.0.1"`, `"allowedAddresses":["10.10.0.10"]`, `"allowedAddresses":["10.10.0.0/28"]`,
+		`"allowedMacs":["52:54:00:00:00:01"]`, `"bandwidth":{"egress":"1M"}`, `"ipAddress":7`},
+}
+
+// seededManifests returns objects of a namespace, whose number is $N, and objects of the cluster.
+func seededManifests() (namespaced, global []string) {
+	const asks = `labels: {app: $APP}, annotations: {interfaces: '[{"network":"app",$ASKS}]'}`
+	const twoInterfaces = `{domain: {devices: {interfaces: [{name: a}, {name: b}]}},
+		networks: [{name: default, pod: {}}, {name: a, multus: {networkName: app}}, {name: b, multus: {networkName: $ANY}}]}`
+	namespaced = []string{
+		teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, $OF_NETWORK}"),
+		teamYAML(team.KindNetwork, "db", "{cidr: $CIDR, $OF_NETWORK}"),
+		teamYAML(team.KindRouter, "$ROUTER", "{networks: [$NETS], $OF_ROUTER}"),
+		teamYAML(team.KindFloatingIP, "web-1", "{vm: $VM}"),
+		teamYAML(team.KindFloatingIP, "second", "{vm: $VM, externalAddress: 203.0.113.150}"),
+		teamYAML(team.KindFloatingIP, "second", "{network: $NET, address: $IP}"),
+		teamYAML(team.KindSecurityGroup, "$NAME", "{vmSelector: {matchLabels: {app: $APP}}, ingress: [{protocol: TCP, port: $PORT, $PEER}]}"),
+		serviceYAML("$NAME", "$OF_SERVICE", "selector: {app: $APP}, ports: [{port: $PORT}]"),
+		serviceYAML("$NAME", `kvnet.io/internal: "true"`, "selector: {app: $APP}, ports: [{port: $PORT}], loadBalancerIP: $IP"),
+		instanceYAML("web-1", "$ANY", "02:00:00:00:0$N:01", true, "labels: {app: $APP}"),
+		instanceYAML("web-2", "app", "02:00:00:00:0$N:02", true, asks),
+		instanceYAML("db-1", "$ANY", "02:00:00:00:01:03", false, "labels: {app: $APP}"),
+		instanceYAML("db-1", "blue/old", "02:00:00:00:0$N:03", true, `annotations: {securityGroups: '["o"]', interfaces: '[{"network":"old",$ASKS}]'}`),
+		"{kind: VirtualMachine, metadata: {name: two}, spec: {template: {metadata: {" + asks + "}, spec: " + twoInterfaces + "}}}",
+		"{kind: VirtualMachineInstance, metadata: {name: two, " + asks + "}, spec: " + twoInterfaces + ", status: {nodeName: $NODE, activePods: {pod$N: w1}}}",
+		`{kind: NetworkAttachmentDefinition, metadata: {name: other}, spec: {config: '{"type":"bridge"}'}}`,
+	}
+	global = []string{
+		teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, pool: {start: 203.0.113.100, end: 203.0.113.199},
+			external: true, namespaceSelector: $SELECT, $OF_OUTSIDE}`),
+		teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: $SELECT, $OF_LAN}"),
+		namespaceYAML("$TEAM", "{team: $TEAM}"),
+		definitionText("blue", "old", 10, "$OF_OLD", "kvnet"),
+		onosYAML("SecurityGroup", "id: o, name: o"),
+		onosYAML("VirtualRouter", `name: o, mac: "fe:00:00:00:00:01", internal: [old], routes: [{destination: 10.99.0.0/24, nexthop: $IP}]`),
+	}
+	return namespaced, global
+}
+
+// seededLab makes random changes to two teams, in a store of its own.
+type seededLab struct {
+	*restoreLab
+	random *rand.Rand
+}
+
+func newSeededLab(t *testing.T, seed uint64) *seededLab {
+	l := &seededLab{restoreLab: newRestoreLab(t), random: rand.New(rand.NewPCG(seed, 1))}
+	l.storeDecision(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+	l.apply("", file(t, "nodes.yaml"))
+	l.populate("blue", 1)
+	l.populate("red", 2)
+	l.converge()
+	return l
+}
+
+func (l *seededLab) pick(list []string) string { return list[l.random.IntN(len(list))] }
+
+// change makes one change, reconciles what that queues, and describes it.
+func (l *seededLab) change() string {
+	n := l.random.IntN(2)
+	namespace := []string{"blue", "red"}[n]
+	manifests, global := seededManifests()
+	switch x := l.random.IntN(30); {
+	case x == 0:
+		agent := model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1400 + 100*n}}}
+		l.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: agent}}})
+		l.drain()
+		return fmt.Sprint("an agent reports ", agent.MTUs)
+	case x < 7:
+		namespace = ""
+		manifests = global
+	}
+	text := os.Expand(l.pick(manifests), func(name string) string {
+		if name == "N" {
+			return fmt.Sprint(n + 1)
+		}
+		return l.pick(seededValues[name])
+	})
+	o := manifestIn(l.t, namespace, text)[0]
+	if l.random.IntN(7) == 0 && o.kind != namespaceKind {
+		l.delete(o.kind, o.path())
+		return "delete " + o.String()
+	}
+	l.apply(namespace, text)
+	return "apply " + o.String() + ": " + strings.Join(strings.Fields(text), " ")
+}
+
+// incidental matches what differs between runs, and the fields of a patch that remove something.
+var incidental = regexp.MustCompile(`"(lastTransitionTime|salt)":"[^"]*",?|"observedGeneration":\d+,?|"\w+":null,?`)
+
+// picture has a sorted line for each stored object, view, status and event.
+func (l *teamLab) picture() []string {
+	lines := map[string]bool{}
+	add := func(format string, args ...any) {
+		lines[incidental.ReplaceAllString(fmt.Sprintf(format, args...), "")] = true
+	}
+	for _, kind := range model.WantedKinds {
+		for o := range l.db.Snapshot().Objects(kind) {
+			add("stored %s %s: %s", kind, o.Key(), asJSON(l.t, o))
+		}
+	}
+	for _, k := range kinds {
+		for _, o := range l.objects[k].in("") {
+			if len(o.rawStatus) > 0 {
+				add("status %s: %s", o, o.rawStatus)
+			}
+			if k == networkDefinitions {
+				add("config %s: %s", o, o.plugin.text)
+			}
+			if !o.allocated.IsZero() {
+				raw, _ := json.Marshal(o.allocated)
+				add("record %s: %s", o, raw)
+			}
+			if o.complaint() != "" {
+				add("event %s: %s: %s", o, complaintReason(o), o.complaint())
+			}
+		}
+	}
+	for _, err := range l.errs {
+		for _, r := range refusals(err) {
+			add("event %s: %s: %s", r.object, refusalReason(r), sentence(r.err))
+		}
+	}
+	return slices.Sorted(maps.Keys(lines))
+}
+
+// difference returns the lines that only one of two pictures has.
+func difference(before, after []string) string {
+	var out strings.Builder
+	for _, line := range before {
+		if !slices.Contains(after, line) {
+			fmt.Fprintln(&out, "-", line)
+		}
+	}
+	for _, line := range after {
+		if !slices.Contains(before, line) {
+			fmt.Fprintln(&out, "+", line)
+		}
+	}
+	return out.String()
+}
+
+// The recording shows a reviewer what a change of the code does to users.
+func TestASeededClusterIsAsRecorded(t *testing.T) {
+	l := newSeededLab(t, 1)
+	for range 60 {
+		l.change()
+		l.converge()
+	}
+	if *update {
+		l.must(os.WriteFile("testdata/seeded.txt", []byte(strings.Join(l.picture(), "\n")+"\n"), 0o644))
+	}
+	if d := difference(strings.Split(strings.TrimSpace(file(t, "seeded.txt")), "\n"), l.picture()); d != "" {
+		t.Errorf("if this is intended, run the test with -update:\n%s", d)
+	}
+}
