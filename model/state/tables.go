@@ -431,8 +431,8 @@ func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByPeerMAC, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByHostName, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
-		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
+		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed, floatingIPByTarget),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByHostName, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),

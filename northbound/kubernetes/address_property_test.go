@@ -15,6 +15,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -84,7 +85,7 @@ func newAddressLab(t *testing.T, random *rand.Rand, seen map[string]bool) *addre
 		l.apply(namespace, teamYAML(team.KindNetwork, "app", "{cidr: 10.1.0.0/29}"),
 			teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}"))
 	}
-	l.store = engine.Store // which does not count writes, and is safe for concurrent use
+	l.writer.store = engine.Store // which does not count writes, and is safe for concurrent use
 	return l
 }
 
@@ -126,7 +127,7 @@ func (l *addressLab) changeKubernetes() {
 	o, action := manifestIn(l.t, namespace, text)[0], l.pick("apply", "apply", "apply", "recreate", "delete", "delete")
 	l.history = append(l.history, fmt.Sprint(action, " in ", namespace, ": ", text))
 	if action != "apply" {
-		l.unset(l.objects[o.kind].at(o.path()))
+		l.unset(l.latest().At(o.Kind, o.Path()))
 	}
 	if action != "delete" {
 		l.set(o)
@@ -214,10 +215,7 @@ func (l *addressLab) settleAtOnce(clients []func()) {
 	retried := int64(-1)
 	for range 200 {
 		db := l.synced()
-		_, changes := l.changes.Take()
-		for _, c := range changes {
-			l.session.stateChanged(c)
-		}
+		l.takeChanges()
 		idle := l.session.queue.Len()+len(clients) == 0
 		l.check(db, idle && retried == db.Revision())
 		switch {
@@ -248,7 +246,7 @@ func (l *addressLab) lookAtOnce(clients []func()) {
 	errs := make([]error, len(subjects))
 	for i, s := range subjects {
 		if s.kind != definitionKind {
-			all.Go(func() { errs[i] = l.look(l.t.Context(), s) })
+			all.Go(func() { errs[i] = l.reconcile(l.t.Context(), s) })
 		}
 	}
 	for _, client := range clients {
@@ -257,7 +255,7 @@ func (l *addressLab) lookAtOnce(clients []func()) {
 	all.Wait()
 	for i, s := range subjects {
 		if s.kind == definitionKind { // the lab's client of Kubernetes is for one goroutine
-			errs[i] = l.look(l.t.Context(), s)
+			errs[i] = l.reconcile(l.t.Context(), s)
 		}
 		if l.errs[s] = errs[i]; errs[i] != nil && strings.Contains(errs[i].Error(), "on the same physical network") {
 			l.seen["a refusal"] = true
@@ -333,7 +331,7 @@ func (l *addressLab) uses(db state.Snapshot) (out []addressUse) {
 func (l *addressLab) check(db state.Snapshot, settled bool) {
 	uses := l.uses(db)
 	for i, u := range uses {
-		origin := originOf(u.object).Kind
+		origin := source.OriginOf(u.object).Kind
 		if origin == "" {
 			origin = "REST"
 		}
@@ -357,8 +355,8 @@ func (l *addressLab) check(db state.Snapshot, settled bool) {
 
 // requests reports whether the VM of a port names its address.
 func (l *addressLab) requests(p *model.Port) bool {
-	o := l.vmOf(p)
-	return o != nil && nth(o.vm.addresses["app"], 0).ip != ""
+	o := l.latest().VMOf(p)
+	return o != nil && o.VM.Addresses.For("app", 0).IP != ""
 }
 
 // outlivedNetwork reports whether a port's definition was deleted and has returned.
@@ -369,7 +367,7 @@ func outlivedNetwork(db state.Snapshot, u addressUse) bool {
 // collideAsInONOS reports whether an ONOS-style floating IP names an address that an administrator has given to
 // something else than a port in the same network.
 func collideAsInONOS(u, v addressUse) bool {
-	byAdministrator := func(x addressUse) bool { return x.object.Kind() != model.KindPort && !isTeams(x.object) }
-	written := originOf(u.object).Kind != "" || originOf(v.object).Kind != ""
+	byAdministrator := func(x addressUse) bool { return x.object.Kind() != model.KindPort && !source.IsTeams(x.object) }
+	written := source.OriginOf(u.object).Kind != "" || source.OriginOf(v.object).Kind != ""
 	return u.network == v.network && written && byAdministrator(u) && byAdministrator(v)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -77,7 +78,7 @@ func TestNobodyGetsTheAddressOfAnotherNetworkOnTheWire(t *testing.T) {
 	l.refused(l.events(), `red/late: interface "net"`, "203.0.113.100 to 203.0.113.103, are taken")
 	l.apply("blue", teamYAML(team.KindFloatingIP, "grab", fmt.Sprintf("{vm: web-2, externalAddress: %s}", vm.IP)))
 	l.wantStatus(team.KindFloatingIP, "blue/grab", "AddressUnavailable", "it is the address of a VM"+elsewhere)
-	l.delete(instances, "red/vm")
+	l.delete(source.Instances, "red/vm")
 	wantEqual(t, "the request, after the release", l.db.Snapshot().FloatingIP("blue/grab").FloatingIP, vm.IP.String())
 }
 
@@ -116,8 +117,8 @@ func TestARecreatedNetworkRenumbersWhatWasAllocated(t *testing.T) {
 	l.apply("blue", vmYAML("fixed", "app", 9, asksFor("10.10.0.9")),
 		teamYAML(team.KindFloatingIP, "fixed", "{vm: db-1, externalAddress: 203.0.113.150}"))
 	db := l.port("blue", "db-1")
-	l.unset(l.objects[teamKinds[team.KindNetwork]].at("blue/app"))
-	l.unset(l.objects[teamKinds[team.KindProviderNetwork]].at("outside"))
+	l.unset(l.latest().At(source.TeamKinds[team.KindNetwork], "blue/app"))
+	l.unset(l.latest().At(source.TeamKinds[team.KindProviderNetwork], "outside"))
 	for _, o := range manifestIn(t, "", strings.ReplaceAll(example(t, "provider-network.yaml"), "203.0.113", "198.51.100")) {
 		l.set(o)
 	}
@@ -140,7 +141,7 @@ func TestARecreatedNetworkRenumbersWhatWasAllocated(t *testing.T) {
 	l.refused(l.events(), "ipAddress 10.10.0.9 is outside of network blue/app (10.99.0.0/24)")
 	l.wantStatus(team.KindFloatingIP, "blue/fixed", "AddressUnavailable", "outside the pool")
 
-	l.unset(l.objects[teamKinds[team.KindNetwork]].at("blue/app"))
+	l.unset(l.latest().At(source.TeamKinds[team.KindNetwork], "blue/app"))
 	l.apply("blue", teamYAML(team.KindNetwork, "app", fmt.Sprintf("{cidr: 10.99.0.0/24, gateway: %s}", vm)))
 	if got := l.port("blue", "web-1").IP; got == vm {
 		t.Errorf("the VM keeps %s, which is the gateway now", got)
@@ -169,7 +170,7 @@ func TestAReleasedAddressReconcilesOneWaitingObject(t *testing.T) {
 			l.apply("blue", teamYAML(team.KindFloatingIP, fmt.Sprint("f", j), "{vm: none}"))
 		}
 		before := l.looks
-		l.delete(instances, "red/vm")
+		l.delete(source.Instances, "red/vm")
 		looks[i] = l.looks - before
 		l.has(model.KindFloatingIP, "blue/f0", "blue/web-1", "blue/web:service")
 		l.close()

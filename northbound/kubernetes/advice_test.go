@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -19,8 +20,8 @@ func TestOnlyAVMThatDoesNotRunIsAwaited(t *testing.T) {
 		{g.machine(), true}, {g.instance("phase: Scheduling"), true}, {g.instance("phase: Running, nodeName: w1"), false}, {g.instance("phase: Succeeded"), true},
 	} {
 		l.apply("blue", step.manifest)
-		ports := l.portsOf(l.vmAt("blue/web"))
-		if len(ports) != 1 || l.awaitsVM(ports[0]) != step.awaited {
+		ports := l.latest().PortsOf(l.latest().VM("blue/web"))
+		if len(ports) != 1 || awaitsVM(l.latest(), ports[0]) != step.awaited {
 			t.Errorf("%s: %d ports, want one that is awaited: %t", step.manifest, len(ports), step.awaited)
 		}
 	}
@@ -30,7 +31,7 @@ func TestAVMWithTwoDefaultRoutesGetsOneEvent(t *testing.T) {
 	l := newTeamLab(t)
 	advised := func() (names []string) {
 		for _, e := range l.session.events.Queued() {
-			if e.Reason == reasonSeveralDefaultRoutes {
+			if e.Reason == source.SeveralDefaultRoutes {
 				names = append(names, e.Name)
 			}
 		}
@@ -39,7 +40,7 @@ func TestAVMWithTwoDefaultRoutesGetsOneEvent(t *testing.T) {
 	const machine = `{kind: VirtualMachine, metadata: {name: %s}, spec: {template: {metadata: {annotations: {%s}}, spec: {
   domain: {devices: {interfaces: [{name: a}, {name: b}]}}, networks: [{name: a, multus: {networkName: app}}, {name: b, multus: {networkName: db}}]}}}}`
 	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24, defaultRoute: false}"))
-	l.apply("blue", fmt.Sprintf(machine, "both", ""), fmt.Sprintf(machine, "aware", team.IgnoreAnnotation+": "+reasonSeveralDefaultRoutes),
+	l.apply("blue", fmt.Sprintf(machine, "both", ""), fmt.Sprintf(machine, "aware", team.IgnoreAnnotation+": "+source.SeveralDefaultRoutes),
 		guest{name: "single", network: "app", podNetwork: true}.machine())
 	wantEqual(t, "with one default route", advised(), "[]")
 	l.apply("blue", teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24}"))

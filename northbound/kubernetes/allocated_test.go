@@ -10,7 +10,9 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/vmport"
 )
 
 // stoppedYAML is a VirtualMachine without macAddress.
@@ -54,16 +56,20 @@ func (l *teamLab) wantIdentity(when, namespace, vm, want string) {
 func (l *teamLab) loseStore() {
 	l.writeStatuses()
 	emptyStore(l.t)
-	l.teams = newTeams(l.mirror)
-	if err := restore(l.t.Context(), l.mirror, store.Freshness{}); err != nil {
+	l.replaceSession(l.writer.store)
+	if err := l.restorer().restore(l.t.Context(), store.Freshness{}); err != nil {
 		l.t.Fatal(err)
 	}
 	l.restart()
 }
 
+func (l *teamLab) macOf(namespace, id string) (model.MAC, bool) {
+	return vmport.MACOf(l.latest(), l.ledger.At(l.latest()), namespace, id)
+}
+
 func TestThePluginIsToldTheMACThatThePortHasOrWillHave(t *testing.T) {
 	l := newTeamLab(t)
-	id := "pod-vm/" + hashedInterfaceName("net")
+	id := "pod-vm/" + source.HashedInterfaceName("net")
 	l.apply("blue", stoppedYAML("vm", "app"))
 	if _, known := l.macOf("blue", id); known {
 		t.Error("a pod that no instance lists has got a response")
@@ -80,7 +86,7 @@ func TestThePluginIsToldTheMACThatThePortHasOrWillHave(t *testing.T) {
 
 	const chosenByOldPlugin = "02:00:00:00:00:07"
 	l.apply("blue", startedYAML("vm", "app", "phase: Running, interfaces: [{name: net, mac: '"+chosenByOldPlugin+"'}]"))
-	l.delete(instances, "blue/vm")
+	l.delete(source.Instances, "blue/vm")
 	l.apply("blue", startedYAML("vm", "app", "phase: Scheduling"))
 	if mac, _ := l.macOf("blue", id); mac.String() != chosenByOldPlugin {
 		t.Errorf("a guest that has run with %s gets %s", chosenByOldPlugin, mac)
@@ -106,10 +112,10 @@ func TestAnAnnotationGrantsNothingAndDisplacesNobody(t *testing.T) {
 		if p := l.port("red", "vm"); p == nil || p.MAC == mac || p.IP.String() == ip {
 			t.Errorf("an annotation with %s and %s gives %s", mac, ip, l.identity("red", "vm"))
 		}
-		l.delete(machines, "red/vm")
+		l.delete(source.Machines, "red/vm")
 	}
 
-	l.delete(teamKinds[team.KindProviderNetwork], "office")
+	l.delete(source.TeamKinds[team.KindProviderNetwork], "office")
 	l.wantIdentity("without its network", "blue", "vm", "no port")
 	l.apply("red", example(t, "team.yaml"), forged(victim.MAC, victim.IP.String()), stoppedYAML("new", "office"),
 		instanceYAML("thief", "app", victim.MAC.String(), true, ""))
@@ -130,8 +136,8 @@ func TestAWaitingRequestDoesNotWinWhenItsNetworkReturns(t *testing.T) {
 			l.apply(rival, teamYAML(team.KindRouter, "edge", fmt.Sprintf("{networks: [], external: outside, externalAddress: %s}", external)),
 				instanceYAML("vm", "office", "02:00:00:00:00:09", true, addressAnnotation("office", l.port(holder, "vm").IP.String())))
 
-			l.delete(teamKinds[team.KindProviderNetwork], "office")
-			l.delete(teamKinds[team.KindProviderNetwork], "outside")
+			l.delete(source.TeamKinds[team.KindProviderNetwork], "office")
+			l.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
 			l.clock = time.Now().Add(time.Hour) // the networks stay new, however slow the test is
 			l.apply("", officeYAML(""), example(t, "provider-network.yaml"))
 			l.wantIdentity("its network is back", holder, "vm", before)
@@ -158,7 +164,7 @@ func TestARestoredVMGetsItsValuesAndACloneDoesNot(t *testing.T) {
 	l.apply("blue", example(t, "team.yaml"), stoppedYAML("vm", "app"))
 	before := l.identity("blue", "vm")
 	record := l.annotations["VirtualMachine blue/vm"]
-	l.delete(machines, "blue/vm")
+	l.delete(source.Machines, "blue/vm")
 	l.apply("blue", withRecord(stoppedYAML("clone", "app"), record))
 	if got := l.annotations["VirtualMachine blue/clone"]; !strings.Contains(got, `"name":"clone"`) || l.identity("blue", "clone") == before {
 		t.Errorf("the clone of %s has %s", record, got)
@@ -249,7 +255,7 @@ func TestExternalIPv4LeavesAddressesToGuests(t *testing.T) {
 	l.loseStore()
 	l.wantIdentity("an existing VM", "blue", "old", before)
 	l.wantIdentity("a request outside the pool", "blue", "pinned", "02:00:00:00:00:03 198.51.100.8")
-	shown := l.mirror.shownPort(l.vmAt("blue/imported"), "imported.net")
+	shown := l.latest().ShownPort(l.latest().VM("blue/imported"), "imported.net")
 	if !l.port("blue", "imported").Addressless() || !slices.Equal(shown.GuestAddresses, []netip.Addr{netip.MustParseAddr("198.51.100.7")}) {
 		t.Errorf("the imported VM has %+v", shown)
 	}

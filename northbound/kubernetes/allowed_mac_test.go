@@ -63,7 +63,7 @@ func TestBadAllowedMACsAreReportedAndLeftOut(t *testing.T) {
 		{tooMany + "]", "[" + firstNested + "]", ""},
 	} {
 		manifest := hypervisorYAML("app", 1, c.macs)
-		if got := manifestIn(t, "blue", manifest)[0].complaint(); !strings.Contains(got, c.complaint) {
+		if got := manifestIn(t, "blue", manifest)[0].Complaint(); !strings.Contains(got, c.complaint) {
 			t.Errorf("%s: complaint %q, want %q", c.macs, got, c.complaint)
 		}
 		l.apply("blue", manifest)
@@ -83,7 +83,7 @@ func TestAProviderNetworkGrantsRangesOfMACs(t *testing.T) {
 
 	offer(`grantedMacs: [{start: "52:54:00:00:00:00", end: "52:54:00:00:01:ff"}]`)
 	l.wantMACs("blue", "["+firstNested+" "+secondNested+"]", "<nil>")
-	available, _ := l.teams.translator().Available("blue", "lan", 0)
+	available, _ := l.latest().Translator().Available("blue", "lan", 0)
 	wantEqual(t, "what the team sees", available.GrantedMACs, "[{52:54:00:00:00:00 52:54:00:00:01:ff}]")
 
 	offer(`bandwidth: {ingress: 2T}, grantedMacs: [{start: "52:54:00:00:00:00", end: "52:54:00:00:00:ff"}]`) // an invalid spec revokes too

@@ -6,22 +6,23 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 const annotatedMAC = "02:00:00:00:00:01"
 
 // annotated is a VirtualMachine or an instance v with one interface in network default/n.
-func annotated(t *testing.T, k *kind, namespace, interfaces string) *object {
+func annotated(t *testing.T, k *source.Kind, namespace, interfaces string) *source.Object {
 	annotations := fmt.Sprintf(`annotations: {interfaces: '%s'}`, interfaces)
 	spec := `{domain: {devices: {interfaces: [{name: i, macAddress: "` + annotatedMAC + `"}]}}, networks: [{name: i, multus: {networkName: default/n}}]}`
-	if k == machines {
-		return one(t, fmt.Sprintf("kind: %s\nmetadata: {name: v, namespace: %s}\nspec: {template: {metadata: {%s}, spec: %s}}", k.name, namespace, annotations, spec))
+	if k == source.Machines {
+		return one(t, fmt.Sprintf("kind: %s\nmetadata: {name: v, namespace: %s}\nspec: {template: {metadata: {%s}, spec: %s}}", k.Name, namespace, annotations, spec))
 	}
-	return one(t, fmt.Sprintf("kind: %s\nmetadata: {name: v, namespace: %s, %s}\nspec: %s", k.name, namespace, annotations, spec))
+	return one(t, fmt.Sprintf("kind: %s\nmetadata: {name: v, namespace: %s, %s}\nspec: %s", k.Name, namespace, annotations, spec))
 }
 
-func allowing(t *testing.T, namespace, list string) *object {
-	return annotated(t, machines, namespace, `[{"network":"n","allowedAddresses":`+list+`}]`)
+func allowing(t *testing.T, namespace, list string) *source.Object {
+	return annotated(t, source.Machines, namespace, `[{"network":"n","allowedAddresses":`+list+`}]`)
 }
 
 func (c *cluster) wantAllowed(want string) {
@@ -36,7 +37,7 @@ func TestAVMInTheNamespaceOfItsNetworkGetsItsAllowedAddresses(t *testing.T) {
 	c := newCluster(t)
 	c.refused(c.apply(networkWith(t, ""), allowing(t, "default", `["10.0.0.100","10.77.0.0/24","10.0.0.100/32"]`)))
 	c.wantAllowed("[10.0.0.100/32 10.77.0.0/24]")
-	c.refused(c.apply(annotated(t, instances, "default", ""), allowing(t, "default", `["10.0.0.101"]`)))
+	c.refused(c.apply(annotated(t, source.Instances, "default", ""), allowing(t, "default", `["10.0.0.101"]`)))
 	c.wantAllowed("[10.0.0.101/32]") // also while it runs
 	c.refused(c.apply(allowing(t, "default", `[]`)))
 	c.wantAllowed("[]")
@@ -53,7 +54,7 @@ func TestABadAllowedAddressIsReportedAndLeftOut(t *testing.T) {
 		{`["fd00::1"]`, "[0].allowedAddresses: fd00::1/128 has no effect", "[fd00::1/128]"},
 	} {
 		vm := allowing(t, "default", x.list)
-		if got := vm.complaint(); !strings.Contains(got, "annotation interfaces: "+x.complaint) {
+		if got := vm.Complaint(); !strings.Contains(got, "annotation interfaces: "+x.complaint) {
 			t.Errorf("%s: complaint %q, want %q", x.list, got, x.complaint)
 		}
 		c.refused(c.apply(vm))
@@ -77,7 +78,7 @@ func TestAVMOfAnotherNamespaceGetsOnlyGrantedAddresses(t *testing.T) {
 	} {
 		c.apply(networkWith(t, `,"grantedAddresses":`+x.grant), vm)
 		c.wantAllowed(x.allowed)
-		events := refusals(c.look(t.Context(), subject{model.KindPort, "guest/v"}))
+		events := source.Findings(c.reconcile(t.Context(), subject{model.KindPort, "guest/v"}))
 		if len(events) != x.refused {
 			t.Errorf("grant %s: refusals %v, want %d", x.grant, events, x.refused)
 		}
@@ -93,30 +94,19 @@ func TestAnInvalidVMDoesNotKeepARevokedGrant(t *testing.T) {
 	for _, broken := range []string{`{`, `[{"network":"n","ipAddress":"x","allowedAddresses":["10.0.0.100"]}]`} {
 		c := newCluster(t)
 		c.refused(c.apply(networkWith(t, `,"grantedAddresses":["10.0.0.100"]`), allowing(t, "guest", `["10.0.0.100"]`)))
-		c.apply(annotated(t, machines, "guest", broken))
+		c.apply(annotated(t, source.Machines, "guest", broken))
 		c.wantAllowed("[10.0.0.100/32]")
 		c.apply(networkWith(t, ""))
 		c.wantAllowed("[]")
 	}
 }
 
-func TestAChangedGrantQueuesThePortsOfAllVMs(t *testing.T) {
-	none, some, invalid := networkWith(t, ""), networkWith(t, `,"grantedAddresses":["10.0.0.100"]`), networkWith(t, `,"grantedAddresses":7`)
-	for i, x := range []struct {
-		was, is *object
-		queued  bool
-	}{{none, some, true}, {some, none, true}, {invalid, none, true}, {some, some, false}} {
-		c := newCluster(t)
-		c.apply(allowing(t, "guest", `["10.0.0.100"]`))
-		s := c.newSession()
-		s.changed(x.was, x.is)
-		s.queue.ShutDown()
-		queued := false
-		for next, over := s.queue.Get(); !over; next, over = s.queue.Get() {
-			queued = queued || next == subject{model.KindPort, "guest/v"}
-		}
-		if queued != x.queued {
-			t.Errorf("case %d: queued %t, want %t", i, queued, x.queued)
-		}
+func TestAChangedGrantReachesThePortsOfOtherNamespaces(t *testing.T) {
+	l := newTeamLab(t)
+	l.set(allowing(t, "guest", `["10.0.0.100"]`))
+	for _, step := range [][2]string{{"[]", "[]"}, {`["10.0.0.100"]`, "[10.0.0.100/32]"}, {"7", "[10.0.0.100/32]"}, {"[]", "[]"}} {
+		l.set(networkWith(t, `,"grantedAddresses":`+step[0]))
+		l.drain()
+		l.wantAllowed(step[1])
 	}
 }

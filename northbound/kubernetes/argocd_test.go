@@ -10,6 +10,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 	"sigs.k8s.io/yaml"
 
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -67,7 +68,7 @@ func TestTheHealthScriptForArgoCD(t *testing.T) {
 		{team.KindRouter, "blue/early", "Progressing"},
 		{team.KindRouter, "blue/second", "Degraded"},
 	} {
-		generation := l.objects[teamKinds[c.kind]].at(c.path).Generation
+		generation := l.latest().At(source.TeamKinds[c.kind], c.path).Generation
 		status := l.status(c.kind, c.path)
 		if got := argoHealth(t, c.kind, generation, status); got != c.want {
 			t.Errorf("%s is %s, want %s: %s", c.path, got, c.want, status)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvnet/handlers"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -41,7 +42,7 @@ func TestAVMOverridesItsNetworksBandwidthAndKeepsItsOwnWhileTheAnnotationIsInval
 		`"10M"`:                    "[0].bandwidth is not an object",
 	} {
 		wantEqual(t, bad, l.askBandwidth("blue", "app", bad), own)
-		l.refused(strings.Join(l.objects[instances].at("blue/vm").misfits, "; "), want)
+		l.refused(strings.Join(l.latest().At(source.Instances, "blue/vm").Warnings, "; "), want)
 	}
 	wantEqual(t, "with broken JSON", l.askBandwidth("blue", "app", `{`), own)
 

@@ -4,13 +4,13 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // errNoServer says that nobody has told where Kubernetes is.
@@ -37,7 +37,7 @@ func clientConfig(kubeconfig string, c *model.APIConfig) (*rest.Config, error) {
 	}
 	config.QPS = -1 // there are a few watches, and a question before something is deleted
 	config.UserAgent = "kvnet"
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return observingTransport{next} })
+	config.Wrap(source.ObserveTransport)
 	return config, nil
 }
 

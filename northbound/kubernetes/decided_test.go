@@ -34,9 +34,9 @@ func TestAnObjectStaysKubernetesIfRESTChangesOnlyWhatKvnetDecides(t *testing.T) 
 
 	v := recorded(t, "vm.yaml")
 	without := *v[0]
-	vm := *v[0].vm
-	vm.addresses = nil
-	without.vm = &vm
+	vm := *v[0].VM
+	vm.Addresses = nil
+	without.VM = &vm
 	c.apply(&without)
 	port := func() *model.Port { return c.db.Snapshot().PortByKey("fa:16:3e:00:00:31") }
 	given, address := port(), "10.10.0.77"

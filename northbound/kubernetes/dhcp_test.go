@@ -9,6 +9,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -39,9 +40,9 @@ func TestOnlyNewNetworksGiveHostNamesByDefault(t *testing.T) {
 			t.Errorf("%s with {%s}: %+v", name, options, n)
 		}
 	}
-	l.serversBefore = func(int) []string { return []string{"s2"} }
+	l.inputs.ServersBefore = func(int) []string { return []string{"s2"} }
 	want("stored", "", false)
-	l.serversBefore = nil
+	l.inputs.ServersBefore = nil
 	l.restart()
 	want("stored", "domainName: a.test", false)
 	want("stored", "hostName: true", true)
@@ -65,7 +66,7 @@ func TestATeamSeesADeclinedAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.drain()
-		shown := string(l.objects[portViews].at("blue/" + portViewName(p.VMName, p.Origin.Part)).rawStatus)
+		shown := string(l.latest().At(source.PortViews, "blue/"+source.PortViewName(p.VMName, p.Origin.Part)).RawStatus)
 		if strings.Contains(shown, `"declinedAddresses":["`+p.IP.String()) != ip.IsValid() || strings.Contains(l.events(), "DHCPDECLINE") != ip.IsValid() {
 			t.Errorf("declined %s: the Port is %s, and the events are %s", ip, shown, l.events())
 		}

@@ -1,33 +1,24 @@
-// Package kubernetes watches Kubernetes and makes kvnet's objects from what it finds:
-// networks from NetworkAttachmentDefinitions, ports from virtual machines, nodes, and the
-// five kinds that ONOS has added to KubeVirt's. internal/team translates the kinds of kvnet.io and Services.
+// Package kubernetes makes kvnet's objects from those of Kubernetes, and writes statuses, events and views back.
 //
-// # What is wanted
+// Pure functions in its internal packages decide. This package queues them, and writes their results:
 //
-// One pure function for each kind says what an object of Kubernetes wants (network.go,
-// node.go, spec.go, port.go), or why it can't be had.
+//	subject                        decided by        written by
+//	the ports of a VM              internal/vmport   ports.go
+//	a kind of kvnet.io, a Service  internal/team     teams.go
+//	a Node, an ONOS-style object   internal/legacy   legacy.go
+//	a view, a definition           view_*.go         publisher.go
+//	kvnet.io/allocated             internal/claim    annotator.go
+//	a status                       status*.go        report.go
 //
-// # How it is brought about
+// Each decision reads one snapshot (internal/source). internal/follow records what it reads, and queues its subject
+// again when that changes. subject.go says only which subjects exist. It does not matter why one is reconciled, so a
+// new leader does what the old one did, and writes nothing where nothing differs.
 //
-// The leader has an informer for each kind, and a queue of what is to be looked at. The
-// mirror compares, for one object of kvnet's at a time, what is wanted with what is stored,
-// and writes the difference under its term. It is all the same why something is looked at:
-// because Kubernetes, a client of REST or the leader has changed. So a new leader does what
-// the old one did, and writes nothing where nothing differs.
+// A reconciliation returns its findings as an error. journal.go makes events of them, and the subject is retried.
 //
-// Kinds whose objects depend on each other are reconciled in teams.go. view.go writes the read-only kinds.
+// What kvnet has chosen outlives the store by statuses (restore.go, internal/record), a ProviderNetwork by
+// internal/reservation, and a backup of Kubernetes by an annotation (internal/claim).
 //
-// # What kvnet has chosen
-//
-// It outlives the store by statuses (restore.go, internal/record), a ProviderNetwork by internal/reservation,
-// and a backup by an annotation (allocated.go). mac.go makes guests keep their MACs.
-//
-// # Who owns what
-//
-// ONOS-style names are global. owner.go decides which object has a name, attach.go which VMs may use a
-// network, and identity.go what they may choose for their ports.
-//
-// Every object that is written names the one of Kubernetes that wants it, its origin. What
-// has another origin is left alone. Something is deleted only if the list of its kind has
-// arrived, the kind is still defined, and nobody wants it any more.
+// Every stored object names its origin, and what has another origin is left alone. Something is deleted only if the
+// list of its kind has arrived, the kind is still defined, and no object asks for it any more.
 package kubernetes

@@ -11,6 +11,7 @@ import (
 
 	"kvnet/internal/testenv"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -46,13 +47,13 @@ func TestANamespaceWhoseRequestsHangDelaysNoOther(t *testing.T) {
 		s.applyIn("red", teamYAML(team.KindSecurityGroup, fmt.Sprint("g", i), badSelector))
 	}
 	watching(t, s.kubeconfig())
-	for _, resource := range []string{"status", "events", networkDefinitions.resource.Resource} {
+	for _, resource := range []string{"status", "events", source.NetworkDefinitions.Resource.Resource} {
 		eventually(t, "red's write of "+resource, func() bool { _, ok := hung.Load(resource); return ok })
 	}
 	s.applyIn("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.0.0.0/24}"))
 	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "good", "{vmSelector: {}}"))
 	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "bad", badSelector))
-	s.untilReady(teamKinds[team.KindSecurityGroup], "blue:good", "True Ready vmSelector selects no VM of the namespace, so the group has no effect")
+	s.untilReady(source.TeamKinds[team.KindSecurityGroup], "blue:good", "True Ready vmSelector selects no VM of the namespace, so the group has no effect")
 	s.untilTold("bad", "label selector")
 	eventually(t, "blue's definition", func() bool {
 		s.mu.Lock()
@@ -65,10 +66,10 @@ func TestALongMessageIsTruncatedAndKeepsItsCause(t *testing.T) {
 	s := newAPIServer(t)
 	watching(t, s.kubeconfig())
 	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "long", `{vmSelector: {matchLabels: {? "`+strings.Repeat("ä", 20000)+`": x}}}`))
-	groups := teamKinds[team.KindSecurityGroup]
+	groups := source.TeamKinds[team.KindSecurityGroup]
 	eventually(t, "a status and an event", func() bool { return s.ready(groups, "blue:long") != "" && len(s.told("long")) > 0 })
 	for message, limit := range map[string]int{
-		strings.TrimPrefix(s.ready(groups, "blue:long"), "False Invalid "): maxMessage, s.told("long")[0]: kubeevent.MaxMessage,
+		strings.TrimPrefix(s.ready(groups, "blue:long"), "False Invalid "): source.MaxMessage, s.told("long")[0]: kubeevent.MaxMessage,
 	} {
 		if len(message) > limit || !strings.Contains(message, "label selector") || !strings.Contains(message, "name part must") {
 			t.Errorf("%d bytes, of at most %d: %.2000s", len(message), limit, message)

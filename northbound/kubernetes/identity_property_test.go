@@ -11,6 +11,7 @@ import (
 	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -27,7 +28,7 @@ func (l *teamLab) holdings() (out []holding) {
 	db := l.db.Snapshot()
 	for _, kind := range model.WantedKinds {
 		for o := range db.Objects(kind) {
-			add := func(value ...any) { out = append(out, holding{originOf(o), fmt.Sprint(value...)}) }
+			add := func(value ...any) { out = append(out, holding{source.OriginOf(o), fmt.Sprint(value...)}) }
 			if c := team.ClaimOf(o); c.HasValue() {
 				add(c)
 			}
@@ -42,7 +43,7 @@ func (l *teamLab) holdings() (out []holding) {
 					add("route to ", route.Destination)
 				}
 			case *model.Port:
-				if n := db.Network(o.NetworkID); !l.alive(o.Origin) || n == nil || !decide.Usable(n, o.IP) {
+				if n := db.Network(o.NetworkID); !l.latest().HasVM(o.Origin) || n == nil || !decide.Usable(n, o.IP) {
 					continue // it does not work, and is kept only while a request is refused
 				}
 				add(team.Claim{Network: o.NetworkID, Address: o.IP})
@@ -133,7 +134,7 @@ func (c *contest) drawRouter() string {
 // isRefused reports whether the holder of a value has asked for another one in vain.
 func (c *contest) isRefused(h holding) bool {
 	subjects := []subject{{model.KindPort, h.Path()}, {model.Kind(strings.TrimSuffix(h.Kind, "."+team.Group)), h.Path()}}
-	if team.SharesAddress(teamObject(c.objects[teamKinds[team.KindService]].uid(h.UID))) {
+	if team.SharesAddress(source.TeamObject(c.latest().ByUID(source.TeamKinds[team.KindService], h.UID))) {
 		subjects = append(subjects, subject{model.Kind(team.KindRouter), h.Namespace + "/edge"})
 	}
 	return slices.ContainsFunc(subjects, func(x subject) bool {
@@ -154,7 +155,7 @@ func (c *contest) change(text string) {
 	applies := !deletes || !isLeaf || c.random.IntN(3) > 0
 	c.t.Logf("%s: delete %t, apply %t: %s", o, deletes, applies, strings.Join(strings.Fields(text), " "))
 	if deletes {
-		c.delete(o.kind, o.path())
+		c.delete(o.Kind, o.Path())
 		c.converge()
 	}
 	if applies {
@@ -208,8 +209,8 @@ func (c *contest) disasters() map[string]func() []holding {
 		"deleted ProviderNetworks": func() []holding {
 			// A VM gets no new port while its request is refused.
 			want := slices.DeleteFunc(c.holdings(), func(h holding) bool { return h.Part != "" && c.isRefused(h) })
-			c.delete(teamKinds[team.KindProviderNetwork], "office")
-			c.delete(teamKinds[team.KindProviderNetwork], "outside")
+			c.delete(source.TeamKinds[team.KindProviderNetwork], "office")
+			c.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
 			drawOne(c, c.converge, c.changeLeader)()
 			c.applyProviders(contestFloatingPool)
 			c.converge()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -48,7 +49,7 @@ func TestANewVMGetsNoDefaultInTheDirectionsOfAnInvalidGroup(t *testing.T) {
 	l.populate("blue", 1)
 	wantEqual(t, "selected", l.port("blue", "web-1").SecurityGroups, "[blue/web]")
 	wantEqual(t, "not selected", l.port("blue", "db-1").SecurityGroups, "[blue/db:egress blue/db:ingress]")
-	l.delete(teamKinds[team.KindSecurityGroup], "blue/strict")
+	l.delete(source.TeamKinds[team.KindSecurityGroup], "blue/strict")
 	wantEqual(t, "without the group", l.port("blue", "web-1").SecurityGroups, "[blue/app:egress blue/web]")
 }
 
@@ -78,7 +79,7 @@ func TestInvalidObjectsKeepWhatIsStoredButFollowOtherObjects(t *testing.T) {
 
 	l.apply("blue", teamYAML(team.KindRouter, "younger", "{networks: [app]}"))
 	wantEqual(t, "networks of a younger router", l.db.Snapshot().Router("blue/younger").Internal, "[]")
-	l.delete(instances, "blue/web-2")
+	l.delete(source.Instances, "blue/web-2")
 	wantEqual(t, "members", l.db.Snapshot().LoadBalancer("blue/web").Members, fmt.Sprintf("[%s]", l.port("blue", "web-1").IP))
 	l.apply("", namespaceYAML("blue", "{}"))
 	l.has(model.KindFloatingIP)
@@ -104,7 +105,7 @@ func TestAPortFollowsAVMWithAnInvalidAnnotation(t *testing.T) {
 			if p.IP != ip || p.DeviceID != l.db.Snapshot().Node("w2").IntegrationBridge || slices.Contains(p.SecurityGroups, "blue/web") {
 				t.Errorf("port %+v", p)
 			}
-			if l.objects[instances].at("blue/web-1").complaint() == "" && !strings.Contains(l.events(), "ipAddress") {
+			if l.latest().At(source.Instances, "blue/web-1").Complaint() == "" && !strings.Contains(l.events(), "ipAddress") {
 				t.Error("no event")
 			}
 		})
@@ -151,18 +152,4 @@ func TestARefusedChangeOfAVMPreservesNeitherGroupsNorAccess(t *testing.T) {
 	wantEqual(t, "groups", l.port("red", "guest").SecurityGroups, "[blue/app:egress blue/app:ingress]")
 	l.apply("", namespaceYAML("red", "{}"))
 	l.wantPorts("guest", "")
-}
-
-func FuzzAnnotationsOfAVM(f *testing.F) {
-	for _, text := range []string{`["a",7]`, `[null,{"network":"n","ipAddress":"10.0.0.1","allowedAddresses":["10.0.0.0/8","x","::1"]}]`, `{`} {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		v := &vm{}
-		v.readAddresses(text)
-		v.readGroups(text)
-		if invalid := v.incomplete || v.groupsInvalid || len(v.invalid) > 0; invalid && len(v.ignored) == 0 || len(v.ignored) > maxReasons+1 {
-			t.Errorf("complaints %q", v.ignored)
-		}
-	})
 }

@@ -15,6 +15,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -116,7 +117,7 @@ func tenantLists() map[string]tenantList {
 			return annotatedVM("app", "interfaces: '["+allowedElement(n)+"]'")
 		}),
 		"VM allowedAddresses of all interfaces": {
-			limit: maxVMAllowedAddresses, refusal: entries("of all interfaces", maxVMAllowedAddresses), writes: 1,
+			limit: source.MaxAllowedAddresses, refusal: entries("of all interfaces", source.MaxAllowedAddresses), writes: 1,
 			manifest: func(n int) string {
 				n /= model.MaxAllowedAddresses
 				return wideVM(n, "interfaces: '["+repeat(n, func(int) string { return allowedElement(model.MaxAllowedAddresses) })+"]'")
@@ -131,7 +132,7 @@ func tenantLists() map[string]tenantList {
 		"VM securityGroups": list(model.KindPort, "securityGroups", model.MaxPortSecurityGroups,
 			of(definitionText("red", "old", 1, "", "kvnet")+"---\n"+annotatedVM("old", "securityGroups: 'LIST'"), named)),
 		"VM interfaces": {
-			limit: maxInterfaces, refusal: entries("interfaces", maxInterfaces), writes: 1,
+			limit: source.MaxInterfaces, refusal: entries("interfaces", source.MaxInterfaces), writes: 1,
 			manifest: func(n int) string { return wideVM(n, "") }, stored: func(db state.Snapshot) int { return db.Len(model.KindPort) },
 		},
 		"VM pods": saying("but the limit is 64; delete the finished pods", list(model.KindPort, "interfaceIds", model.MaxInterfaceIDs, func(n int) string {
@@ -198,17 +199,16 @@ func tenantLists() map[string]tenantList {
 // output returns the events of the last reconciliations, and the size of the largest status.
 func (l *teamLab) output() (events []kubeevent.Event, statusBytes int) {
 	for s, err := range l.errs {
-		l.session.say(s, err)
+		l.conclude(s, err)
 	}
 	events = l.session.events.Queued()
-	r := &reporter{session: l.session}
-	for _, k := range kinds {
-		for _, o := range l.objects[k].in("") {
-			if in := (statusInput{db: l.db.Snapshot(), refusal: r.refusalOf(state.View{}, o)}); k.reports {
-				if o.err != nil {
-					in.refusal = o.err.Error()
+	for _, k := range source.Kinds {
+		for _, o := range l.latest().All(k) {
+			if in := l.statusInput(o); k.Reports {
+				if o.Err != nil {
+					in.refusal = o.Err.Error()
 				}
-				patch, _ := r.statusPatch(o, in)
+				patch, _ := statusPatch(o, in)
 				raw, _ := json.Marshal(patch)
 				statusBytes = max(statusBytes, len(raw))
 			}
@@ -234,7 +234,7 @@ func TestEveryListWorksAtItsLimitAndIsRefusedAtTenTimesThat(t *testing.T) {
 				for _, e := range events {
 					perObject[e.UID]++
 					eventBytes += len(e.Text)
-					if perObject[e.UID] > maxReasons+1 || len(e.Text) > kubeevent.MaxMessage {
+					if perObject[e.UID] > source.MaxReasons+1 || len(e.Text) > kubeevent.MaxMessage {
 						t.Fatalf("event %d of %s has %d bytes", perObject[e.UID], e.Name, len(e.Text))
 					}
 				}
@@ -243,7 +243,7 @@ func TestEveryListWorksAtItsLimitAndIsRefusedAtTenTimesThat(t *testing.T) {
 				if stored > list.limit || n == list.limit && stored != n || refused != (n > list.limit) {
 					t.Errorf("%d are stored, and the refusal %q is in an event: %t\n%.2000s", stored, list.refusal, refused, l.events())
 				}
-				if writes > 4+list.writes*n || len(events) > kubeevent.MaxQueued || statusBytes > maxMessage+1024 {
+				if writes > 4+list.writes*n || len(events) > kubeevent.MaxQueued || statusBytes > source.MaxMessage+1024 {
 					t.Error("too much")
 				}
 				wantEqual(t, "writes of a new leader", l.restart(), "0")
@@ -275,10 +275,10 @@ func TestAPortAboveTheLimitKeepsWorkingAndDoesNotGrow(t *testing.T) {
 	l.apply("blue", vm(webLabel, n))
 	p := *l.port("blue", "web-1")
 	wantEqual(t, "new addresses", len(p.AllowedAddresses), "0")
-	p.AllowedAddresses = l.objects[instances].at("blue/web-1").vm.addresses["app"][0].allowed
+	p.AllowedAddresses = l.latest().At(source.Instances, "blue/web-1").VM.Addresses["app"][0].Allowed
 	l.storeAsEarlierRelease(&p)
 	wantEqual(t, "writes after an upgrade", l.restart(), "0")
-	l.refused(fmt.Sprint(l.errs[subjectOf(&p)]), "<nil>")
+	l.refused(fmt.Sprint(l.errs[subjectsOfStored(&p)[0]]), "<nil>")
 
 	l.apply("blue", onW2(vm("labels: {}", n+1)))
 	l.refused(l.events(), "allowedAddresses has 10001 entries, but the limit is 256")
@@ -315,7 +315,7 @@ func TestARuleTooManyDoesNotFreezeItsGroup(t *testing.T) {
 	l := newTeamLab(t)
 	l.apply("", onosYAML("SecurityGroup", "id: o, name: o"), documents(model.MaxSecurityGroupRules, ruleYAML))
 	l.apply("", ruleYAML(8888), ruleYAML(9999), strings.Replace(ruleYAML(1), "ingress", "egress", 1))
-	l.delete(securityGroupRules, "r0")
+	l.delete(source.SecurityGroupRules, "r0")
 	directions := map[string]string{}
 	for _, r := range l.db.Snapshot().SecurityGroup("o").Rules {
 		directions[r.ID] = r.Direction

@@ -7,16 +7,17 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // webWith is webIn with the MAC macOf(1) and a status.
-func webWith(t *testing.T, namespace, network, status string) *object {
+func webWith(t *testing.T, namespace, network, status string) *source.Object {
 	return one(t, webText(namespace, network, 1, "")+"status: {"+status+"}")
 }
 
 // withStatus returns the next version of an instance of webWith that is in the cluster.
-func withStatus(t *testing.T, o *object, status string) *object {
-	text := webText(o.Namespace, o.vm.interfaces[0].definition(), 1, "") + "status: {" + status + "}"
+func withStatus(t *testing.T, o *source.Object, status string) *source.Object {
+	text := webText(o.Namespace, o.VM.Interfaces[0].Definition(), 1, "") + "status: {" + status + "}"
 	return one(t, strings.Replace(text, "name: web,", fmt.Sprintf("name: web, uid: %q,", o.UID), 1))
 }
 
@@ -25,23 +26,23 @@ func TestAMigrationBetweenNamespacesHandsThePortOver(t *testing.T) {
 	for name, seen := range map[string]bool{"while a leader watches": true, "while none does": false} {
 		t.Run(name, func(t *testing.T) {
 			c := withNetworks(t)
-			source, receiver := webWith(t, "blue", "default/office", onW1), webWith(t, "green", "default/office", onW2)
-			c.refused(c.apply(machine(source), source))
+			sender, receiver := webWith(t, "blue", "default/office", onW1), webWith(t, "green", "default/office", onW2)
+			c.refused(c.apply(machine(sender), sender))
 			ip := c.db.Snapshot().PortByKey(macOf(1)).IP
 			c.refused(c.apply(receiver), `is in use by VM "blue/web"`)
 			state := func(more string) string {
 				return fmt.Sprintf(", migrationState: {targetNode: w2, targetState: {virtualMachineInstanceUID: %q}%s}", receiver.UID, more)
 			}
 			if seen {
-				c.refused(c.apply(withStatus(t, source, onW1+state(""))))
+				c.refused(c.apply(withStatus(t, sender, onW1+state(""))))
 				p := c.db.Snapshot().PortByKey(macOf(1))
-				if p.Origin.Namespace != "blue" || !slices.Contains(p.InterfaceIDs, "target/"+hashedInterfaceName("i")) {
+				if p.Origin.Namespace != "blue" || !slices.Contains(p.InterfaceIDs, "target/"+source.HashedInterfaceName("i")) {
 					t.Errorf("during the migration: %+v", p)
 				}
 				c.refused(c.apply(withStatus(t, receiver, onW2+state(", targetNodeDomainReadyTimestamp: now"))))
 				c.wantPorts("web", fmt.Sprintf("office %s %s w2", macOf(1), ip))
 			}
-			c.delete(source)
+			c.delete(sender)
 			c.apply(withStatus(t, receiver, "nodeName: w2, "+onW2+state(", completed: true")))
 			c.wantPorts("web", fmt.Sprintf("office %s %s w2", macOf(1), ip))
 			if p := c.db.Snapshot().PortByKey(macOf(1)); p.Origin.Namespace != "green" {
@@ -53,11 +54,11 @@ func TestAMigrationBetweenNamespacesHandsThePortOver(t *testing.T) {
 
 func TestAReceiverCannotClaimThePortOfAnotherTeam(t *testing.T) {
 	c := newCluster(t)
-	c.legacy = legacyNamespaces{"blue"}
-	source, receiver := webWith(t, "blue", "app", ""), webWith(t, "green", "blue/app", "")
-	c.apply(appIn(t, "blue", 1, `,"sharedWith":["*"]`), machine(source), source)
+	c.inputs.Legacy = source.LegacyNamespaces{"blue"}
+	sender, receiver := webWith(t, "blue", "app", ""), webWith(t, "green", "blue/app", "")
+	c.apply(appIn(t, "blue", 1, `,"sharedWith":["*"]`), machine(sender), sender)
 	c.apply(receiver)
-	c.delete(source)
+	c.delete(sender)
 	c.refused(c.apply(withStatus(t, receiver, fmt.Sprintf("migrationState: {completed: true, targetState: {virtualMachineInstanceUID: %q}}", receiver.UID))), "in use by a VM in another namespace")
 	if p := c.db.Snapshot().PortByKey(macOf(1)); p.Origin.Namespace != "blue" {
 		t.Errorf("port %+v", p)
@@ -78,17 +79,4 @@ func TestAChangedNetworkNameTakesEffectOnTheMigrationTarget(t *testing.T) {
 		t.Errorf("ports %s", got)
 	}
 	c.has(model.KindPort, macOf(1))
-}
-
-func TestAnInterfaceIsAlsoKnownByItsHashedName(t *testing.T) {
-	const text = `
-kind: VirtualMachineInstance
-metadata: {name: v, namespace: default}
-spec: {domain: {devices: {interfaces: [{name: tenant-a-net}]}}}
-status: {activePods: {p: w1}, interfaces: [{name: tenant-a-net, podInterfaceName: "%s"}]}`
-	for shown, want := range map[string]string{"": "p/pod4a775d7e964", "pod4a775d7e964": "p/pod4a775d7e964", "net1": "p/net1 p/pod4a775d7e964"} {
-		if got := strings.Join(one(t, fmt.Sprintf(text, shown)).vm.interfaces[0].ids, " "); got != want {
-			t.Errorf("podInterfaceName %q: ids %s, want %s", shown, got, want)
-		}
-	}
 }

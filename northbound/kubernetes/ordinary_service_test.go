@@ -10,6 +10,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -24,7 +25,7 @@ func withPodNetwork(meta string) string {
 
 func (l *teamLab) wantUnreachable(when, want string) {
 	l.t.Helper()
-	got := l.session.unreachableVMs(l.db.Snapshot().View, l.objects[teamKinds[team.KindService]].at("blue/plain"))
+	got := unreachableVMs(l.latest(), l.latest().At(source.TeamKinds[team.KindService], "blue/plain"))
 	if (got == "") != (want == "") || !strings.Contains(got, want) {
 		l.t.Errorf("%s: the event is %q, want %q", when, got, want)
 	}
@@ -65,8 +66,8 @@ func TestAnOrdinaryServiceSaysWhyItDoesNotReachItsVMs(t *testing.T) {
 	l.wantUnreachable("at first", "set clusterIngress: true")
 
 	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, clusterIngress: true}"))
-	if config := l.objects[networkDefinitions].at("blue/app").plugin; !config.ClusterIngress {
-		t.Errorf("the definition has %s", config.text)
+	if config := l.latest().At(source.NetworkDefinitions, "blue/app").Plugin; !config.ClusterIngress {
+		t.Errorf("the definition has %s", config.Text)
 	}
 	l.apply("blue", teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {}, ingress: [{}, {protocol: TCP, port: 80, cluster: true}]}"))
 	l.wantUnreachable("with other rules", "{protocol: TCP, port: 8080, cluster: true}")
@@ -116,8 +117,8 @@ func TestBadClusterFieldsAreInvalid(t *testing.T) {
 		{team.KindNetwork, "{cidr: 10.0.0.0/24, dnsDomain: a..b}", `dnsDomain "a..b" is not a domain name`},
 	} {
 		o := manifestIn(t, "blue", teamYAML(c.kind, "bad", c.spec))[0]
-		if o.err == nil || !strings.Contains(o.err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.spec, o.err, c.want)
+		if o.Err == nil || !strings.Contains(o.Err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", c.spec, o.Err, c.want)
 		}
 		l.set(o)
 		l.drain()
@@ -131,7 +132,7 @@ func TestTheDefaultLoadBalancerServesOnlyServicesOfVMs(t *testing.T) {
 	apply := func(selector string, byDefault bool) {
 		o := manifestIn(t, "blue", strings.Replace(ordinaryYAML("type: LoadBalancer, ports: [{port: 80}]"), "app: web", selector, 1))[0]
 		if byDefault {
-			o.serveByDefault()
+			o.ServeByDefault()
 		}
 		l.set(o)
 		l.drain()
@@ -148,13 +149,13 @@ func TestTheDefaultLoadBalancerServesOnlyServicesOfVMs(t *testing.T) {
 	l.apply("blue", instanceYAML("later", "app", macOf(9), true, "labels: {app: later}"))
 	wantEqual(t, "with a VM", served(), "true")
 	l.wantUnreachable("with a VM", "")
-	l.delete(instances, "blue/later")
+	l.delete(source.Instances, "blue/later")
 	wantEqual(t, "after the VM", served(), "true")
 
 	apply("app: web", false)
 	wantEqual(t, "after the setting", served(), "false")
-	o := l.objects[teamKinds[team.KindService]].at("blue/plain")
-	o.allocated.VIP.Address = netip.MustParseAddr("10.10.0.9")
-	o.rawStatus = json.RawMessage(`{"conditions":[{"type":"Ready"}],"loadBalancer":{"ingress":[{"ip":"203.0.113.100"}]}}`)
+	o := l.latest().At(source.TeamKinds[team.KindService], "blue/plain")
+	o.Allocated.VIP.Address = netip.MustParseAddr("10.10.0.9")
+	o.RawStatus = json.RawMessage(`{"conditions":[{"type":"Ready"}],"loadBalancer":{"ingress":[{"ip":"203.0.113.100"}]}}`)
 	wantEqual(t, "its status", l.status(team.KindService, "blue/plain"), `{"conditions":[],"loadBalancer":{"ingress":null}}`)
 }

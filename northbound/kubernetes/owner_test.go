@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // definitionText is a definition of the VXLAN network 10.SEGMENT.0.0/24, with more fields in its annotation.
@@ -29,12 +29,12 @@ spec: {config: '{"type":"%s","mtu":1450}'}
 }
 
 // appIn defines the network app in a namespace.
-func appIn(t *testing.T, namespace string, segment int, fields string) *object {
+func appIn(t *testing.T, namespace string, segment int, fields string) *source.Object {
 	return one(t, definitionText(namespace, "app", segment, fields, "kvnet"))
 }
 
 // plainCopy is a definition of app without the annotation.
-func plainCopy(t *testing.T, namespace string) *object {
+func plainCopy(t *testing.T, namespace string) *source.Object {
 	return one(t, `{kind: NetworkAttachmentDefinition, metadata: {name: app, namespace: `+namespace+`}, spec: {config: '{"type":"kvnet"}'}}`)
 }
 
@@ -49,7 +49,7 @@ spec: {domain: {devices: {interfaces: [{name: i, macAddress: "%s"}]}}, networks:
 `, namespace, annotations, macOf(n), network)
 }
 
-func webIn(t *testing.T, namespace, network string, n int, annotations string) *object {
+func webIn(t *testing.T, namespace, network string, n int, annotations string) *source.Object {
 	return one(t, webText(namespace, network, n, annotations))
 }
 
@@ -57,7 +57,7 @@ func askingFor(ip string) string {
 	return `interfaces: '[{"network":"app","ipAddress":"` + ip + `"}]'`
 }
 
-func securityGroupNamed(t *testing.T, id string) *object {
+func securityGroupNamed(t *testing.T, id string) *source.Object {
 	return one(t, fmt.Sprintf("kind: SecurityGroup\nmetadata: {name: %s}\nspec: {id: %[1]s, name: %[1]s}", id))
 }
 
@@ -122,7 +122,7 @@ func TestAPortThatAnEarlierReleaseLeftInAnotherNamespacesNetworkIsDeleted(t *tes
 	web := webIn(t, "blue", "app", 1, "")
 	c.apply(appIn(t, "green", 2, ""), web)
 	stray := &model.Port{VMName: "web", NetworkID: "app", MAC: model.MAC{2, 0, 0, 0, 0, 1}, IP: netip.MustParseAddr("10.1.0.11")}
-	stray.Origin = model.Origin{Kind: instances.name, UID: string(web.UID), Part: "i"}
+	stray.Origin = model.Origin{Kind: source.Instances.Name, UID: string(web.UID), Part: "i"}
 	c.byREST(stray)
 	c.refused(c.settle(), "blue/app does not exist")
 	c.has(model.KindPort)
@@ -132,9 +132,7 @@ func TestAVMDoesNotInheritThePortOfAnotherNamespacesVM(t *testing.T) {
 	c := newCluster(t)
 	first := webIn(t, "blue", "app", 1, askingFor("10.1.0.200"))
 	c.refused(c.apply(appIn(t, "blue", 1, ""), first))
-	if err := c.objects[instances].Delete(first); err != nil { // nothing is reconciled in between
-		t.Fatal(err)
-	}
+	c.inputs.Cache.Delete(first) // nothing is reconciled in between
 	c.refused(c.apply(webIn(t, "green", "blue/app", 2, "")))
 	if got := c.ports("web"); !strings.Contains(got, macOf(2)) || strings.Contains(got, "10.1.0.200") {
 		t.Errorf("ports %s", got)
@@ -143,7 +141,7 @@ func TestAVMDoesNotInheritThePortOfAnotherNamespacesVM(t *testing.T) {
 
 func TestCopiesOfADefinitionWorkWhereTheOriginalPermits(t *testing.T) {
 	const shared = `,"sharedWith":["green"]`
-	for name, duplicate := range map[string]*object{"plain": plainCopy(t, "green"), "annotated": appIn(t, "green", 1, "")} {
+	for name, duplicate := range map[string]*source.Object{"plain": plainCopy(t, "green"), "annotated": appIn(t, "green", 1, "")} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			original := appIn(t, "blue", 1, "")
@@ -165,19 +163,19 @@ func TestCopiesOfADefinitionWorkWhereTheOriginalPermits(t *testing.T) {
 
 func TestWhoMayUseANetworkOfAnotherNamespace(t *testing.T) {
 	for _, x := range []struct {
-		legacy legacyNamespaces
+		legacy source.LegacyNamespaces
 		fields string
 		port   bool
 	}{
 		{nil, "", true},
 		{nil, `,"sharedWith":["red"]`, false},
-		{legacyNamespaces{"blue"}, "", false},
-		{legacyNamespaces{"blue", "green"}, "", true},
-		{legacyNamespaces{"blue"}, `,"sharedWith":["green"]`, true},
-		{legacyNamespaces{"blue"}, `,"sharedWith":["*"]`, true},
+		{source.LegacyNamespaces{"blue"}, "", false},
+		{source.LegacyNamespaces{"blue", "green"}, "", true},
+		{source.LegacyNamespaces{"blue"}, `,"sharedWith":["green"]`, true},
+		{source.LegacyNamespaces{"blue"}, `,"sharedWith":["*"]`, true},
 	} {
 		c := newCluster(t)
-		c.legacy = x.legacy
+		c.inputs.Legacy = x.legacy
 		told := c.apply(appIn(t, "blue", 1, x.fields), webIn(t, "green", "blue/app", 1, ""))
 		if has := c.ports("web") != ""; has != x.port || has != (told == "") {
 			t.Errorf("%+v: ports %q, refused %q", x, c.ports("web"), told)
@@ -199,7 +197,7 @@ func TestLegacyNamespacesKeepWhatIsStoredAndAdmitNothingNew(t *testing.T) {
 	const member = `securityGroups: '["usual"]', `
 	c.refused(c.apply(securityGroupNamed(t, "usual"), appIn(t, "blue", 1, ""), webIn(t, "green", "blue/app", 1, member+askingFor("10.1.0.200"))))
 	c.asEarlierRelease()
-	c.legacy = legacyNamespaces{"kvnet"}
+	c.inputs.Legacy = source.LegacyNamespaces{"kvnet"}
 	c.refused(c.settle())
 	c.wantPorts("web", "app "+macOf(1)+" 10.1.0.200 nowhere")
 	if p := c.db.Snapshot().PortByKey(macOf(1)); !slices.Equal(p.SecurityGroups, []string{"usual"}) {
@@ -222,7 +220,7 @@ func TestLegacyNamespacesKeepWhatIsStoredAndAdmitNothingNew(t *testing.T) {
 
 func TestAGuestInANetworkCannotChooseWhatOthersDependOn(t *testing.T) {
 	c := newCluster(t)
-	c.legacy = legacyNamespaces{"blue"}
+	c.inputs.Legacy = source.LegacyNamespaces{"blue"}
 	c.refused(c.apply(securityGroupNamed(t, "open"), securityGroupNamed(t, "admins"), appIn(t, "blue", 1, `,"sharedWith":["*"],"grantedSecurityGroups":["open"]`),
 		webIn(t, "blue", "app", 1, `interfaces: '[{"network":"app","ipAddress":"10.1.0.11","allowedAddresses":["10.1.0.12"]}]'`)))
 	c.byREST(&model.Router{Name: "r", MAC: model.MAC{2, 0, 0, 0, 0, 9}, External: &model.External{IPText: "10.1.0.13", NetworkID: "app"}, Peer: &model.PeerRouter{IP: netip.MustParseAddr("10.1.0.14")}})
@@ -247,7 +245,7 @@ func TestAGuestInANetworkCannotChooseWhatOthersDependOn(t *testing.T) {
 
 func TestONOSStyleObjectsDoNotReachIntoTeams(t *testing.T) {
 	c := newCluster(t)
-	for _, k := range teamKinds {
+	for _, k := range source.TeamKinds {
 		c.unsynced(k) // or objects without a source would be deleted
 	}
 	team := func(kind string) model.Written {
@@ -291,7 +289,7 @@ func TestASegmentThatIsUsedTwiceIsReportedAndNotTakenAway(t *testing.T) {
 	if n := c.db.Snapshot().NetworkBySegment(2); n.ID != "mine" {
 		t.Errorf("segment 2 is that of %s", n.ID)
 	}
-	vlan := func(name string) *object {
+	vlan := func(name string) *source.Object {
 		return one(t, strings.Replace(definitionText("red", name, 9, "", "kvnet"), "VXLAN", "VLAN", 1))
 	}
 	c.apply(vlan("first"))
@@ -349,22 +347,22 @@ func TestDeletingWhatIsInUseShowsOnWhatDependsOnIt(t *testing.T) {
 		s.apply(file(t, name))
 	}
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), patience: time.Millisecond})
-	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for VM default/vm1 to run")
+	s.untilReady(source.FloatingIPs, "fip-vm1", "False Waiting waits for VM default/vm1 to run")
 	s.apply(file(t, "vmi/2-running.yaml"))
-	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for a gateway node to run router router-1")
+	s.untilReady(source.FloatingIPs, "fip-vm1", "False Waiting waits for a gateway node to run router router-1")
 	electGateway(t, "router-1")
-	s.untilReady(floatingIPs, "fip-vm1", "True Ready")
+	s.untilReady(source.FloatingIPs, "fip-vm1", "True Ready")
 
-	s.delete(securityGroups, "sg-web")
-	s.untilReady(floatingIPs, "fip-vm1", "False Waiting waits for security group sg-web of VM default/vm1")
+	s.delete(source.SecurityGroups, "sg-web")
+	s.untilReady(source.FloatingIPs, "fip-vm1", "False Waiting waits for security group sg-web of VM default/vm1")
 	s.untilTold("vm1", "security group sg-web does not exist")
 
-	s.delete(networkDefinitions, "tenant-a")
-	s.untilReady(routers, "router-1", "False Waiting waits for network tenant-a")
-	s.untilReady(loadBalancers, "web", "False Waiting waits for network tenant-a")
+	s.delete(source.NetworkDefinitions, "tenant-a")
+	s.untilReady(source.Routers, "router-1", "False Waiting waits for network tenant-a")
+	s.untilReady(source.LoadBalancers, "web", "False Waiting waits for network tenant-a")
 	s.untilTold("vm1", "default/tenant-a was deleted")
 
-	s.delete(routers, "router-1")
+	s.delete(source.Routers, "router-1")
 	s.untilTold("fip-vm1", "router router-1, whose VirtualRouter was deleted")
 }
 
@@ -386,14 +384,10 @@ func (s *overtaken) PutUnder(ctx context.Context, t store.Term, changes []store.
 func TestARequestedAddressThatIsTakenMeanwhileIsNotStored(t *testing.T) {
 	c := newCluster(t)
 	c.refused(c.apply(appIn(t, "blue", 1, "")))
-	c.store = &overtaken{c, func() {
+	c.writer.store = &overtaken{c, func() {
 		c.byREST(&model.Port{VMName: "quick", NetworkID: "app", MAC: model.MAC{2, 0, 0, 0, 0, 2}, IP: netip.MustParseAddr("10.1.0.11")})
 	}}
-	if err := c.objects[instances].Add(webIn(t, "blue", "app", 1, askingFor("10.1.0.11"))); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.look(t.Context(), subject{model.KindPort, "blue/web"}); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("error %v, want %v", err, store.ErrConflict)
-	}
+	c.inputs.Cache.Put(webIn(t, "blue", "app", 1, askingFor("10.1.0.11")))
+	c.refused(fmt.Sprint(c.reconcile(t.Context(), subject{model.KindPort, "blue/web"})), `10.1.0.11 is in use by VM "quick"`)
 	c.has(model.KindPort, macOf(2))
 }

@@ -6,20 +6,22 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 func TestOnlyAPlainPodWithoutAPortGetsAnEvent(t *testing.T) {
-	s := newCluster(t).newSession()
-	s.db = state.New()
+	s := openSession(t, Config{DB: state.New()}, source.NewCache(), nil, nil)
 	port := &model.Port{MAC: model.MAC{2, 0, 0, 0, 0, 1}, NetworkID: "app", InterfaceIDs: []string{"uid-2/net1"}}
-	if err := s.db.Replace(1, []model.Object{port}); err != nil {
+	if err := s.inputs.DB.Replace(1, []model.Object{port}); err != nil {
 		t.Fatal(err)
 	}
 	for n, pod := range []string{"blue/plain/net1", "blue/virt-launcher-web-1-abcde/net1", "red/with-a-port/net1", "", "red/net1"} {
 		i := &model.Interface{Hostname: "w1", Name: fmt.Sprint("kv", n), ID: fmt.Sprintf("uid-%d/net1", n), Plugin: true, Pod: pod}
-		for _, c := range []model.Change{{New: i}, {Old: i, New: i}, {Old: i}} {
-			c.Kind, c.Key = i.Kind(), i.Key()
-			s.stateChanged(c)
+		for _, version := range []model.Object{i, new(*i), nil} {
+			if err := s.inputs.DB.Apply(1, []state.Event{{Kind: i.Kind(), Key: i.Key(), Object: version}}); err != nil {
+				t.Fatal(err)
+			}
+			s.takeChanges()
 		}
 	}
 	var got []string

@@ -1,131 +1,86 @@
 package kubernetes
 
 import (
-	"errors"
 	"slices"
 	"strings"
-	"unicode"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/types"
 
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // This file warns of what goes wrong between pods, their network and kvnet's networks.
 
-const (
-	reasonAsymmetricRouting    = "AsymmetricRouting"
-	reasonSeveralDefaultRoutes = "SeveralDefaultRoutes"
-)
-
 // podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
 const podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
 	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/reference/teams.md, ` +
-	`and then give the VM's template the annotation ` + team.IgnoreAnnotation + `: ` + reasonAsymmetricRouting
-
-// ignorableWarnings are those about what kvnet cannot see.
-var ignorableWarnings = []string{reasonAsymmetricRouting, team.UncoveredInterface, reasonSeveralDefaultRoutes}
-
-func (v *vm) readIgnoredWarnings(text string) {
-	for _, name := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
-		if !slices.Contains(ignorableWarnings, name) {
-			v.ignore("annotation %s: %q is not one of %s", team.IgnoreAnnotation, model.Shown(name), strings.Join(ignorableWarnings, ", "))
-		} else if !v.ignores(name) {
-			v.ignoredWarnings = append(v.ignoredWarnings, name)
-		}
-	}
-}
-
-func (a *vmAnnotations) ignores(warning string) bool {
-	return slices.Contains(a.ignoredWarnings, warning)
-}
-
-// interfacesOutside names a VM's interfaces in the pod network, and those with a definition that is not inside.
-func (m *mirror) interfacesOutside(v *vm, inside func(definition *object) bool) (names []string) {
-	names = slices.Clone(v.podInterfaces)
-	for _, i := range v.interfaces {
-		if definition := m.objects[networkDefinitions].at(i.definition()); definition != nil && !inside(definition) {
-			names = append(names, i.name)
-		}
-	}
-	names = names[:min(len(names), model.MaxForeignInterfaces)]
-	for i, name := range names {
-		names[i] = model.Shown(name)
-	}
-	return names
-}
-
-// isKvnets reports whether a definition attaches to a network of kvnet, of either style.
-func isKvnets(definition *object) bool {
-	return definition.wanted != nil || definition.err != nil || definition.plugin.usesKvnetBridge()
-}
-
-var errMultusDefault = errors.New("multus.default is not supported, and the VM's pod cannot start: the plugin kvnet gives a pod no address. " +
-	"Remove the field; a VM needs no pod network")
-
-// checkMultusDefault refuses an interface that is to replace the pod network, if kvnet's plugin attaches it.
-func (m *mirror) checkMultusDefault(i vmInterface) error {
-	if !i.multusDefault {
-		return nil
-	}
-	if definition := m.objects[networkDefinitions].at(i.definition()); definition == nil || definition.plugin.Type != pluginKvnet {
-		return nil
-	}
-	return errMultusDefault
-}
+	`and then give the VM's template the annotation ` + team.IgnoreAnnotation + `: ` + source.AsymmetricRouting
 
 // warnPlainPod writes an event for a pod whose new interface has no port. A VM's pod gets none: its port may come later.
-func (s *session) warnPlainPod(i *model.Interface) {
+func warnPlainPod(db state.View, events *kubeevent.Writer, i *model.Interface) {
 	path := strings.Split(i.Pod, "/")
-	if len(path) != 3 || strings.HasPrefix(path[1], "virt-launcher-") || len(slices.Collect(s.db.Snapshot().PortsByInterface(i.ID))) > 0 {
+	if len(path) != 3 || strings.HasPrefix(path[1], "virt-launcher-") || len(slices.Collect(db.PortsByInterface(i.ID))) > 0 {
 		return
 	}
 	uid, name, _ := strings.Cut(i.ID, "/")
-	s.events.Add(kubeevent.Event{Tenant: path[0], APIVersion: "v1", Kind: "Pod", Namespace: path[0], Name: path[1], UID: types.UID(uid),
+	events.Add(kubeevent.Event{Tenant: path[0], APIVersion: "v1", Kind: "Pod", Namespace: path[0], Name: path[1], UID: types.UID(uid),
 		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network"})
 }
 
-// adviseOfRoutes writes the events for a VM that may send by the wrong interface. They are no refusals, because kvnet cannot
-// see whether the guest's routes are right. o is the VM with a path, or nil.
-func (v *views) adviseOfRoutes(db state.View, path string, o *object, ports []*model.Port) error {
-	return errors.Join(
-		v.advise(advice{path, reasonAsymmetricRouting}, o, func() string {
-			if len(o.vm.podInterfaces) == 0 || !slices.ContainsFunc(ports, func(p *model.Port) bool { return hasRemoteClients(db, p) }) {
-				return ""
-			}
-			return podNetworkAdvice
-		}),
-		v.advise(advice{path, reasonSeveralDefaultRoutes}, o, func() string { return defaultRouteAdvice(db, ports) }))
+// routeAdvice returns the events for a VM, which may be nil, that may send by the wrong interface. They are no findings,
+// because kvnet cannot see whether the guest's routes are right.
+func routeAdvice(in source.Input, o *source.Object) (events []kubeevent.Event) {
+	if o == nil || o.VM == nil {
+		return nil
+	}
+	ports := in.PortsOf(o)
+	if len(o.VM.PodInterfaces) > 0 && !o.VM.Ignores(source.AsymmetricRouting) &&
+		slices.ContainsFunc(ports, func(p *model.Port) bool { return remoteClients.Of(in.DB.View, p.MAC) }) {
+		events = append(events, eventAbout(o, source.AsymmetricRouting, podNetworkAdvice))
+	}
+	if text := defaultRouteAdvice(in.DB.View, ports); text != "" && !o.VM.Ignores(source.SeveralDefaultRoutes) {
+		events = append(events, eventAbout(o, source.SeveralDefaultRoutes, text))
+	}
+	return events
 }
 
-// advice names an event that a VM gets once.
-type advice struct{ vmPath, reason string }
+// adviser gives each VM an event of one reason only once.
+type adviser struct {
+	events *kubeevent.Writer
 
-// advise writes an event, unless the VM has got it or ignores it, or text returns "".
-func (v *views) advise(a advice, o *object, text func() string) error {
-	v.mu.Lock()
-	advised := o != nil && v.advised[a] == o.UID
-	if !advised {
-		delete(v.advised, a)
+	mu    sync.Mutex
+	given map[string][]advice // by the path of the VM
+}
+
+type advice struct {
+	uid    types.UID
+	reason string
+}
+
+// advise writes the events that are new. vm is the VM with a path, or nil.
+func (a *adviser) advise(path string, vm *source.Object, events []kubeevent.Event) (pending error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	given := slices.DeleteFunc(a.given[path], func(x advice) bool { return vm == nil || x.uid != vm.UID })
+	for _, e := range events {
+		switch x := (advice{e.UID, e.Reason}); {
+		case slices.Contains(given, x):
+		case a.events.Add(e):
+			given = append(given, x)
+		default:
+			pending = errViewPending
+		}
 	}
-	v.mu.Unlock()
-	if advised || o == nil || o.vm == nil || o.vm.ignores(a.reason) {
-		return nil
+	delete(a.given, path)
+	if len(given) > 0 {
+		a.given[path] = given
 	}
-	message := text()
-	if message == "" {
-		return nil
-	}
-	if !v.events.Add(o.event(a.reason, message)) {
-		return errViewPending
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.advised[a] = o.UID
-	return nil
+	return pending
 }
 
 // defaultRouteAdvice names the interfaces of a VM that get a default route, if there are several. The pod network is
@@ -143,8 +98,14 @@ func defaultRouteAdvice(db state.View, ports []*model.Port) string {
 	slices.Sort(names)
 	return "the interfaces " + strings.Join(names, " and ") + " each get a default route, and the guest may use one that leads nowhere. " +
 		"Set defaultRoute: false in all of their networks but one. If the guest chooses its routes itself, " +
-		"give the VM's template the annotation " + team.IgnoreAnnotation + ": " + reasonSeveralDefaultRoutes
+		"give the VM's template the annotation " + team.IgnoreAnnotation + ": " + source.SeveralDefaultRoutes
 }
+
+// remoteClients is a fact, so that a Service's new member queues none of the others.
+var remoteClients = state.NewFact(func(db state.View, mac model.MAC) bool {
+	p := db.Port(mac)
+	return p != nil && hasRemoteClients(db, p)
+})
 
 // hasRemoteClients reports whether a floating IP or a load balancer forwards to a port from outside its subnet. The
 // guest routes the responses to such clients by its default route.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // withNetworks is a cluster that has the recorded networks and nodes.
@@ -78,9 +79,9 @@ func TestTheSecurityGroupsOfAVMMayAllGo(t *testing.T) {
 	v := recorded(t, "vm.yaml")
 	c.apply(v...)
 	without := *v[0]
-	vm := *v[0].vm
-	vm.groups = nil
-	without.vm = &vm
+	vm := *v[0].VM
+	vm.Groups = nil
+	without.VM = &vm
 	c.refused(c.apply(&without))
 	if p := c.db.Snapshot().PortByKey("fa:16:3e:00:00:31"); p.SecurityGroups != nil {
 		t.Errorf("security groups %v", p.SecurityGroups)
@@ -94,7 +95,7 @@ func TestAnInterfaceThatIsPluggedInHasAPortAsSoonAsItHasAMAC(t *testing.T) {
 	const first = "tenant-a fa:16:3e:00:00:31 10.10.0.31 w1"
 	c.wantPorts("vm1", first)
 	plugged := recorded(t, "vmi/hot-plugged.yaml")
-	plugged[0].vm.interfaces[1].mac = model.MAC{2, 0, 0, 0, 0, 7}
+	plugged[0].VM.Interfaces[1].MAC = model.MAC{2, 0, 0, 0, 0, 7}
 	c.refused(c.apply(plugged...))
 	if got := c.ports("vm1"); !strings.HasPrefix(got, "office 02:00:00:00:00:07 192.168.100.") || !strings.HasSuffix(got, first) {
 		t.Errorf("ports %s", got)
@@ -105,7 +106,7 @@ func TestAnInterfaceThatIsPluggedInHasAPortAsSoonAsItHasAMAC(t *testing.T) {
 
 // instance is a running VM without addresses and MACs of its own. Each interface is a network and
 // the MAC that KubeVirt has chosen.
-func instance(t *testing.T, namespace, name string, interfaces ...string) *object {
+func instance(t *testing.T, namespace, name string, interfaces ...string) *source.Object {
 	var devices, networks, status []string
 	for n, i := range interfaces {
 		network, mac, _ := strings.Cut(i, " ")
@@ -124,15 +125,15 @@ status: {nodeName: w1, interfaces: [%s]}
 }
 
 // machine is the VirtualMachine of an instance.
-func machine(i *object) *object {
+func machine(i *source.Object) *source.Object {
 	m := *i
-	stopped := *i.vm
-	stopped.interfaces = slices.Clone(stopped.interfaces)
-	for n := range stopped.interfaces {
-		stopped.interfaces[n].mac = model.MAC{}
+	stopped := *i.VM
+	stopped.Interfaces = slices.Clone(stopped.Interfaces)
+	for n := range stopped.Interfaces {
+		stopped.Interfaces[n].MAC = model.MAC{}
 	}
-	stopped.node = ""
-	m.kind, m.vm = machines, &stopped
+	stopped.Node = ""
+	m.Kind, m.VM = source.Machines, &stopped
 	return &m
 }
 
@@ -157,9 +158,7 @@ func TestAVMThatIsReplacedKeepsItsAddresses(t *testing.T) {
 	first := instance(t, "default", "v", "office 02:00:00:00:00:01")
 	c.refused(c.apply(first))
 	ip := c.db.Snapshot().PortByKey("02:00:00:00:00:01").IP
-	if err := c.objects[instances].Delete(first); err != nil { // nothing is looked at in between
-		t.Fatal(err)
-	}
+	c.inputs.Cache.Delete(first) // nothing is looked at in between
 	c.refused(c.apply(instance(t, "default", "v", "office 02:00:00:00:00:0a")))
 	c.wantPorts("v", fmt.Sprintf("office 02:00:00:00:00:0a %s w1", ip))
 }
@@ -169,11 +168,9 @@ func TestAMACMayGoFromOneInterfaceOfAVMToAnother(t *testing.T) {
 	i := instance(t, "default", "v", "office 02:00:00:00:00:01")
 	c.apply(i)
 	i = instance(t, "default", "v", "office 02:00:00:00:00:01")
-	i.vm.interfaces[0].name = "other"
-	if err := c.objects[instances].Update(i); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.look(t.Context(), subject{model.KindPort, "default/v"}); err != nil {
+	i.VM.Interfaces[0].Name = "other"
+	c.inputs.Cache.Put(i)
+	if err := c.reconcile(t.Context(), subject{model.KindPort, "default/v"}); err != nil {
 		t.Error(err)
 	}
 	c.has(model.KindPort, "02:00:00:00:00:01")
@@ -261,48 +258,8 @@ func TestAPortOfRESTStaysAsItIs(t *testing.T) {
 	c.wantPorts("v", "external 02:00:00:00:00:01 invalid IP nowhere")
 }
 
-func TestHowTheNetworkOfAnInterfaceIsFound(t *testing.T) {
-	v := one(t, `
-kind: VirtualMachine
-metadata: {name: v, namespace: here}
-spec:
-  template:
-    spec:
-      domain:
-        devices:
-          interfaces: [{name: default}, {name: cni0}, {name: a-net}, {name: b-net-net}, {name: c}, {name: pods}, {name: d}, {name: e}, {name: gone, state: absent}]
-      networks:
-      - {name: pods, pod: {}}
-      - {name: d, multus: {networkName: there/x}}
-      - {name: e, multus: {networkName: y}}
-`)
-	var got []string
-	for _, i := range v.vm.interfaces {
-		got = append(got, i.namespace+"/"+i.network)
-	}
-	if want := "here/a here/b-net here/c there/x here/y"; strings.Join(got, " ") != want {
-		t.Errorf("networks %v, want %s", got, want)
-	}
-}
-
-func TestAVMThatCannotBeReadIsRefusedWithFieldAndReason(t *testing.T) {
-	for text, want := range map[string]string{
-		`metadata: {annotations: {interfaces: '[{"network":"n"}]'}}`:                            "annotation interfaces: [0]: each element needs network and ipAddress",
-		`metadata: {annotations: {interfaces: '[{"network":"typo","ipAddress":"10.0.0.5"}]'}}`:  `network "typo" has no effect: the VM has no interface in it`,
-		`metadata: {annotations: {interfaces: '{"network":"n"}'}}`:                              "found object instead of a list",
-		`metadata: {annotations: {securityGroups: 'sg-1'}}`:                                     "annotation securityGroups: not the JSON",
-		`spec: {domain: {devices: {interfaces: [{name: a, macAddress: "02:00"}]}}}`:             `interface "a": macAddress "02:00" is not a MAC address`,
-		`spec: {domain: {devices: {interfaces: [{name: a, macAddress: "02-00-00-00-00-01"}]}}}`: "",
-	} {
-		o := one(t, "kind: VirtualMachine\nmetadata: {name: v, namespace: d}\nspec: {template: {"+text+"}}")
-		if got := o.complaint(); (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s:\nerror %v, want %q", text, got, want)
-		}
-	}
-}
-
 func TestAChangedAddressTakesEffectAtTheNextStart(t *testing.T) {
-	at := func(k *kind, ip string) *object {
+	at := func(k *source.Kind, ip string) *source.Object {
 		if ip == "" {
 			return annotated(t, k, "default", "")
 		}
@@ -311,27 +268,27 @@ func TestAChangedAddressTakesEffectAtTheNextStart(t *testing.T) {
 	const port = "n " + annotatedMAC + " %s nowhere"
 	for _, first := range []string{"10.0.0.50", ""} {
 		c := newCluster(t)
-		c.refused(c.apply(networkWith(t, ""), at(machines, first), at(instances, first)))
+		c.refused(c.apply(networkWith(t, ""), at(source.Machines, first), at(source.Instances, first)))
 		old := c.db.Snapshot().PortByKey(annotatedMAC).IP
-		c.refused(c.apply(at(machines, "10.0.0.51")), "ipAddress 10.0.0.51 takes effect at the VM's next start; the running instance keeps "+old.String())
+		c.refused(c.apply(at(source.Machines, "10.0.0.51")), "ipAddress 10.0.0.51 takes effect at the VM's next start; the running instance keeps "+old.String())
 		c.wantPorts("v", fmt.Sprintf(port, old))
-		c.refused(c.apply(at(instances, "10.0.0.51"))) // a restart whose stop the mirror did not see
+		c.refused(c.apply(at(source.Instances, "10.0.0.51"))) // a restart whose stop the mirror did not see
 		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.51"))
-		c.refused(c.apply(at(machines, "10.0.0.52")), "next start")
-		c.refused(c.delete(at(instances, "10.0.0.51")))
+		c.refused(c.apply(at(source.Machines, "10.0.0.52")), "next start")
+		c.refused(c.delete(at(source.Instances, "10.0.0.51")))
 		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.52"))
 		// An earlier release applied the change at once; the address must not change back.
-		c.refused(c.apply(at(instances, "10.0.0.51")))
+		c.refused(c.apply(at(source.Instances, "10.0.0.51")))
 		c.wantPorts("v", fmt.Sprintf(port, "10.0.0.52"))
 	}
 }
 
 func TestAChangeToAnotherVMsAddressIsReportedBeforeTheRestart(t *testing.T) {
-	at := func(k *kind, ip string) *object {
+	at := func(k *source.Kind, ip string) *source.Object {
 		return annotated(t, k, "default", `[{"network":"n","ipAddress":"`+ip+`"}]`)
 	}
 	c := newCluster(t)
 	other := one(t, instanceYAML("other", "n", nthMAC(7), true, `namespace: default, annotations: {interfaces: '[{"network":"n","ipAddress":"10.0.0.51"}]'}`))
-	c.refused(c.apply(networkWith(t, ""), at(machines, "10.0.0.50"), at(instances, "10.0.0.50"), other))
-	c.refused(c.apply(at(machines, "10.0.0.51")), "ipAddress 10.0.0.51 is in use by another VM")
+	c.refused(c.apply(networkWith(t, ""), at(source.Machines, "10.0.0.50"), at(source.Instances, "10.0.0.50"), other))
+	c.refused(c.apply(at(source.Machines, "10.0.0.51")), "ipAddress 10.0.0.51 is in use by another VM")
 }

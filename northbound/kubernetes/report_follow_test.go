@@ -17,21 +17,13 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
-
-// reporterOf returns a reporter whose rounds and queue the test serves.
-func reporterOf(t testing.TB, s *session) *reporter {
-	r := newReporter(s)
-	t.Cleanup(r.changes.Close)
-	t.Cleanup(r.statuses.ShutDown)
-	return r
-}
 
 // statusLab is a teamLab with a reporter. That reads a copy of the state, to which the test adds the leader's decisions.
 type statusLab struct {
 	*teamLab
-	reporter *reporter
 	decided  *state.DB
 	stored   *state.Subscription
 	problems []*model.Problem
@@ -41,11 +33,13 @@ type statusLab struct {
 func newStatusLab(t *testing.T) *statusLab {
 	l := &statusLab{teamLab: newTeamLab(t), shown: map[types.UID]string{}}
 	l.whole = true
-	l.session.patience, l.session.waits = time.Hour, func() []*model.Problem { return l.problems }
+	l.journal.patience = time.Hour
+	l.reporter.problems = func() []*model.Problem { return l.problems }
 	l.stored, _ = l.db.Subscribe()
 	t.Cleanup(l.stored.Close)
-	l.reporter, l.decided = reporterOf(t, l.session), l.db.Snapshot().Fork()
-	l.reporter.changes, _ = l.decided.Subscribe()
+	l.decided = l.db.Snapshot().Fork()
+	l.reporter.tracker.Close()
+	l.reporter.follow(&source.Inputs{Cache: l.inputs.Cache, DB: l.decided})
 	l.apply("", example(t, "provider-network.yaml")+"  routedPrefixes: [10.0.0.0/8]\n", file(t, "nodes.yaml"))
 	return l
 }
@@ -85,8 +79,9 @@ func (l *statusLab) round() (computed []string) {
 	r := l.reporter
 	for r.round(); r.statuses.Len() > 0; {
 		t, _ := r.statuses.Get()
-		if o, patch := r.evaluate(t); o != nil {
-			l.shown[o.UID], computed = patchText(patch), append(computed, o.String())
+		if e := r.evaluate(t); e.object != nil {
+			l.shown[e.object.UID] = patchText(e.patch)
+			computed = append(computed, e.object.String())
 		}
 		r.statuses.Done(t)
 	}
@@ -95,30 +90,33 @@ func (l *statusLab) round() (computed []string) {
 }
 
 func (l *statusLab) compareWithFullComputation(step string) {
-	in := statusInput{db: l.decided.Snapshot(), waits: map[model.Ref][]*model.Problem{}}
+	waits := waitsByObject{}
 	for _, p := range l.problems {
-		in.waits[p.Object] = append(in.waits[p.Object], p)
+		waits[p.Object] = append(waits[p.Object], p)
 	}
-	refusals, existing := map[types.UID]string{}, len(l.objects[nodes].List())
-	for _, f := range l.session.said {
+	refusals, existing := map[types.UID]string{}, len(l.latest().All(source.Nodes))
+	for _, f := range l.journal.said {
 		maps.Copy(refusals, f.refusals)
 	}
-	for _, k := range slices.DeleteFunc(slices.Clone(kinds), func(k *kind) bool { return !k.reports }) {
-		for _, o := range l.objects[k].in("") {
+	for _, k := range slices.DeleteFunc(slices.Clone(source.Kinds), func(k *source.Kind) bool { return !k.Reports }) {
+		for _, o := range l.latest().All(k) {
 			existing++
-			if in.refusal = refusals[o.UID]; o.err != nil {
-				in.refusal = o.complaint()
+			in := l.statusInput(o)
+			in.DB = l.decided.Snapshot()
+			in.waits = waits
+			if in.refusal = refusals[o.UID]; o.Err != nil {
+				in.refusal = o.Complaint()
 			}
-			if patch, _ := l.reporter.statusPatch(o, in); patchText(patch) != l.shown[o.UID] {
+			if patch, _ := statusPatch(o, in); patchText(patch) != l.shown[o.UID] {
 				l.t.Fatalf("after %s, %s has\n%s, want\n%s", step, o, l.shown[o.UID], patchText(patch))
 			}
 		}
 	}
-	wantEqual(l.t, "followed objects", l.reporter.follower.Len(), fmt.Sprint(existing))
+	wantEqual(l.t, "followed objects", l.reporter.tracker.Len(), fmt.Sprint(existing))
 }
 
 // statusVersions returns several versions of objects that depend on each other.
-func statusVersions(t *testing.T) []*object {
+func statusVersions(t *testing.T) []*source.Object {
 	all := manifest(t, strings.Join([]string{
 		file(t, "networks.yaml"), file(t, "vm.yaml"), file(t, "onos.yaml"), file(t, "nodes.yaml"),
 		"{kind: VirtualRouter, metadata: {name: router-1}, spec: {name: router-1}}",
@@ -145,12 +143,12 @@ func TestStatusesThatFollowChangesEqualAFullComputation(t *testing.T) {
 		action := pick("apply", "apply", "apply", "apply", "apply", "delete", "elect", "wait")
 		switch action {
 		case "apply":
-			if o.spec != nil {
-				o.spec = new(*o.spec)
+			if o.Spec != nil {
+				o.Spec = new(*o.Spec)
 			}
 			l.set(&o)
 		case "delete":
-			l.unset(l.objects[o.kind].at(o.path()))
+			l.unset(l.latest().At(o.Kind, o.Path()))
 		case "elect":
 			l.elect(router, pick("", "gw2"))
 		case "wait":
@@ -177,7 +175,7 @@ func TestARoutedRouterComputesNoStatusOfOtherTeams(t *testing.T) {
 		l.elect(namespace+"/edge", "")
 		wantEqual(t, "computed", l.round(), fmt.Sprintf("[Network %s/app ProviderNetwork outside Router %[1]s/edge]", namespace))
 		wantEqual(t, "computed when idle", l.round(), "[]")
-		l.refused(l.shown[l.objects[teamKinds[team.KindRouter]].at(namespace+"/edge").UID], `"reason":"Ready"`)
+		l.refused(l.shown[l.latest().At(source.TeamKinds[team.KindRouter], namespace+"/edge").UID], `"reason":"Ready"`)
 	}
 }
 
@@ -186,6 +184,6 @@ func TestAnObjectThatIsDeletedWhileInvalidLeavesNothingStored(t *testing.T) {
 	l.apply("", router1("a"))
 	l.apply("", "{kind: VirtualRouter, metadata: {name: a}, spec: {name: a}}")
 	wantEqual(t, "while invalid", l.db.Snapshot().Keys(model.KindRouter), "[a]")
-	l.delete(routers, "a")
+	l.delete(source.Routers, "a")
 	wantEqual(t, "afterwards", l.db.Snapshot().Keys(model.KindRouter), "[]")
 }

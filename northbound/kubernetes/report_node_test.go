@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -17,24 +16,20 @@ func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
 	} {
 		c := newCluster(t)
 		node := nodeWith(t, "metadata: {name: w1}")
-		if err := c.objects[nodes].Add(node); err != nil {
-			t.Fatal(err)
-		}
-		stored := node.wanted.Apply(nil).(*model.Node)
+		c.inputs.Cache.Put(node)
+		stored := node.Wanted.Apply(nil).(*model.Node)
 		stored.Created = 1
-		s := c.newSession()
-		s.patience, s.db = -time.Second, state.New()
-		if err := s.db.Replace(1, []model.Object{stored, &model.NodeStatus{Hostname: "w1", Life: 1, Reason: reason}}); err != nil {
+		s := openSession(t, Config{DB: state.New()}, c.inputs.Cache, nil, c)
+		if err := s.inputs.DB.Replace(1, []model.Object{stored, &model.NodeStatus{Hostname: "w1", Life: 1, Reason: reason}}); err != nil {
 			t.Fatal(err)
 		}
-		s.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{
+		s.inputs.DB.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{
 			Hostname: "w1", Agent: model.AgentReport{Version: "v1", Problems: []string{"old kernel", "closed port"}},
 		}}})
-		s.changed(nil, node)
-		r := reporterOf(t, s)
+		r := s.reporter
 		r.round()
 		for range 3 {
-			r.evaluate(r.tracked[node.UID])
+			r.update(t.Context(), statusKeyOf(node))
 		}
 		var got []string
 		for _, n := range s.events.Queued() {

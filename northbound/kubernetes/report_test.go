@@ -20,6 +20,8 @@ import (
 
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/queue"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/sourcetest"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -77,18 +79,13 @@ func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		client := &recordingClient{count: map[string]int{}}
-		s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: slog.New(slog.NewTextHandler(&log, nil))})
-		t.Cleanup(s.shutDown)
-		s.waits = Config{}.problems
+		s := openSession(t, Config{DB: state.New(), Logger: slog.New(slog.NewTextHandler(&log, nil))}, sourcetest.New(t).Cache, client, c)
 		add := func(name string) {
 			o := one(t, fmt.Sprintf("{kind: VirtualRouter, metadata: {name: %s, uid: %[1]s}}", name))
-			if err := s.objects[routers].Add(o); err != nil {
-				t.Fatal(err)
-			}
-			s.changed(o, o) // which does not log that it is invalid
+			s.inputs.Cache.Put(o)
 		}
 		add("rejected")
-		inBackground(t, s.report)
+		inBackground(t, s.reporter.run)
 		time.Sleep(reportInterval / 2)
 		for i := range 20 {
 			name := fmt.Sprint("r", i)
@@ -129,16 +126,11 @@ func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
 }
 
 // reportOn reports on one object until the test ends, and returns the client that gets its statuses and events.
-func reportOn(t *testing.T, c *cluster, o *object) *recordingClient {
+func reportOn(t *testing.T, c *cluster, o *source.Object) *recordingClient {
 	client := &recordingClient{count: map[string]int{}}
-	s := sessionFor(mirror{db: state.New(), objects: c.objects, teams: c.teams, client: client, log: c.log})
-	t.Cleanup(s.shutDown)
-	s.patience, s.waits = patience, Config{}.problems
-	if err := s.objects[o.kind].Add(o); err != nil {
-		t.Fatal(err)
-	}
-	s.changed(nil, o)
-	inBackground(t, s.report)
+	s := openSession(t, Config{DB: state.New(), patience: patience}, sourcetest.New(t).Cache, client, c)
+	s.inputs.Cache.Put(o)
+	inBackground(t, s.reporter.run)
 	inBackground(t, s.events.Run)
 	return client
 }
@@ -159,7 +151,7 @@ func TestANewObjectsWaitIsNormalUntilItLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := one(t, ruleYAML(1))
 		o.CreationTimestamp = metav1.Now()
-		if o.event(reasonNotAsWanted, "is invalid").Normal || !o.event(reasonNotAsWanted, "vmSelector "+team.SelectsNoVM).Normal {
+		if eventAbout(o, reasonNotAsWanted, "is invalid").Normal || !eventAbout(o, reasonNotAsWanted, "vmSelector "+team.SelectsNoVM).Normal {
 			t.Error("of a new object's problems, only a selector without VMs is normal")
 		}
 		client := reportOn(t, c, o)

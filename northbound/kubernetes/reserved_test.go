@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"testing"
 
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -20,7 +21,7 @@ func TestNoVMGetsTheAddressOfItsRouter(t *testing.T) {
 		l.apply("blue", vmYAML("vm", network, 99, `"allowedAddresses":["`+gateway+`"]`))
 		l.refused(l.events(), "allowedAddresses: "+gateway+" is refused: it is reserved for a gateway")
 		wantEqual(t, "allowed addresses", l.port("blue", "vm").AllowedAddresses, "[]")
-		l.delete(instances, "blue/vm")
+		l.delete(source.Instances, "blue/vm")
 	}
 }
 
@@ -28,7 +29,7 @@ func TestAVMKeepsAnAddressThatBecomesItsRoutersAndGetsAnEvent(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
 	l.apply("blue", vmYAML("vm", "app", 99, asksFor("10.10.0.9")))
-	l.unset(l.objects[teamKinds[team.KindNetwork]].at("blue/app"))
+	l.unset(l.latest().At(source.TeamKinds[team.KindNetwork], "blue/app"))
 	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, gateway: 10.10.0.9}"))
 	l.refused(l.events(), "its address 10.10.0.9 is reserved for a gateway, and kvnet responds for it; give the VM another address")
 	wantEqual(t, "writes of a new leader", l.restart(), "0")

@@ -4,19 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/cluster/store"
 	"kvnet/internal/dedup"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/record"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -63,7 +64,7 @@ const (
 
 // restoreAndOpen returns an error only if the session must end.
 func (s *session) restoreAndOpen(ctx context.Context) error {
-	if err := s.prepare(ctx); err != nil {
+	if err := s.restorer().prepare(ctx); err != nil {
 		return err
 	}
 	for x := range s.gate.open() {
@@ -78,17 +79,32 @@ type restoreStep func(context.Context) error
 
 // restorer runs one comparison of the store with Kubernetes.
 type restorer struct {
-	*mirror
+	inputs *source.Inputs
+	writer *writer
+	ports  *portReconciler
+	log    *slog.Logger
+	// reconcile is the ordinary reconciliation of a subject.
+	reconcile func(context.Context, subject) error
+
 	records record.Records
 	// fromBackup says that stored objects may have outdated specs, and overrules that the records are newer than they.
 	fromBackup, overrules bool
 }
 
-func restore(ctx context.Context, m *mirror, f store.Freshness) error {
-	r := restorer{mirror: m, records: readRecords(m), fromBackup: f.Restored}
+func (s *session) restorer() restorer {
+	return restorer{inputs: s.inputs, writer: s.writer, ports: s.ports, log: s.log, reconcile: func(ctx context.Context, x subject) error {
+		defer s.add(x) // a worker reports its findings
+		return s.reconcile(ctx, x)
+	}}
+}
+
+func (r restorer) restore(ctx context.Context, f store.Freshness) error {
+	in := r.inputs.Latest()
+	r.records = readRecords(in)
+	r.fromBackup = f.Restored
 	r.overrules = f.Restored && r.records.NewerThan(f.BackupTime)
 	if f.Restored {
-		m.log.Info("comparing the restored store with Kubernetes", "statuses_are_newer", r.overrules)
+		r.log.Info("comparing the restored store with Kubernetes", "statuses_are_newer", r.overrules)
 	}
 	if r.overrules {
 		if err := runRestoreStep(ctx, r.correct); err != nil {
@@ -97,11 +113,11 @@ func restore(ctx context.Context, m *mirror, f store.Freshness) error {
 	}
 	phases := r.grantPhases()
 	if len(slices.Concat(phases...)) > 0 {
-		m.log.Info("taking back the MACs and addresses that Kubernetes shows")
+		r.log.Info("taking back the MACs and addresses that Kubernetes shows")
 		phases = slices.Insert(phases, 0, r.preparingSteps())
 	}
 	// Allowed addresses are in no record, so VMs that had a port get them before anything is allocated.
-	phases = append(phases, r.routeSteps(), stepsFor(m, slices.Concat(r.vmsToRestore(true), r.vmsToRestore(false))))
+	phases = append(phases, r.routeSteps(), r.stepsFor(slices.Concat(r.vmsToRestore(true), r.vmsToRestore(false))))
 	if f.Restored {
 		// The switches wait for whole objects. Twice, because networks, groups and Services also read later kinds.
 		phases = append(phases, slices.Repeat(r.requestPhases(), 2)...)
@@ -109,25 +125,25 @@ func restore(ctx context.Context, m *mirror, f store.Freshness) error {
 	return runPhases(ctx, phases...)
 }
 
-func readRecords(m *mirror) record.Records {
+func readRecords(in source.Input) record.Records {
 	out := record.Records{Objects: map[team.Ref]team.Shown{}, Ports: map[record.Interface]record.Port{}}
-	translator := m.teams.translator()
-	for _, k := range append(slices.Collect(maps.Values(teamKinds)), portViews) {
-		for _, o := range m.objects[k].in("") {
-			if o.written.After(out.Written) {
-				out.Written = o.written
+	translator := in.Translator()
+	for _, k := range append(slices.Collect(maps.Values(source.TeamKinds)), source.PortViews) {
+		for _, o := range in.All(k) {
+			if o.Written.After(out.Written) {
+				out.Written = o.Written
 			}
-			if o.spec != nil {
-				out.Objects[o.spec.Ref] = translator.ReadShown(o.spec, o.rawStatus, m.shownPort(o, o.Name))
+			if o.Spec != nil {
+				out.Objects[o.Spec.Ref] = translator.ReadShown(o.Spec, o.RawStatus, in.ShownPort(o, o.Name))
 			}
 		}
 	}
-	for _, o := range m.objects[portViews].in("") {
-		vm := m.vmAt(portViewSource(o))
+	for _, o := range in.All(source.PortViews) {
+		vm := in.VM(source.PortViewSource(o))
 		if vm == nil {
 			continue
 		}
-		if shown := m.shownPort(vm, o.Name); shown.Interface != "" {
+		if shown := in.ShownPort(vm, o.Name); shown.Interface != "" {
 			key := record.Interface{Namespace: vm.Namespace, VM: vm.Name, Name: shown.Interface}
 			out.Ports[key] = record.Port{PortStatus: shown, NetworkID: translator.NetworkOf(vm.Namespace, shown)}
 		}
@@ -137,10 +153,11 @@ func readRecords(m *mirror) record.Records {
 
 // correct takes outdated values from the stored objects.
 func (r restorer) correct(ctx context.Context) error {
+	in := r.inputs.Latest()
 	var group errgroup.Group
 	group.SetLimit(workers)
-	for _, w := range r.records.Corrections(r.db.Snapshot().View) {
-		group.Go(func() error { return r.put(ctx, w) })
+	for _, w := range r.records.Corrections(in.DB.View) {
+		group.Go(func() error { return r.writer.put(ctx, w) })
 	}
 	return group.Wait()
 }
@@ -165,21 +182,21 @@ func (r restorer) grantPhases() [][]restoreStep {
 
 // routeSteps give the routers their prefixes. Meanwhile Watcher.RouteReserved keeps the decider from granting any.
 func (r restorer) routeSteps() (steps []restoreStep) {
-	decider, ok := r.store.(leaderStore)
+	decider, ok := r.writer.store.(leaderStore)
 	for ref, shown := range r.records.Objects {
 		if !ok || len(shown.Routed) == 0 {
 			continue
 		}
 		steps = append(steps, func(ctx context.Context) error {
-			decisions := record.Routed(r.db.Snapshot().View, ref.ID(), shown.Routed, r.overrules)
+			decisions := record.Routed(r.inputs.DB.Snapshot().View, ref.ID(), shown.Routed, r.overrules)
 			if len(decisions) == 0 {
 				return nil
 			}
-			revision, err := decider.Decide(ctx, r.term, decisions)
+			revision, err := decider.Decide(ctx, r.writer.term, decisions)
 			if err != nil {
 				return err
 			}
-			return r.db.WaitRevision(ctx, revision)
+			return r.inputs.DB.WaitRevision(ctx, revision)
 		})
 	}
 	return steps
@@ -187,16 +204,16 @@ func (r restorer) routeSteps() (steps []restoreStep) {
 
 // requestPhases reconcile all that is stored or specified, a kind at a time.
 func (r restorer) requestPhases() (phases [][]restoreStep) {
-	all := r.teams.listed(nodes)
-	for _, k := range kinds {
-		if k.makes == "" {
-			continue
+	in := r.inputs.Latest()
+	all := []subject{teamSubject(defaultEgress)}
+	for _, k := range source.Kinds {
+		for _, o := range in.All(k) {
+			all = append(all, storeSubjects(o)...)
 		}
-		for _, o := range r.objects[k].in("") {
-			all = append(all, o.subjects()...)
-		}
-		for o := range r.db.Snapshot().Objects(k.makes) {
-			all = append(all, subjectOf(o))
+	}
+	for _, kind := range model.WantedKinds {
+		for o := range in.DB.Objects(kind) {
+			all = append(all, subjectsOfStored(o)...)
 		}
 	}
 	byKind := map[model.Kind][]subject{}
@@ -208,15 +225,15 @@ func (r restorer) requestPhases() (phases [][]restoreStep) {
 		model.KindSecurityGroup, model.Kind(team.KindSecurityGroup), model.KindPort, model.KindRouter, model.Kind(team.KindRouter),
 		model.KindLoadBalancer, model.Kind(team.KindService), model.KindFloatingIP, model.Kind(team.KindFloatingIP),
 	} {
-		phases = append(phases, stepsFor(r.mirror, byKind[kind]))
+		phases = append(phases, r.stepsFor(byKind[kind]))
 	}
 	return phases
 }
 
 // stepsFor returns the ordinary reconciliation of subjects.
-func stepsFor(m *mirror, subjects []subject) (steps []restoreStep) {
+func (r restorer) stepsFor(subjects []subject) (steps []restoreStep) {
 	for _, x := range subjects {
-		steps = append(steps, func(ctx context.Context) error { return m.look(ctx, x) })
+		steps = append(steps, func(ctx context.Context) error { return r.reconcile(ctx, x) })
 	}
 	return steps
 }
@@ -259,47 +276,44 @@ func runRestoreStep(ctx context.Context, step restoreStep) error {
 
 // preparingSteps store the ONOS-style networks, and delete what an older backup has of objects that are gone: their
 // values may be another's by now.
-func (m *mirror) preparingSteps() (steps []restoreStep) {
-	for _, o := range m.objects[networkDefinitions].in("") {
-		steps = append(steps, stepsFor(m, o.subjects())...)
+func (r restorer) preparingSteps() (steps []restoreStep) {
+	in := r.inputs.Latest()
+	for _, o := range in.All(source.NetworkDefinitions) {
+		steps = append(steps, r.stepsFor(storeSubjects(o))...)
 	}
-	db := m.db.Snapshot()
+	db := in.DB
 	for p := range db.Ports() {
-		if p.Origin != (model.Origin{}) && !m.alive(p.Origin) {
-			steps = append(steps, func(ctx context.Context) error { return m.restorePorts(ctx, subjectOf(p).key) })
+		if p.Origin != (model.Origin{}) && !in.HasVM(p.Origin) {
+			steps = append(steps, func(ctx context.Context) error { return r.ports.restore(ctx, p.QualifiedVMName()) })
 		}
 	}
 	for _, kind := range []model.Kind{model.KindFloatingIP, model.KindLoadBalancer, model.KindRouter, model.KindNetwork} {
 		for _, id := range db.Keys(kind) {
 			ref, ok := team.RefOf(team.Key{Kind: kind, ID: id})
-			if ok && m.teams.canTranslate(ref.Kind) && (teamCluster{m}).Get(ref) == nil {
-				steps = append(steps, func(ctx context.Context) error { return m.teams.look(ctx, teamSubject(ref)) })
+			if ok && canTranslate(in, ref.Kind) && source.TeamObject(in.Team(ref)) == nil {
+				steps = append(steps, func(ctx context.Context) error { return r.reconcile(ctx, teamSubject(ref)) })
 			}
 		}
 	}
 	return steps
 }
 
-// shownPort returns the Port with a name if kvnet has written it for this very object, and not for one that it was restored from.
-func (m *mirror) shownPort(owner *object, name string) team.PortStatus {
-	view := m.objects[portViews].at(owner.Namespace + "/" + name)
-	if view == nil || !slices.ContainsFunc(view.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == owner.UID }) {
-		return team.PortStatus{}
-	}
-	return team.ReadPort(view.rawStatus)
-}
-
 // vmsToRestore returns the running or the stopped VMs that show a port which is not stored.
 func (r restorer) vmsToRestore(running bool) (out []subject) {
-	for _, key := range r.objects[portViews].ListIndexFuncValues(bySource) {
-		vm := r.vmAt(key)
-		if vm == nil || vm.isStarted() != running {
+	in := r.inputs.Latest()
+	var keys []string
+	for _, view := range in.All(source.PortViews) {
+		keys = append(keys, source.PortViewSource(view))
+	}
+	for _, key := range dedup.List(keys) {
+		vm := in.VM(key)
+		if vm == nil || vm.IsStarted() != running {
 			continue
 		}
-		stored := r.portsOf(vm)
-		if slices.ContainsFunc(r.objects[portViews].by(bySource, key), func(view *object) bool {
-			isStored := slices.ContainsFunc(stored, func(p *model.Port) bool { return portViewName(vm.Name, p.Origin.Part) == view.Name })
-			return !isStored && r.shownPort(vm, view.Name).Interface != ""
+		stored := in.PortsOf(vm)
+		if slices.ContainsFunc(in.By(source.PortViews, source.BySource, key), func(view *source.Object) bool {
+			isStored := slices.ContainsFunc(stored, func(p *model.Port) bool { return source.PortViewName(vm.Name, p.Origin.Part) == view.Name })
+			return !isStored && in.ShownPort(vm, view.Name).Interface != ""
 		}) {
 			out = append(out, subject{model.KindPort, key})
 		}
@@ -309,71 +323,34 @@ func (r restorer) vmsToRestore(running bool) (out []subject) {
 
 func (r restorer) portSteps(running bool) (steps []restoreStep) {
 	for _, vm := range r.vmsToRestore(running) {
-		steps = append(steps, func(ctx context.Context) error { return r.restorePorts(ctx, vm.key) })
+		steps = append(steps, func(ctx context.Context) error { return r.ports.restore(ctx, vm.key) })
 	}
 	return steps
 }
 
-// restorePorts is lookAtPorts, but writes only the ports that are shown and not stored.
-func (m *mirror) restorePorts(ctx context.Context, key string) error {
-	return m.reconcileVM(ctx, key, func(ctx context.Context, r *portRequest) error {
-		shown := m.shownPort(r.vm, portViewName(r.vm.Name, r.name))
-		if r.old != nil || shown.Network == "" {
-			return nil
-		}
-		if !shown.IsIn(r.vm.Namespace, r.attachment.network) && !returnToNetwork(m, r, shown) {
-			return nil
-		}
-		r.restoring = true
-		r.former.Network = r.attachment.network
-		r.former.Address = shown.Address()
-		r.grantedMACs = shown.AllowedMACs
-		if !shown.MAC.IsZero() { // releases up to v0.5.0 show none for a stopped VM
-			r.former.MAC = shown.MAC
-			r.former.MACRequested = false
-			if !r.mac.IsZero() {
-				r.mac = shown.MAC // the requested one may have been refused
-			}
-		}
-		return m.port(ctx, r)
-	})
-}
-
-// returnToNetwork undoes a change of networkName that has not taken effect yet, if the VM may still use the former network.
-func returnToNetwork(m *mirror, r *portRequest, shown team.PortStatus) bool {
-	p := &model.Port{MAC: shown.MAC, NetworkID: m.teams.translator().NetworkOf(r.vm.Namespace, shown), InterfaceIDs: r.ids}
-	p.Origin.Part = r.name
-	former := m.formerInterface(r.vm, p)
-	a, err := m.attach(r.vm, former, nil)
-	if err != nil || !shown.IsIn(r.vm.Namespace, a.network) {
-		return false
-	}
-	r.vmInterface = former
-	r.attachment = a
-	return true
-}
-
 func (r restorer) objectSteps(k team.Kind, selects func(team.Shown) bool) (steps []restoreStep) {
-	for _, o := range r.objects[teamKinds[k]].in("") {
-		if o.spec == nil {
+	in := r.inputs.Latest()
+	for _, o := range in.All(source.TeamKinds[k]) {
+		if o.Spec == nil {
 			continue
 		}
-		shown := r.records.Objects[o.spec.Ref]
-		stored, isStored := team.Allocated{}.WithStored(r.db.Snapshot().View, o.spec.Ref)
+		shown := r.records.Objects[o.Spec.Ref]
+		stored, isStored := team.Allocated{}.WithStored(in.DB.View, o.Spec.Ref)
 		if !shown.IsZero() && selects(shown) && (r.fromBackup || !isStored || len(stored.Claims()) < len(shown.Claims())) {
-			steps = append(steps, func(ctx context.Context) error { return r.teams.restoreObject(ctx, o, shown) })
+			steps = append(steps, func(ctx context.Context) error { return r.restoreObject(ctx, o, shown) })
 		}
 	}
 	return steps
 }
 
 // restoreObject stores an object with the values that it has or shows, whatever its spec requests: that may have been refused.
-func (t *teams) restoreObject(ctx context.Context, o *object, shown team.Shown) error {
-	source := *o.spec
-	source.Allocated = shown.Allocated
-	translator := t.translator()
-	result := translator.Translate(&source)
-	for _, key := range source.Keys() {
+func (r restorer) restoreObject(ctx context.Context, o *source.Object, shown team.Shown) error {
+	in := r.inputs.Latest()
+	spec := *o.Spec
+	spec.Allocated = shown.Allocated
+	translator := in.Translator()
+	result := translator.Translate(&spec)
+	for _, key := range spec.Keys() {
 		old := translator.DB.Get(key.Kind, key.ID)
 		next := result.Objects[key]
 		value, ok := shown.For(next)
@@ -385,20 +362,20 @@ func (t *teams) restoreObject(ctx context.Context, o *object, shown team.Shown) 
 			ok = true
 		}
 		if ok {
-			err := t.allocateWith(ctx, old, t.withIdentity(o, translator.WithGrant(next, value), shown), store.Allocation{Restoring: true})
+			err := r.writer.allocateWith(ctx, old, r.withIdentity(o, translator.WithGrant(next, value), shown), store.Allocation{Restoring: true})
 			if err == nil {
 				continue
 			}
 			if !errors.As(err, new(*store.AllocationError)) {
 				return err
 			}
-			t.reportLost(o, value.String(), err)
+			r.writer.reportLost(o, value.String(), err)
 		}
 		if team.ClaimOf(next).Network != "" { // it gets a new value later
 			next = result.Fallbacks[key]
 		}
 		if next != nil {
-			if err := t.allocate(ctx, old, t.withIdentity(o, next, shown)); err != nil {
+			if err := r.writer.allocate(ctx, old, r.withIdentity(o, next, shown)); err != nil {
 				return err
 			}
 		}
@@ -407,15 +384,16 @@ func (t *teams) restoreObject(ctx context.Context, o *object, shown team.Shown) 
 }
 
 // withIdentity gives a new network its segment, and a new router its MAC. The switches still forward by those.
-func (t *teams) withIdentity(o *object, next model.Object, shown team.Shown) model.Object {
+func (r restorer) withIdentity(o *source.Object, next model.Object, shown team.Shown) model.Object {
+	in := r.inputs.Latest()
 	inUse := errors.New("it is in use")
-	db := t.db.Snapshot()
+	db := in.DB
 	switch next := next.(type) {
 	case *model.Network:
 		switch {
 		case next.SegmentID != "" || shown.Segment == 0:
 		case db.NetworkBySegment(shown.Segment) != nil:
-			t.reportLost(o, fmt.Sprint("segment ", shown.Segment), inUse)
+			r.writer.reportLost(o, fmt.Sprint("segment ", shown.Segment), inUse)
 		default:
 			next.SegmentID = fmt.Sprint(shown.Segment)
 		}
@@ -423,7 +401,7 @@ func (t *teams) withIdentity(o *object, next model.Object, shown team.Shown) mod
 		switch {
 		case !next.MAC.IsZero():
 		case db.HolderOfMAC(shown.RouterMAC) != nil:
-			t.reportLost(o, "MAC "+shown.RouterMAC.String(), inUse)
+			r.writer.reportLost(o, "MAC "+shown.RouterMAC.String(), inUse)
 		default:
 			next.MAC = shown.RouterMAC
 		}

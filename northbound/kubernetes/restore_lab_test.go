@@ -17,6 +17,8 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/reservation"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -53,7 +55,7 @@ func (l *restoreLab) backUp() []byte {
 }
 
 func (l *restoreLab) closeStore() {
-	l.changes.Close()
+	l.shutDown()
 	if engine.Store != l.shared {
 		l.must(engine.Close())
 	}
@@ -76,8 +78,6 @@ func (l *restoreLab) openStore(backup []byte) {
 	engine.term, err = engine.TakeTerm(ctx, "test", "1")
 	l.must(errors.Join(err, db.Wait(ctx, state.Snapshot.Complete)))
 	l.db = db
-	l.term = engine.term
-	l.changes, _ = db.Subscribe()
 }
 
 func (l *restoreLab) replaceStore(backup []byte) {
@@ -87,18 +87,12 @@ func (l *restoreLab) replaceStore(backup []byte) {
 
 // lead does what a new leader does before it opens the gate.
 func (l *restoreLab) lead(s Store) error {
-	l.store = s
-	l.teams = newTeams(l.mirror)
-	l.session.mirror = *l.mirror
-	l.session.views = newViews(l.session)
-	return l.session.prepare(l.t.Context())
+	l.replaceSession(s)
+	return l.restorer().prepare(l.t.Context())
 }
 
 func (l *restoreLab) changeLeader() {
 	l.must(l.lead(engine.Store))
-	for _, k := range kinds {
-		l.session.listed(k)
-	}
 	l.converge()
 }
 
@@ -141,11 +135,11 @@ func (l *restoreLab) converge() {
 }
 
 func (l *teamLab) writeStatuses() {
-	for name, k := range teamKinds {
-		for _, o := range l.objects[k].in("") {
-			if patch := l.status(name, o.path()); patch != "null" {
-				o.rawStatus = json.RawMessage(patch)
-				o.written = time.Now()
+	for name, k := range source.TeamKinds {
+		for _, o := range l.latest().All(k) {
+			if patch := l.status(name, o.Path()); patch != "null" {
+				o.RawStatus = json.RawMessage(patch)
+				o.Written = time.Now()
 			}
 		}
 	}
@@ -159,7 +153,7 @@ func (l *restoreLab) decideRoutes() {
 	for r := range db.Routers() {
 		next := &model.RouterStatus{Name: r.Name, Life: r.Created, Routed: claims.Claim(r)}
 		if old := db.RouterStatus(r.Name); old == nil || !slices.Equal(old.Routed, next.Routed) {
-			revision, err := engine.Decide(l.t.Context(), l.term, []store.Decision{{Old: db.Get(next.Kind(), r.Name), New: next}})
+			revision, err := engine.Decide(l.t.Context(), l.writer.term, []store.Decision{{Old: db.Get(next.Kind(), r.Name), New: next}})
 			l.must(errors.Join(err, l.db.WaitRevision(l.t.Context(), revision)))
 		}
 	}
@@ -167,29 +161,29 @@ func (l *restoreLab) decideRoutes() {
 
 // endReturnPeriod lets the time pass for which ProviderNetworks keep addresses for their former holders.
 func (l *restoreLab) endReturnPeriod() {
-	for _, o := range l.objects[teamKinds[team.KindProviderNetwork]].in("") {
-		_, err := l.teams.reservations.Returned(l.t.Context(), o.spec.ID(), time.Now().Add(returnPeriod))
+	for _, o := range l.latest().All(source.TeamKinds[team.KindProviderNetwork]) {
+		_, err := l.teams.reservations.Returned(l.t.Context(), o.Spec.ID(), time.Now().Add(reservation.Period))
 		l.must(err)
 	}
 }
 
 // backUpKubernetes is a snapshot of its etcd from an hour ago. rollBack returns the UIDs of the objects that were not edited since.
 func (l *restoreLab) backUpKubernetes() (rollBack func() map[string]bool) {
-	saved := map[*kind][]any{}
-	for _, k := range kinds {
-		for _, o := range l.objects[k].in("") {
+	saved := map[*source.Kind][]*source.Object{}
+	for _, k := range source.Kinds {
+		for _, o := range l.latest().All(k) {
 			copied := *o
-			copied.written = time.Now().Add(-time.Hour)
+			copied.Written = time.Now().Add(-time.Hour)
 			saved[k] = append(saved[k], &copied)
 		}
 	}
 	return func() map[string]bool {
 		unchanged := map[string]bool{}
-		for _, k := range kinds {
-			present := l.objects[k].in("")
-			l.must(l.objects[k].Replace(saved[k], ""))
+		for _, k := range source.Kinds {
+			present := l.latest().All(k)
+			l.replaceAll(k, saved[k])
 			for _, o := range present {
-				old := l.objects[k].uid(string(o.UID))
+				old := l.latest().ByUID(k, string(o.UID))
 				unchanged[string(o.UID)] = old != nil && old.Generation == o.Generation
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -56,28 +57,28 @@ func freshnessOf(notes map[string]json.RawMessage) (f store.Freshness, intact bo
 const listTimeout = 2 * time.Second
 
 // prepare makes the store fit for allocations. It returns an error only if the session must end.
-func (s *session) prepare(ctx context.Context) error {
-	notes, err := readNotes(ctx, s.store, s.log)
+func (r restorer) prepare(ctx context.Context) error {
+	notes, err := readNotes(ctx, r.writer.store, r.log)
 	if err != nil {
 		return err
 	}
 	freshness, intact := freshnessOf(notes)
-	listed := s.awaitLists(ctx, freshness.Restored, intact)
+	listed := r.awaitLists(ctx, freshness.Restored, intact)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err := s.teams.reservations.Load(ctx, notes); err != nil {
-		s.log.Warn("cannot take over all reservations of deleted ProviderNetworks", "error", err)
+	if err := r.writer.ledger.Reservations.Load(ctx, notes); err != nil {
+		r.log.Warn("cannot take over all reservations of deleted ProviderNetworks", "error", err)
 	}
 	if !listed {
 		return nil
 	}
 	// Also for an intact store, because a data directory that was rolled back looks like one.
-	if err := restore(ctx, &s.mirror, freshness); err != nil || intact {
+	if err := r.restore(ctx, freshness); err != nil || intact {
 		return err
 	}
 	return runRestoreStep(ctx, func(ctx context.Context) error {
-		err := putNote(ctx, s.store, s.term, store.FreshnessNote, store.Freshness{})
+		err := r.writer.putNote(ctx, store.FreshnessNote, store.Freshness{})
 		if errors.Is(err, store.ErrNoSpace) {
 			return nil // deletions must go on, and the next leader compares again
 		}
@@ -86,17 +87,17 @@ func (s *session) prepare(ctx context.Context) error {
 }
 
 // awaitLists reports whether all has been listed that restore reads.
-func (s *session) awaitLists(ctx context.Context, restored, intact bool) bool {
-	forPorts := []*kind{
-		machines, instances, networkDefinitions, namespaceKind,
-		teamKinds[team.KindProviderNetwork], teamKinds[team.KindNetwork], teamKinds[team.KindSecurityGroup],
+func (r restorer) awaitLists(ctx context.Context, restored, intact bool) bool {
+	forPorts := []*source.Kind{
+		source.Machines, source.Instances, source.NetworkDefinitions, source.Namespaces,
+		source.TeamKinds[team.KindProviderNetwork], source.TeamKinds[team.KindNetwork], source.TeamKinds[team.KindSecurityGroup],
 	}
-	sources := slices.Concat(forPorts, annotatedKinds, []*kind{portViews, nodes})
+	sources := slices.Concat(forPorts, source.AnnotatedKinds, []*source.Kind{source.PortViews, source.Nodes})
 	if restored {
-		sources = kinds
+		sources = source.Kinds
 	}
-	for began := time.Now(); !s.teams.known(sources...); {
-		if intact && time.Since(began) > listTimeout && s.teams.known(forPorts...) || !pause.For(ctx, restorePause) {
+	for began := time.Now(); !r.inputs.Latest().Known(sources...); {
+		if intact && time.Since(began) > listTimeout && r.inputs.Latest().Known(forPorts...) || !pause.For(ctx, restorePause) {
 			return false
 		}
 	}
@@ -120,7 +121,7 @@ func (w *Watcher) Correction(ctx context.Context) <-chan struct{} {
 func hasKubernetesObjects(db state.View) bool {
 	for _, kind := range model.WantedKinds {
 		for o := range db.Objects(kind) {
-			if w, ok := o.(written); ok && w.WrittenBy().UID != "" {
+			if kind != model.KindAPIConfig && source.OriginOf(o).UID != "" {
 				return true
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/internal/testenv"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -23,9 +24,9 @@ func TestStatusesOverruleAnOlderBackup(t *testing.T) {
 	address := l.db.Snapshot().FloatingIP("red/web-1").FloatingIP.String()
 	backup := l.backUp()
 
-	l.delete(machines, "blue/vm")
+	l.delete(source.Machines, "blue/vm")
 	l.apply("blue", stoppedYAML("vm", "app"), teamYAML(team.KindSecurityGroup, "later", "{vmSelector: {}, ingress: [{protocol: UDP}]}"))
-	l.delete(teamKinds[team.KindFloatingIP], "red/web-1")
+	l.delete(source.TeamKinds[team.KindFloatingIP], "red/web-1")
 	l.apply("blue", teamYAML(team.KindFloatingIP, "shop", "{vm: web-2, externalAddress: "+address+"}"))
 	l.apply("red", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1}"))
 	l.wantStatus(team.KindFloatingIP, "blue/shop", `"externalAddress":"`+address)
@@ -91,7 +92,7 @@ func TestTheDeciderGrantsNoPrefixBeforeAllAreTakenBack(t *testing.T) {
 	l.openStore(nil)
 	w := newWatcher("")
 	runWithoutError(t, leader.NewDecider(leader.DeciderConfig{
-		DB: l.db, Store: engine.Store, Term: l.term, Logger: l.log, RouteReserved: w.RouteReserved, RoutesReleased: w.RoutesReleased(),
+		DB: l.db, Store: engine.Store, Term: engine.term, Logger: l.log, RouteReserved: w.RouteReserved, RoutesReleased: w.RoutesReleased(),
 	}).Run)
 	l.must(l.lead(engine.Store))
 	w.now.Store(&attempt{session: l.session})
@@ -110,7 +111,7 @@ func TestWithAnIntactStoreVMsStartAlthoughListsFail(t *testing.T) {
 	}
 	s := newAPIServer(t)
 	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
-		for _, k := range []*kind{portViews, teamKinds[team.KindService], teamKinds[team.KindRouter], teamKinds[team.KindFloatingIP], nodes} {
+		for _, k := range []*source.Kind{source.PortViews, source.TeamKinds[team.KindService], source.TeamKinds[team.KindRouter], source.TeamKinds[team.KindFloatingIP], source.Nodes} {
 			if r.URL.Path == folder(k) {
 				s.status(w, http.StatusInternalServerError, "InternalError")
 				return true
@@ -131,7 +132,7 @@ func TestRulesWaitForKubernetesOnlyAfterARestore(t *testing.T) {
 	}
 	l.openStore(l.backUp())
 	s := newAPIServer(t)
-	s.late = portViews
+	s.late = source.PortViews
 	w := newWatcher(s.kubeconfig())
 	corrected := w.Correction(t.Context())
 	isReleased := func() bool {
@@ -160,10 +161,10 @@ func TestADeletedProviderNetworkKeepsItsAddressesFromItsWire(t *testing.T) {
 	l.apply("", single, strings.Replace(single, "office", "twin", 1))
 	l.apply("blue", stoppedYAML("vm", "office"))
 	l.apply("red", stoppedYAML("vm", "twin"))
-	l.delete(teamKinds[team.KindProviderNetwork], "office")
+	l.delete(source.TeamKinds[team.KindProviderNetwork], "office")
 	l.changeLeader()
 	l.wantIdentity("while the former holder waits", "red", "vm", "no port")
-	l.delete(machines, "blue/vm")
+	l.delete(source.Machines, "blue/vm")
 	l.converge()
 	l.refused(l.identity("red", "vm"), "198.51.100.100")
 }
@@ -172,7 +173,7 @@ func TestAServiceSharesAReservedAddressOnceItsRouterHasIt(t *testing.T) {
 	l := newRestoreLab(t)
 	l.populate("blue", 1)
 	address := l.db.Snapshot().Router("blue/edge").SNATIP().String()
-	l.delete(teamKinds[team.KindProviderNetwork], "outside")
+	l.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
 	l.apply("blue", serviceYAML("shared", "kvnet.io/share-address: router", "selector: {app: web}, ports: [{port: 81}]"))
 	l.apply("", example(t, "provider-network.yaml"))
 	l.wantStatus(team.KindService, "blue/shared", `"ip":"`+address)

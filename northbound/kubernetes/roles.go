@@ -10,6 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/yaml"
+
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // NodeRole makes some nodes gateways or gives them uplinks, in place of ONOS's annotations.
@@ -75,13 +77,13 @@ func (r NodeRole) selects(node metav1.Object) bool {
 
 // annotate adds the annotations that the roles stand for to a Node in memory, unless it has them.
 func (roles NodeRoles) annotate(node metav1.Object) error {
-	gateway, uplinks := gatewayConfig{}, map[string]string{}
+	gateway, uplinks := source.GatewayConfig{}, map[string]string{}
 	for _, r := range roles {
 		if !r.selects(node) {
 			continue
 		}
 		if r.Gateway != "" {
-			gateway = gatewayConfig{Bridge: r.Gateway, RunVMs: r.RunVMs}
+			gateway = source.GatewayConfig{Bridge: r.Gateway, RunVMs: r.RunVMs}
 		}
 		for network, name := range r.Uplinks {
 			maps.DeleteFunc(uplinks, func(_, other string) bool { return other == name }) // an interface is in one bridge
@@ -98,14 +100,14 @@ func (roles NodeRoles) annotate(node metav1.Object) error {
 		if err != nil {
 			return err
 		}
-		annotations[physnetAnnotation] = string(text)
+		annotations[source.PhysnetAnnotation] = string(text)
 	}
 	if gateway.Bridge != "" {
 		text, err := json.Marshal(gateway)
 		if err != nil {
 			return err
 		}
-		annotations[gatewayAnnotation] = string(text)
+		annotations[source.GatewayAnnotation] = string(text)
 	}
 	maps.Copy(annotations, node.GetAnnotations())
 	node.SetAnnotations(annotations)

@@ -7,6 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 func TestNodeRolesStandInForAnnotations(t *testing.T) {
@@ -16,8 +17,8 @@ func TestNodeRolesStandInForAnnotations(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newAPIServer(t)
-	for _, metadata := range []string{"name: gw", "name: plain", "name: racked, labels: {rack: a}", `name: own, annotations: {` + physnetAnnotation + `: '[{"network":"outside","interface":"bond0"}]'}`,
-		"name: both", "name: later", `name: dedicated, annotations: {` + gatewayAnnotation + `: '{"gatewayBridgeName":"outside"}'}`} {
+	for _, metadata := range []string{"name: gw", "name: plain", "name: racked, labels: {rack: a}", `name: own, annotations: {` + source.PhysnetAnnotation + `: '[{"network":"outside","interface":"bond0"}]'}`,
+		"name: both", "name: later", `name: dedicated, annotations: {` + source.GatewayAnnotation + `: '{"gatewayBridgeName":"outside"}'}`} {
 		s.apply("kind: Node\nmetadata: {" + metadata + "}\nstatus: {addresses: [{type: InternalIP, address: 192.0.2.1}]}")
 	}
 	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), NodeRoles: roles})

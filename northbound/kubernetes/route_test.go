@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testing.T) {
@@ -27,9 +28,9 @@ func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testin
 		}
 	}
 	apply("early", "10.9.0.7")
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(s.ready(routers, "early"), "False Waiting waits for network tenant-a"); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(s.ready(source.Routers, "early"), "False Waiting waits for network tenant-a"); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("before its network the router has the condition %q", s.ready(routers, "early"))
+			t.Fatalf("before its network the router has the condition %q", s.ready(source.Routers, "early"))
 		}
 	}
 	s.apply(file(t, "networks.yaml"))
@@ -47,25 +48,13 @@ func TestAStaticRouteOutsideTheRoutersNetworksGetsAnEventInEitherOrder(t *testin
 	})
 }
 
-func TestAChangedNetworkQueuesOnlyRoutersWithRoutes(t *testing.T) {
-	c := newCluster(t)
-	for name, routes := range map[string]string{"plain": "", "routed": `{"destination":"192.168.0.0/16","nexthop":"10.9.0.7"}`} {
-		o, err := routers.read([]byte(`{"metadata":{"name":"` + name + `"},"spec":{"name":"` + name + `","mac":"fe:00:00:00:00:01","internal":["n"],"routes":[` + routes + `]}}`))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.apply(o)
-	}
-	s := c.newSession()
-	s.stateChanged(model.Change{Kind: model.KindNetwork, Key: "n", New: &model.Network{ID: "n"}})
-	s.queue.ShutDown()
-	var queued []string
-	for x, over := s.queue.Get(); !over; x, over = s.queue.Get() {
-		if x.kind == model.KindRouter {
-			queued = append(queued, x.key)
-		}
-	}
-	if !slices.Equal(queued, []string{"routed"}) {
-		t.Errorf("queued routers: %v", queued)
-	}
+func TestAChangedNetworkQueuesOnlyItsOwnRouters(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("", router1("plain"), onosYAML("VirtualRouter", `name: routed, mac: "fe:00:00:00:00:02", internal: [n], routes: [{destination: 192.168.0.0/16, nexthop: 10.9.0.7}]`))
+	clear(l.errs)
+	l.set(networkWith(t, ""))
+	l.drain()
+	_, plain := l.errs[subject{model.KindRouter, "plain"}]
+	wantEqual(t, "the other router is reconciled", plain, "false")
+	l.refused(l.events(), "10.9.0.7 is in none of the router's networks")
 }

@@ -12,8 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -122,8 +124,8 @@ func (l *seededLab) change() string {
 		return l.pick(seededValues[name])
 	})
 	o := manifestIn(l.t, namespace, text)[0]
-	if l.random.IntN(7) == 0 && o.kind != namespaceKind {
-		l.delete(o.kind, o.path())
+	if l.random.IntN(7) == 0 && o.Kind != source.Namespaces {
+		l.delete(o.Kind, o.Path())
 		return "delete " + o.String()
 	}
 	l.apply(namespace, text)
@@ -144,26 +146,26 @@ func (l *teamLab) picture() []string {
 			add("stored %s %s: %s", kind, o.Key(), asJSON(l.t, o))
 		}
 	}
-	for _, k := range kinds {
-		for _, o := range l.objects[k].in("") {
-			if len(o.rawStatus) > 0 {
-				add("status %s: %s", o, o.rawStatus)
+	for _, k := range source.Kinds {
+		for _, o := range l.latest().All(k) {
+			if len(o.RawStatus) > 0 {
+				add("status %s: %s", o, o.RawStatus)
 			}
-			if k == networkDefinitions {
-				add("config %s: %s", o, o.plugin.text)
+			if k == source.NetworkDefinitions {
+				add("config %s: %s", o, o.Plugin.Text)
 			}
-			if !o.allocated.IsZero() {
-				raw, _ := json.Marshal(o.allocated)
+			if !o.Allocated.IsZero() {
+				raw, _ := json.Marshal(o.Allocated)
 				add("record %s: %s", o, raw)
 			}
-			if o.complaint() != "" {
-				add("event %s: %s: %s", o, complaintReason(o), o.complaint())
+			if o.Complaint() != "" {
+				add("event %s: %s: %s", o, complaintReason(o), o.Complaint())
 			}
 		}
 	}
 	for _, err := range l.errs {
-		for _, r := range refusals(err) {
-			add("event %s: %s: %s", r.object, refusalReason(r), sentence(r.err))
+		for _, r := range source.Findings(err) {
+			add("event %s: %s: %s", r.Object, refusalReason(r), sentence(r.Err))
 		}
 	}
 	return slices.Sorted(maps.Keys(lines))
@@ -198,4 +200,63 @@ func TestASeededClusterIsAsRecorded(t *testing.T) {
 	if d := difference(strings.Split(strings.TrimSpace(file(t, "seeded.txt")), "\n"), l.picture()); d != "" {
 		t.Errorf("if this is intended, run the test with -update:\n%s", d)
 	}
+}
+
+// The lab reconciles only what is queued, so this fails if a decision reads something without recording it.
+func TestAfterEachChangeAFullPassChangesNothing(t *testing.T) {
+	steps := 1500
+	if testing.Short() {
+		steps = 150
+	}
+	l := newSeededLab(t, testseed.Get(t))
+	for i := range steps {
+		change := l.change()
+		l.decideRoutes()
+		l.drain()
+		l.writeStatuses()
+		before := l.picture()
+		events := len(l.session.events.Queued())
+		for _, x := range l.allSubjects() {
+			l.add(x)
+		}
+		l.converge()
+		if d := difference(before, l.picture()); d != "" || len(l.session.events.Queued()) != events {
+			t.Fatalf("step %d, %s: a full pass adds %d events, and changes:\n%s", i, change, len(l.session.events.Queued())-events, d)
+		}
+	}
+}
+
+func TestAChangeReconcilesOnlyWhatItConcerns(t *testing.T) {
+	l := newSeededLab(t, 0)
+	for i := range 5 {
+		name := fmt.Sprint("other", i)
+		selector := "{app: " + name + "}"
+		l.apply("blue", instanceYAML(name, "app", nthMAC(i), true, "labels: "+selector), serviceYAML(name, "", "ports: [{port: 80}], selector: "+selector),
+			teamYAML(team.KindSecurityGroup, name, "{ingress: [{}], vmSelector: {matchLabels: "+selector+"}}"))
+	}
+	l.apply("red", vmYAML("new", "app", 1, asksFor("10.10.0.9")), teamYAML(team.KindFloatingIP, "new", "{vm: new}"))
+	for _, text := range []string{
+		vmYAML("new", "app", 2, asksFor("10.10.0.9")),
+		onW2(vmYAML("new", "app", 2, asksFor("10.10.0.9"))),
+		teamYAML(team.KindFloatingIP, "new", "{vm: new}"),
+		teamYAML(team.KindNetwork, "new", "{cidr: 10.30.0.0/24}"),
+		teamYAML(team.KindSecurityGroup, "new", "{vmSelector: {matchLabels: {app: web}}, ingress: []}"),
+		serviceYAML("shop", "", "ports: [{port: 8080}], selector: {app: web}"),
+	} {
+		clear(l.errs)
+		l.apply("blue", text)
+		for x := range l.errs {
+			if x.Tenant() == "red" && x.kind != providerViewKind || strings.Contains(x.key, "other") {
+				t.Errorf("%s is reconciled after %s", x, text)
+			}
+		}
+	}
+}
+
+func TestNothingIsFollowedForWhatIsGone(t *testing.T) {
+	l := newTeamLab(t)
+	before := l.tracker.Len()
+	l.populate("blue", 1)
+	l.empty("blue")
+	wantEqual(t, "followed subjects", l.tracker.Len(), fmt.Sprint(before))
 }

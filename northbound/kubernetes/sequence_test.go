@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // Three namespaces create, edit and delete definitions and VMs of one name, and refer to each other's.
@@ -48,7 +49,7 @@ func (c *cluster) changeAtRandom(t *testing.T, random *rand.Rand) string {
 	pick := func(list ...string) string { return list[random.IntN(len(list))] }
 	teams := []string{"blue", "green", "red"}
 	namespace := pick(teams...)
-	var o *object
+	var o *source.Object
 	switch random.IntN(5) {
 	case 0:
 		o = plainCopy(t, namespace)

@@ -15,6 +15,9 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/sourcetest"
 )
 
 // apiServer speaks as much of Kubernetes' protocol as informers need.
@@ -29,7 +32,7 @@ type apiServer struct {
 	events  []event
 	wake    chan struct{}
 	refuse  int            // the status of all answers; 0: they are right
-	late    *kind          // that isn't answered for yet; nil: none
+	late    *source.Kind   // that isn't answered for yet; nil: none
 	old     bool           // the server knows lists only, and no watch that begins with what is there
 	plain   bool           // objects have no status of their own
 	patches map[string]int // how often a status was written, by URL path
@@ -45,8 +48,8 @@ func newAPIServer(t testing.TB) *apiServer {
 	s := &apiServer{t: t, objects: map[string]map[string]any{}, patches: map[string]int{}, wake: make(chan struct{})}
 	s.http = httptest.NewServer(s)
 	t.Cleanup(s.http.Close)
-	for _, k := range kinds {
-		if k.resource.Group != "" {
+	for _, k := range source.Kinds {
+		if k.Resource.Group != "" {
 			s.define(k)
 		}
 	}
@@ -64,29 +67,29 @@ func (s *apiServer) kubeconfig() string {
 	return file
 }
 
-func folder(k *kind) string {
-	if k.resource.Group == "" {
-		return "/api/v1/" + k.resource.Resource
+func folder(k *source.Kind) string {
+	if k.Resource.Group == "" {
+		return "/api/v1/" + k.Resource.Resource
 	}
-	return "/apis/" + k.resource.GroupVersion().String() + "/" + k.resource.Resource
+	return "/apis/" + k.Resource.GroupVersion().String() + "/" + k.Resource.Resource
 }
 
 const definitionFolder = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
-func definitionPath(k *kind) string {
-	return definitionFolder + "/" + k.resource.GroupResource().String()
+func definitionPath(k *source.Kind) string {
+	return definitionFolder + "/" + k.Resource.GroupResource().String()
 }
 
-func (s *apiServer) define(k *kind) {
+func (s *apiServer) define(k *source.Kind) {
 	s.put("ADDED", definitionPath(k), map[string]any{
 		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-		"metadata": map[string]any{"name": k.resource.GroupResource().String(), "creationTimestamp": "2026-01-01T00:00:00Z"},
+		"metadata": map[string]any{"name": k.Resource.GroupResource().String(), "creationTimestamp": "2026-01-01T00:00:00Z"},
 		"spec":     map[string]any{"versions": []any{map[string]any{"name": "v1", "subresources": map[string]any{"status": map[string]any{}}}}},
 	})
 }
 
 // undefine deletes the definition of a kind, and with it all objects, as Kubernetes does.
-func (s *apiServer) undefine(k *kind) {
+func (s *apiServer) undefine(k *source.Kind) {
 	s.mu.Lock()
 	definition := s.objects[definitionPath(k)]
 	definition["metadata"].(map[string]any)["deletionTimestamp"] = "2026-01-02T00:00:00Z"
@@ -110,11 +113,11 @@ func (s *apiServer) apply(text string) {
 			return
 		}
 		m := v["metadata"].(map[string]any)
-		k := kindOf(s.t, v)
+		k := sourcetest.KindOf(s.t, v)
 		namespace, _ := m["namespace"].(string)
 		name := storedName(namespace, m["name"].(string))
-		v["apiVersion"] = k.resource.GroupVersion().String()
-		m["uid"], m["creationTimestamp"] = fmt.Sprint("uid of ", k.originKind(), " ", name), "2026-01-01T00:00:00Z"
+		v["apiVersion"] = k.Resource.GroupVersion().String()
+		m["uid"], m["creationTimestamp"] = fmt.Sprint("uid of ", k.OriginKind(), " ", name), "2026-01-01T00:00:00Z"
 		s.put("ADDED", folder(k)+"/"+name, v)
 	}
 }
@@ -138,7 +141,7 @@ func storedPath(url string) string {
 	return url
 }
 
-func (s *apiServer) delete(k *kind, name string) { s.put("DELETED", folder(k)+"/"+name, nil) }
+func (s *apiServer) delete(k *source.Kind, name string) { s.put("DELETED", folder(k)+"/"+name, nil) }
 
 func (s *apiServer) put(kind, at string, o map[string]any) {
 	s.mu.Lock()
@@ -282,15 +285,15 @@ func (s *apiServer) patchStatus(w http.ResponseWriter, r *http.Request) {
 }
 
 // ready returns the condition of an object that says how it fares, in a line.
-func (s *apiServer) ready(k *kind, name string) string {
+func (s *apiServer) ready(k *source.Kind, name string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.objects[folder(k)+"/"+name]
 	raw, _ := json.Marshal(o["status"])
-	var st status
+	var st source.Status
 	_ = json.Unmarshal(raw, &st)
 	for _, c := range st.Conditions {
-		if c.Type == conditionReady {
+		if c.Type == source.ConditionReady {
 			return strings.TrimSpace(fmt.Sprintf("%s %s %s", c.Status, c.Reason, c.Message))
 		}
 	}

@@ -3,18 +3,18 @@ package kubernetes
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/kubernetes/internal/kubeevent"
+	"kvnet/northbound/kubernetes/internal/source"
 )
-
-// conditionReady is the condition that says whether an object has what it wants.
-const conditionReady = "Ready"
 
 // The reasons of the condition, and of events.
 const (
@@ -26,28 +26,19 @@ const (
 	reasonUnsupported = "HostNotSupported"
 )
 
-// status is what kvnet writes into the status of an object.
-type status struct {
-	ObservedGeneration int64              `json:"observedGeneration"`
-	Conditions         []metav1.Condition `json:"conditions"`
-	// Gateway and PeerMAC are what the leader has decided for a router.
-	Gateway string `json:"gateway"`
-	PeerMAC string `json:"peerMAC"`
-}
-
 // statusOf is what the status of an object has to say in the place of the present one. refusal is why the object can't have what
 // it wants; empty: it can. ok is false as long as nobody knows.
-func statusOf(db state.Snapshot, o *object, present status, refusal string, waits []*model.Problem) (next status, ok bool) {
+func statusOf(db state.Snapshot, o *source.Object, present source.Status, refusal string, waits []*model.Problem) (next source.Status, ok bool) {
 	next = present
 	next.ObservedGeneration = o.Generation
 	next.Conditions = slices.Clone(present.Conditions)
-	c := metav1.Condition{Type: conditionReady, Status: metav1.ConditionFalse, Reason: reasonNotAsWanted, Message: refusal, ObservedGeneration: o.Generation}
+	c := metav1.Condition{Type: source.ConditionReady, Status: metav1.ConditionFalse, Reason: reasonNotAsWanted, Message: refusal, ObservedGeneration: o.Generation}
 	if refusal == "" {
-		stored := db.Get(o.kind.makes, o.wanted.Key())
+		stored := db.Get(o.Kind.Makes, o.Wanted.Key())
 		switch {
-		case o.kind == securityGroupRules:
+		case o.Kind == source.SecurityGroupRules:
 			c.Reason, c.Message = readyRule(db, stored, o)
-		case stored == nil || originOf(stored).UID != string(o.UID):
+		case stored == nil || source.OriginOf(stored).UID != string(o.UID):
 			return next, false
 		default:
 			c.Reason, c.Message = condition(readiness.Of(db, stored, waits))
@@ -57,9 +48,9 @@ func statusOf(db state.Snapshot, o *object, present status, refusal string, wait
 		}
 	}
 	setCondition(&next.Conditions, c)
-	if o.kind == routers && o.wanted != nil {
+	if o.Kind == source.Routers && o.Wanted != nil {
 		next.Gateway, next.PeerMAC = "", ""
-		if r := db.RouterStatus(o.wanted.Key()); r != nil {
+		if r := db.RouterStatus(o.Wanted.Key()); r != nil {
 			next.Gateway = r.Gateway
 			if !r.PeerMAC.IsZero() {
 				next.PeerMAC = r.PeerMAC.String()
@@ -70,11 +61,11 @@ func statusOf(db state.Snapshot, o *object, present status, refusal string, wait
 }
 
 // readyRule says whether a security group has a rule that is an object of its own.
-func readyRule(db state.Snapshot, group model.Object, o *object) (reason, message string) {
+func readyRule(db state.Snapshot, group model.Object, o *source.Object) (reason, message string) {
 	if group == nil {
-		return reasonWaiting, fmt.Sprintf("waits for security group %s", o.wanted.Key())
+		return reasonWaiting, fmt.Sprintf("waits for security group %s", o.Wanted.Key())
 	}
-	want := o.wanted.(rule)
+	want := o.Wanted.(source.Rule)
 	for _, r := range group.(*model.SecurityGroup).Rules {
 		switch {
 		case r.ID != want.ID:
@@ -88,16 +79,13 @@ func readyRule(db state.Snapshot, group model.Object, o *object) (reason, messag
 	return reasonWaiting, fmt.Sprintf("waits to be added to security group %s", group.Key())
 }
 
-// maxLacks is how many things a message names.
-const maxLacks = 8
-
 // condition returns the reason and the message of a Ready condition.
 func condition(r readiness.Result) (reason, message string) {
 	var texts []string
 	for _, p := range slices.Concat(r.Blocking, r.Notes) {
 		texts = append(texts, p.Error())
 	}
-	if message = some(dedup.List(texts)); r.Ready() {
+	if message = source.JoinFirst(dedup.List(texts)); r.Ready() {
 		return reasonReady, message
 	}
 	return reasonOf(r.Blocking[0]), message
@@ -114,10 +102,79 @@ func reasonOf(p *model.Problem) string {
 	return string(p.Code)
 }
 
-// some joins the first texts of a list.
-func some(list []string) string {
-	if more := len(list) - maxLacks; more > 0 {
-		list = append(list[:maxLacks:maxLacks], fmt.Sprintf("%d more", more))
+// setCondition sets a condition of a status. The API server rejects a status with too long a message.
+func setCondition(conditions *[]metav1.Condition, c metav1.Condition) {
+	c.Message = kubeevent.Truncate(c.Message, source.MaxMessage)
+	meta.SetStatusCondition(conditions, c)
+}
+
+// statusInput is what the status of an object is computed from.
+type statusInput struct {
+	source.Input
+	// refusal is why the object is invalid or was refused; empty: it was not.
+	refusal string
+	// outcome is that of this version of a team's object, or nil.
+	outcome *outcome
+	waits   waitsByObject
+}
+
+type waitsByObject map[model.Ref][]*model.Problem
+
+// statusPatch returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
+func statusPatch(o *source.Object, in statusInput) (patch any, ready *metav1.Condition) {
+	if o.Kind.IsOptional() {
+		return teamStatus(o, in)
 	}
-	return strings.Join(list, "; ")
+	var waits []*model.Problem
+	if o.Wanted != nil {
+		waits = slices.Concat(deletedDependencies(in.Input, o), in.waits[model.Ref{Kind: o.Kind.Makes, Key: o.Wanted.Key()}])
+	}
+	s, ok := statusOf(in.DB, o, o.Status, in.refusal, waits)
+	if !ok {
+		return nil, nil
+	}
+	ready = meta.FindStatusCondition(s.Conditions, source.ConditionReady)
+	if equality.Semantic.DeepEqual(s, o.Status) {
+		return nil, ready
+	}
+	fields := map[string]any{"conditions": s.Conditions, "observedGeneration": s.ObservedGeneration}
+	if o.Kind == source.Routers {
+		fields["gateway"], fields["peerMAC"] = s.Gateway, s.PeerMAC
+	}
+	return fields, ready
+}
+
+// evaluation is what an object is to be told.
+type evaluation struct {
+	// object is nil if it is gone.
+	object *source.Object
+	// patch is for its status, or nil.
+	patch     any
+	reminders []reminder
+	// undecided says that nothing is known yet, so earlier reminders keep their times.
+	undecided bool
+}
+
+// reminder is an event that is written if its cause lasts.
+type reminder struct{ reason, text string }
+
+func evaluate(o *source.Object, in statusInput) evaluation {
+	e := evaluation{object: o}
+	if o.Kind == source.Nodes {
+		reason, faults := nodeFaults(in.DB, o.Name)
+		for _, text := range faults {
+			e.reminders = append(e.reminders, reminder{reason, text})
+		}
+		return e
+	}
+	var ready *metav1.Condition
+	switch e.patch, ready = statusPatch(o, in); {
+	case ready == nil && o.Service != nil:
+		e.reminders = []reminder{{reasonUnreachableVM, unreachableVMs(in.Input, o)}}
+	case ready == nil:
+		e.undecided = true
+	case ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect:
+		e.reminders = []reminder{{ready.Reason, ready.Message}}
+	}
+	return e
 }

@@ -10,10 +10,11 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // untilReady waits until an object says of itself how it fares.
-func (s *apiServer) untilReady(k *kind, name, want string) {
+func (s *apiServer) untilReady(k *source.Kind, name, want string) {
 	s.t.Helper()
 	var got string
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
@@ -21,7 +22,7 @@ func (s *apiServer) untilReady(k *kind, name, want string) {
 			return
 		}
 	}
-	s.t.Fatalf("%s %s: %q, want %q", k.name, name, got, want)
+	s.t.Fatalf("%s %s: %q, want %q", k.Name, name, got, want)
 }
 
 func TestObjectsSayHowTheyFare(t *testing.T) {
@@ -42,51 +43,51 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 	s.apply("kind: FloatingIP\nmetadata: {name: f}\nspec: {id: f, routerName: a, networkName: x, floatingIp: 172.16.0.9, fixedIp: 10.10.0.200}")
 	s.apply("kind: FloatingIP\nmetadata: {name: g}\nspec: {id: g, routerName: a, networkName: x, floatingIp: 172.16.0.8, fixedIp: 10.10.0.7}")
 	s.apply("kind: SecurityGroupRule\nmetadata: {name: r}\nspec: {id: r, securityGroupId: sg, direction: ingress}")
-	s.untilReady(routers, "b", "False NotAsWanted spec: mac is required in KubevirtRouter")
-	s.untilReady(routers, "a", "False Waiting waits for a gateway")
-	s.untilReady(loadBalancers, "web", "True Ready member 10.10.0.31 waits for its worker")
-	s.untilReady(floatingIPs, "f", "True Ready")
-	s.untilReady(floatingIPs, "g", "False NoEffect the floating IP has no effect until a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
-	s.untilReady(securityGroupRules, "r", "False Waiting waits for security group sg")
+	s.untilReady(source.Routers, "b", "False NotAsWanted spec: mac is required in KubevirtRouter")
+	s.untilReady(source.Routers, "a", "False Waiting waits for a gateway")
+	s.untilReady(source.LoadBalancers, "web", "True Ready member 10.10.0.31 waits for its worker")
+	s.untilReady(source.FloatingIPs, "f", "True Ready")
+	s.untilReady(source.FloatingIPs, "g", "False NoEffect the floating IP has no effect until a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
+	s.untilReady(source.SecurityGroupRules, "r", "False Waiting waits for security group sg")
 
 	lacks.Store(new([]Lack))
 	s.apply("kind: SecurityGroup\nmetadata: {name: sg}\nspec: {id: sg, name: sg}")
-	s.untilReady(routers, "a", "True Ready")
-	s.untilReady(securityGroupRules, "r", "True Ready")
+	s.untilReady(source.Routers, "a", "True Ready")
+	s.untilReady(source.SecurityGroupRules, "r", "True Ready")
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := s.patches[folder(routers)+"/b"]; n != 1 {
+	if n := s.patches[folder(source.Routers)+"/b"]; n != 1 {
 		t.Errorf("the status of b, which didn't change, was written %d times", n)
 	}
 }
 
 func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 	newCluster(t)
-	o, err := routers.read([]byte(`{"metadata": {"name": "a", "uid": "u", "generation": 3},
+	o, err := source.Routers.Read([]byte(`{"metadata": {"name": "a", "uid": "u", "generation": 3},
 		"spec": {"name": "a", "mac": "fe:00:00:00:00:01"},
 		"status": {"conditions": [{"type": "Other", "status": "True"}], "gateway": "gw1", "peerMAC": "fa:00:00:00:00:09"}}`))
-	if err != nil || o.err != nil {
-		t.Fatal(err, o.err)
+	if err != nil || o.Err != nil {
+		t.Fatal(err, o.Err)
 	}
 	db := state.New()
-	r := o.wanted.Apply(nil).(*model.Router)
-	r.Created, r.Origin = 1, o.origin()
+	r := o.Wanted.Apply(nil).(*model.Router)
+	r.Created, r.Origin = 1, o.Origin()
 	if err := db.Replace(1, []model.Object{r, &model.RouterStatus{Name: "a", Life: 1, Gateway: "gw2"}}); err != nil {
 		t.Fatal(err)
 	}
-	next, ok := statusOf(db.Snapshot(), o, o.status, "", nil)
+	next, ok := statusOf(db.Snapshot(), o, o.Status, "", nil)
 	if !ok || next.Gateway != "gw2" || next.PeerMAC != "" || len(next.Conditions) != 2 || next.Conditions[1].ObservedGeneration != 3 {
 		t.Errorf("%+v", next)
 	}
-	if len(o.status.Conditions) != 1 {
+	if len(o.Status.Conditions) != 1 {
 		t.Error("the present status has changed")
 	}
 	// A client of REST has the router now.
 	r.Origin = model.Origin{}
-	if _, ok := statusOf(db.Snapshot(), o, o.status, "", nil); ok {
+	if _, ok := statusOf(db.Snapshot(), o, o.Status, "", nil); ok {
 		t.Error("something is said about the router of somebody else")
 	}
-	if next, _ := statusOf(db.Snapshot(), o, o.status, errByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
+	if next, _ := statusOf(db.Snapshot(), o, o.Status, source.ErrByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
 		t.Errorf("%+v", next)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"kvnet/handlers/dhcp"
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -33,13 +34,13 @@ func TestANewNetworkHasNamesAndTheAdministratorsDNSServers(t *testing.T) {
 	l.loseStore()
 	wantEqual(t, "after the loss of the store", l.dnsOf("blue/app"), `"internal" [10.96.0.10]`)
 
-	l.delete(teamKinds[team.KindRouter], "blue/edge")
+	l.delete(source.TeamKinds[team.KindRouter], "blue/edge")
 	wantEqual(t, "without the router", l.dnsOf("blue/app"), `"internal" [8.8.8.8 8.8.4.4]`)
 }
 
 func TestAnOlderNetworkKeepsItsDNSUntilItAsks(t *testing.T) {
 	l := newTeamLab(t)
-	l.serversBefore = func(version int) []string {
+	l.inputs.ServersBefore = func(version int) []string {
 		if version > 18 {
 			return []string{"old"}
 		}
@@ -47,7 +48,7 @@ func TestAnOlderNetworkKeepsItsDNSUntilItAsks(t *testing.T) {
 	}
 	l.offerDNS("[10.96.0.10]")
 	l.populate("blue", 1)
-	l.serversBefore = nil
+	l.inputs.ServersBefore = nil
 	l.restart()
 	wantEqual(t, "after the upgrade", l.dnsOf("blue/app"), `"" [8.8.8.8 8.8.4.4]`)
 	l.loseStore()

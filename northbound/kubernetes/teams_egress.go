@@ -2,10 +2,7 @@ package kubernetes
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -23,84 +21,51 @@ var defaultEgress = team.Ref{Kind: team.KindProviderNetwork, Name: "node-egress"
 // defaultEgressCIDR has room for the most routers, and avoids the link-local addresses of clouds and other CNIs.
 const defaultEgressCIDR = "169.254.192.0/18"
 
-// egressProviders returns the ProviderNetworks on model.NodeEgress.
-func (t *teams) egressProviders() (out []subject) {
-	for _, o := range (teamCluster{t.mirror}).List(team.KindProviderNetwork, "") {
+// hasEgressProvider reports whether a ProviderNetwork is on model.NodeEgress.
+func hasEgressProvider(in source.Input) bool {
+	return slices.ContainsFunc(in.Translator().Cluster.List(team.KindProviderNetwork, ""), func(o *team.Object) bool {
 		spec, _ := o.Spec.(*team.ProviderNetworkSpec)
-		if spec != nil && spec.PhysicalNetwork == model.NodeEgress || t.db.Snapshot().Network(o.ID()).IsNodeEgress() {
-			out = append(out, teamSubject(o.Ref))
-		}
-	}
-	return out
-}
-
-// removeProvider removes the network of a ProviderNetwork that is gone, but not before the store knows that the node egress was in use.
-func (t *teams) removeProvider(ctx context.Context, ref team.Ref) error {
-	if db := t.db.Snapshot(); db.Network(ref.ID()).IsNodeEgress() && db.Policy() != nil && !db.Policy().NodeEgressUsed {
-		return errors.New("the leader has yet to record that the node egress was in use")
-	}
-	err := t.remove(ctx, ref)
-	if ref == defaultEgress {
-		err = errors.Join(err, t.offerEgress(ctx))
-	}
-	return err
+		return spec != nil && spec.PhysicalNetwork == model.NodeEgress || in.DB.Network(o.ID()).IsNodeEgress()
+	})
 }
 
 // egressWasUsed reports whether a ProviderNetwork has been on the node egress. A new store does not know it, but Routers may show it.
-func (t *teams) egressWasUsed() bool {
-	if p := t.db.Snapshot().Policy(); p != nil && p.NodeEgressUsed {
+func egressWasUsed(in source.Input) bool {
+	if p := in.DB.Policy(); p != nil && p.NodeEgressUsed {
 		return true
 	}
-	return slices.ContainsFunc(teamCluster{t.mirror}.List(team.KindRouter, ""), func(o *team.Object) bool {
+	return slices.ContainsFunc(in.Translator().Cluster.List(team.KindRouter, ""), func(o *team.Object) bool {
 		return o.Allocated.External.Address.IsLinkLocalUnicast()
 	})
 }
 
-// offerEgress creates defaultEgress if it is needed. Only the first ever is open, because an earlier one may have had restrictions.
-func (t *teams) offerEgress(ctx context.Context) error {
-	if len(t.egressProviders()) > 0 || !slices.ContainsFunc(slices.Collect(t.db.Snapshot().Nodes()), (*model.Node).HasNodeEgress) {
+// missingEgress returns defaultEgress if it is needed, or nil. Only the first ever is open, because an earlier one may have had restrictions.
+func missingEgress(in source.Input) *unstructured.Unstructured {
+	if hasEgressProvider(in) || !slices.ContainsFunc(slices.Collect(in.DB.Nodes()), (*model.Node).HasNodeEgress) {
 		return nil
 	}
-	k, selector := teamKinds[defaultEgress.Kind], map[string]any{}
-	if t.egressWasUsed() {
+	k, selector := source.TeamKinds[defaultEgress.Kind], map[string]any{}
+	if egressWasUsed(in) {
 		selector["matchLabels"] = map[string]any{"kvnet.io/node-egress": "true"}
 	}
 	u := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{
 		"physicalNetwork": model.NodeEgress, "cidr": defaultEgressCIDR, "external": true, "namespaceSelector": selector,
 	}}}
-	u.SetGroupVersionKind(k.resource.GroupVersion().WithKind(k.name))
+	u.SetGroupVersionKind(k.Resource.GroupVersion().WithKind(k.Name))
 	u.SetName(defaultEgress.Name)
+	return u
+}
+
+// createEgress creates the result of missingEgress.
+func (t *teamReconciler) createEgress(ctx context.Context, u *unstructured.Unstructured) error {
+	if u == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
 	defer cancel()
-	_, err := t.client.Resource(k.resource).Create(ctx, u, metav1.CreateOptions{FieldManager: "kvnet"})
+	_, err := t.client.Resource(source.TeamKinds[defaultEgress.Kind].Resource).Create(ctx, u, metav1.CreateOptions{FieldManager: "kvnet"})
 	if err != nil && !apierrors.IsAlreadyExists(err) {
 		return fmt.Errorf("create %s: %w", defaultEgress, err)
 	}
 	return nil
-}
-
-// readNodePrefixes returns the IPv4 addresses of a Node and of its pods.
-func readNodePrefixes(raw []byte) (out []netip.Prefix) {
-	var node struct {
-		Spec   struct{ PodCIDRs []string }
-		Status struct{ Addresses []struct{ Address string } }
-	}
-	_ = json.Unmarshal(raw, &node) // nodeOf reports that
-	for _, a := range node.Status.Addresses {
-		node.Spec.PodCIDRs = append(node.Spec.PodCIDRs, a.Address+"/32")
-	}
-	for _, text := range node.Spec.PodCIDRs {
-		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() {
-			out = append(out, p.Masked())
-		}
-	}
-	return out
-}
-
-func (c teamCluster) Prefixes() (out []netip.Prefix) {
-	for _, o := range c.objects[nodes].in("") {
-		out = append(out, o.prefixes...)
-	}
-	slices.SortFunc(out, netip.Prefix.Compare)
-	return slices.Compact(out)
 }

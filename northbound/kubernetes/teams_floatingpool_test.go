@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvnet/model/decide"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -29,7 +30,7 @@ func TestTeamsUseAddressesOfAFloatingPoolWhileItGrantsThem(t *testing.T) {
 	l.wantExternalAddresses("red", "203.0.113.")
 	l.wantExternalAddresses("blue", "198.18.0.1")
 	l.wantStatus(team.KindRouter, "blue/edge", `"externalAddress":"203.0.113.`)
-	available, _ := l.teams.translator().Available("blue", "outside", 0)
+	available, _ := l.latest().Translator().Available("blue", "outside", 0)
 	wantEqual(t, "what the team sees", *available.FloatingPool, "{198.18.0.10 198.18.0.19}")
 
 	l.offerFloatingPool(29, 20, "")
@@ -58,7 +59,7 @@ func TestATeamRequestsOnlyAddressesOfThePools(t *testing.T) {
 	l := newTeamLab(t)
 	l.offerFloatingPool(10, 19, "")
 	l.populate("blue", 1)
-	l.delete(teamKinds[team.KindService], "blue/web")
+	l.delete(source.TeamKinds[team.KindService], "blue/web")
 	for address, want := range map[string]string{
 		"198.18.0.15":   `"externalAddress":"198.18.0.15"`,
 		"203.0.113.199": `"externalAddress":"203.0.113.199"`,
@@ -80,7 +81,7 @@ func TestAReleasedFloatingAddressGoesToAnObjectThatWaitsForThatPool(t *testing.T
 	l.wantStatus(team.KindRouter, "red/edge", "PoolExhausted")
 	l.apply("blue", teamYAML(team.KindFloatingIP, "web-2", "{vm: web-2}"))
 	l.wantStatus(team.KindFloatingIP, "blue/web-2", "PoolExhausted", "floatingPool")
-	l.delete(teamKinds[team.KindService], "blue/web")
+	l.delete(source.TeamKinds[team.KindService], "blue/web")
 	l.wantStatus(team.KindFloatingIP, "blue/web-2", `"externalAddress":"198.18.0.1`)
 }
 
@@ -91,9 +92,9 @@ func TestAddressesOfAFloatingPoolOutliveTheStore(t *testing.T) {
 	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1, externalAddress: 198.18.0.78}"))
 	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1}"))
 	// Without the annotation, only the status has the address.
-	o := l.objects[teamKinds[team.KindFloatingIP]].at("blue/web-1")
-	o.readAllocated(nil)
-	o.spec.Allocated = team.Allocated{}
+	o := l.latest().At(source.TeamKinds[team.KindFloatingIP], "blue/web-1")
+	o.ReadAllocated(nil)
+	o.Spec.Allocated = team.Allocated{}
 	l.loseStore()
 	wantEqual(t, "the address", l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP, "198.18.0.78")
 }

@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -86,7 +87,7 @@ func TestAServiceGetsTheFamiliesThatItAsksFor(t *testing.T) {
 	l.apply("blue", example(t, "team-ipv6.yaml"), serviceYAML("only6", "", ports+"ipFamilies: [IPv6], loadBalancerSourceRanges: ['2001:db8:f::/48']"),
 		serviceYAML("only4", "", ports+"ipFamilies: [IPv4]"), serviceYAML("inside", "kvnet.io/internal: 'true'", ports+"ipFamilyPolicy: PreferDualStack"))
 	published := func(name string) (families []model.Family) {
-		o := teamObject(l.objects[teamKinds[team.KindService]].at("blue/" + name))
+		o := source.TeamObject(l.latest().At(source.TeamKinds[team.KindService], "blue/"+name))
 		for _, i := range team.Status(l.routed(), o, l.teams.outcomeOf(o).exposure, nil).(team.ServiceStatus).LoadBalancer.Ingress {
 			families = append(families, model.FamilyOf(i.IP))
 		}
@@ -100,7 +101,7 @@ func TestAServiceGetsTheFamiliesThatItAsksFor(t *testing.T) {
 	db := l.db.Snapshot().View
 	wantEqual(t, "source ranges", db.LoadBalancer("blue/only6").SourceRanges, "[2001:db8:f::/48]")
 	p := l.port("blue", "vm")
-	l.refused(string(l.objects[portViews].at("blue/vm.net").rawStatus), model.WithIPv4(db.Network("blue/shop").CIDR6, p.IP).String())
+	l.refused(string(l.latest().At(source.PortViews, "blue/vm.net").RawStatus), model.WithIPv4(db.Network("blue/shop").CIDR6, p.IP).String())
 
 	l.apply("blue", teamYAML(team.KindSecurityGroup, "shop", "{vmSelector: {}, ingress: [{}]}"))
 	l.refused(l.events(), "TCP 8080, over IPv6")
@@ -132,7 +133,7 @@ func TestATeamGetsNoIPv6AddressOfAnother(t *testing.T) {
 		teamYAML(team.KindProviderNetwork, "leased", "{physicalNetwork: other, cidr: 10.7.0.0/24, cidr6: 'fd07::/64', gatewayIp6: 'fd07::a07:9', namespaceSelector: {}}"))
 	l.apply("red", teamYAML(team.KindNetwork, "own", "{cidr: 10.8.0.0/24, cidr6: 'fd08::/64'}"))
 	ask := func(network, fields string) string {
-		return fmt.Sprintf(`annotations: {%s: '[{"network":%q,%s}]'}`, addressesAnnotation, network, fields)
+		return fmt.Sprintf(`annotations: {%s: '[{"network":%q,%s}]'}`, source.AddressesAnnotation, network, fields)
 	}
 	for _, c := range []struct{ vm, network, mac, meta, want string }{
 		{"by-mac", "lan", "02:00:00:00:00:99", webLabel, "fe80::ff:fe00:99 is reserved"},

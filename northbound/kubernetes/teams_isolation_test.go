@@ -15,6 +15,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/southbound/flow"
 )
@@ -25,8 +26,7 @@ var upstreamMAC = model.MAC{0x52, 0x54, 0, 0, 0, 1}
 // never written, its rules stay, and no other rule has the match of one of them.
 func TestNothingThatOneTeamDoesAffectsAnother(t *testing.T) {
 	l := newTeamLab(t)
-	l.legacy = legacyNamespaces{"kvnet"}
-	l.session.legacy = l.legacy
+	l.inputs.Legacy = source.LegacyNamespaces{"kvnet"}
 	l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: {}}"),
 		strings.Replace(example(t, "provider-network.yaml"), "physicalNetwork: outside", "physicalNetwork: external", 1))
 	for _, node := range recorded(t, "nodes.yaml") {
@@ -108,14 +108,14 @@ func (l *teamLab) hostileStep() func(*rapid.T) {
 		  "cidr":"10.10.0.0/24","gatewayIp":"10.10.0.1","ipPool":{"start":"10.10.0.2","end":"10.10.0.99"}}'}}, spec: {config: '{"type":"kvnet"}'}}`,
 	}
 	return func(r *rapid.T) {
-		var present []*object
-		for _, k := range kinds {
-			present = append(present, slices.SortedFunc(slices.Values(l.objects[k].in("red")), compare)...)
+		var present []*source.Object
+		for _, k := range source.Kinds {
+			present = append(present, slices.SortedFunc(slices.Values(l.latest().In(k, "red")), source.CompareAge)...)
 		}
 		if len(present) > 0 && rapid.IntRange(0, 3).Draw(r, "delete") == 3 {
 			o := present[rapid.IntRange(0, len(present)-1).Draw(r, "object")]
 			r.Log("delete", o)
-			l.delete(o.kind, o.path())
+			l.delete(o.Kind, o.Path())
 			return
 		}
 		text := os.Expand(rapid.SampledFrom(templates).Draw(r, "template"), func(name string) string { return rapid.SampledFrom(values[name]).Draw(r, name) })
@@ -134,7 +134,7 @@ func (l *teamLab) rulesOfBlue(t rapid.TB) map[string]bool {
 		for _, rule := range set.Rules {
 			text := fmt.Sprint(rule.Switch, rule)
 			match, does, _ := strings.Cut(text, "actions=")
-			if o != nil && originOf(o).Namespace == "blue" {
+			if o != nil && source.OriginOf(o).Namespace == "blue" {
 				ofBlue[text], actions[match] = true, does
 			} else if !strings.HasPrefix(does, "conjunction") { // which are merged
 				others[match] = append(others[match], does)

@@ -22,6 +22,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -38,8 +39,6 @@ func (c *cluster) AllocateWith(ctx context.Context, t store.Term, w store.Write,
 // changes have queued, and retries nothing, so a missing dependency fails the test.
 type teamLab struct {
 	*cluster
-	session *session
-	changes *state.Subscription
 	version int
 	applied map[string]int
 	looks   int
@@ -56,17 +55,12 @@ type teamLab struct {
 func newTeamLab(t testing.TB) *teamLab {
 	l := &teamLab{cluster: newCluster(t), errs: map[subject]error{}, annotations: map[string]string{}, applied: map[string]int{}}
 	l.client = definitionClient{lab: l}
-	l.session = l.newSession()
-	l.changes, _ = l.db.Subscribe()
-	t.Cleanup(l.close)
+	l.replaceSession(l.cluster)
 	l.apply("", example(t, "provider-network.yaml"), namespaceYAML("blue", "{team: blue}"), namespaceYAML("red", "{team: red}"))
 	return l
 }
 
-func (l *teamLab) close() {
-	l.changes.Close()
-	l.session.shutDown()
-}
+func (l *teamLab) close() { l.shutDown() }
 
 func example(t testing.TB, file string) string {
 	text, err := os.ReadFile("../../deploy/examples/" + file)
@@ -116,7 +110,7 @@ func (l *teamLab) apply(namespace string, manifests ...string) {
 }
 
 // manifestIn reads the objects of a manifest as if they were created in a namespace.
-func manifestIn(t testing.TB, namespace, text string) []*object {
+func manifestIn(t testing.TB, namespace, text string) []*source.Object {
 	if namespace != "" {
 		text = strings.ReplaceAll(text, "metadata: {name:", "metadata: {namespace: "+namespace+", name:")
 	}
@@ -124,48 +118,43 @@ func manifestIn(t testing.TB, namespace, text string) []*object {
 }
 
 // set does what the API server and an informer do with a written object.
-func (l *teamLab) set(o *object) {
-	old := l.objects[o.kind].at(o.path())
+func (l *teamLab) set(o *source.Object) {
+	old := l.latest().At(o.Kind, o.Path())
 	l.version++
 	o.ResourceVersion, o.Generation = fmt.Sprint(l.version), int64(l.version)
 	// Segments and MACs follow from UIDs, so those must not depend on how often kvnet has written.
-	name := o.kind.originKind() + " " + o.path()
+	name := o.Kind.OriginKind() + " " + o.Path()
 	l.applied[name]++
 	o.UID = types.UID(fmt.Sprintf("uid-%08x-%d", crc32.ChecksumIEEE([]byte(name)), l.applied[name]))
 	o.CreationTimestamp = metav1.NewTime(l.clock.Add(time.Duration(l.version) * time.Second))
 	if old != nil {
 		o.UID, o.CreationTimestamp = old.UID, old.CreationTimestamp
 	}
-	if parsed := teamObject(o); parsed != nil {
+	if parsed := source.TeamObject(o); parsed != nil {
 		parsed.UID, parsed.Generation, parsed.Created = o.UID, o.Generation, o.CreationTimestamp
 	}
-	o.startGrace(old, time.Now())
-	if err := l.objects[o.kind].Update(o); err != nil {
-		l.t.Fatal(err)
-	}
-	l.session.changed(old, o)
+	l.inputs.Cache.Put(o)
+	l.takeChanges()
 }
 
-func (l *teamLab) unset(o *object) {
+func (l *teamLab) unset(o *source.Object) {
 	if o == nil {
 		return
 	}
-	if err := l.objects[o.kind].Delete(o); err != nil {
-		l.t.Fatal(err)
-	}
-	l.session.changed(o, nil)
+	l.inputs.Cache.Delete(o)
+	l.takeChanges()
 }
 
-func (l *teamLab) delete(k *kind, path string) {
+func (l *teamLab) delete(k *source.Kind, path string) {
 	l.t.Helper()
-	l.unset(l.objects[k].at(path))
+	l.unset(l.latest().At(k, path))
 	l.drain()
 }
 
 // empty deletes everything in a namespace.
 func (l *teamLab) empty(namespace string) {
-	for _, k := range kinds {
-		for _, o := range l.objects[k].in(namespace) {
+	for _, k := range source.Kinds {
+		for _, o := range l.latest().In(k, namespace) {
 			l.unset(o)
 		}
 	}
@@ -175,10 +164,7 @@ func (l *teamLab) empty(namespace string) {
 func (l *teamLab) drain() {
 	l.t.Helper()
 	for range 5000 {
-		_, changes := l.changes.Take()
-		for _, c := range changes {
-			l.session.stateChanged(c)
-		}
+		l.takeChanges()
 		queue := l.session.queue
 		if queue.Len() == 0 {
 			queue = l.session.definitionQueue
@@ -194,11 +180,11 @@ func (l *teamLab) drain() {
 		default:
 			l.looks++
 		}
-		if l.errs[s] = l.session.look(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
+		if l.errs[s] = l.session.reconcile(l.t.Context(), s); errors.Is(l.errs[s], store.ErrConflict) {
 			l.t.Fatalf("%s: %v", s, l.errs[s])
 		}
 		if l.whole {
-			l.session.say(s, l.errs[s])
+			l.conclude(s, l.errs[s])
 		}
 		queue.Done(s)
 	}
@@ -221,11 +207,7 @@ func (l *teamLab) retryPorts() {
 // restart does what a new leader does, and returns how often it wrote.
 func (l *teamLab) restart() int {
 	before := l.writes
-	l.teams = newTeams(l.mirror)
-	l.session.mirror, l.session.views = *l.mirror, newViews(l.session)
-	for _, k := range kinds {
-		l.session.listed(k)
-	}
+	l.replaceSession(l.writer.store)
 	l.drain()
 	return l.writes - before
 }
@@ -235,7 +217,7 @@ func (l *teamLab) dump(namespace string) map[string]string {
 	out := map[string]string{}
 	for _, kind := range model.WantedKinds {
 		for o := range l.db.Snapshot().Objects(kind) {
-			if originOf(o).Namespace == namespace {
+			if source.OriginOf(o).Namespace == namespace {
 				raw, _ := json.Marshal(o)
 				out[fmt.Sprint(kind, " ", o.Key())] = fmt.Sprint(*o.Revisions(), string(raw))
 			}
@@ -244,10 +226,18 @@ func (l *teamLab) dump(namespace string) map[string]string {
 	return out
 }
 
+func (l *teamLab) statusInput(o *source.Object) statusInput {
+	in := statusInput{Input: l.latest(), refusal: l.journal.refusalOf(state.View{}, o)}
+	if o.Spec != nil {
+		in.outcome = l.teams.outcomeOf(o.Spec)
+	}
+	return in
+}
+
 // status returns the status that kvnet would write, as JSON.
 func (l *teamLab) status(k team.Kind, path string) string {
-	o := l.objects[teamKinds[k]].at(path)
-	patch, _ := l.teams.status(o, statusInput{db: l.db.Snapshot()})
+	o := l.latest().At(source.TeamKinds[k], path)
+	patch, _ := teamStatus(o, l.statusInput(o))
 	raw, _ := json.Marshal(patch)
 	return string(raw)
 }
@@ -275,12 +265,12 @@ func (l *teamLab) port(namespace, vm string) *model.Port {
 type definitionClient struct {
 	dynamic.NamespaceableResourceInterface
 	lab       *teamLab
-	kind      *kind
+	kind      *source.Kind
 	namespace string
 }
 
 func (c definitionClient) count() {
-	if c.kind == networkDefinitions {
+	if c.kind == source.NetworkDefinitions {
 		c.lab.writes++
 	} else {
 		c.lab.viewWrites++
@@ -288,7 +278,7 @@ func (c definitionClient) count() {
 }
 
 func (c definitionClient) Resource(r schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
-	c.kind = kinds[slices.IndexFunc(kinds, func(k *kind) bool { return k.resource == r })]
+	c.kind = source.Kinds[slices.IndexFunc(source.Kinds, func(k *source.Kind) bool { return k.Resource == r })]
 	return c
 }
 
@@ -306,7 +296,7 @@ func (c definitionClient) Update(_ context.Context, u *unstructured.Unstructured
 	if err != nil {
 		return nil, err
 	}
-	o, err := c.kind.read(raw)
+	o, err := c.kind.Read(raw)
 	if err == nil {
 		c.count()
 		c.lab.set(o)
@@ -316,7 +306,7 @@ func (c definitionClient) Update(_ context.Context, u *unstructured.Unstructured
 
 func (c definitionClient) Delete(_ context.Context, name string, _ metav1.DeleteOptions, _ ...string) error {
 	c.count()
-	c.lab.unset(c.lab.objects[c.kind].at(c.namespace + "/" + name))
+	c.lab.unset(c.lab.latest().At(c.kind, c.namespace+"/"+name))
 	return nil
 }
 
@@ -325,13 +315,14 @@ func (c definitionClient) Patch(_ context.Context, name string, _ types.PatchTyp
 	if err := json.Unmarshal(data, &patch); err != nil {
 		return nil, err
 	}
-	old := c.lab.objects[c.kind].at(strings.TrimPrefix(c.namespace+"/"+name, "/"))
+	old := c.lab.latest().At(c.kind, strings.TrimPrefix(c.namespace+"/"+name, "/"))
 	o := *old
-	o.readAllocated(patch.Annotations)
-	if o.spec != nil {
-		o.spec = new(*o.spec)
-		o.spec.Allocated = o.allocated
+	o.ReadAllocated(patch.Annotations)
+	if o.Spec != nil {
+		o.Spec = new(*o.Spec)
+		o.Spec.Allocated = o.Allocated
 	}
 	c.lab.annotations[o.String()] = patch.Annotations[team.AllocatedAnnotation]
-	return nil, c.lab.objects[c.kind].Update(&o)
+	c.lab.inputs.Cache.Put(&o)
+	return nil, nil
 }

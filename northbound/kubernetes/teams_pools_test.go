@@ -7,6 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -47,7 +48,7 @@ func TestAWaitingVMGetsAReleasedAddress(t *testing.T) {
 		t.Fatalf("the pool has room for %+v", p)
 	}
 	before := l.db.Snapshot().Len(model.KindPort)
-	l.delete(instances, "blue/vm1")
+	l.delete(source.Instances, "blue/vm1")
 	if db := l.db.Snapshot(); db.Port(mac(1)) != nil || db.Port(mac(before+1)) == nil {
 		t.Errorf("the VM that has waited longest did not get the address: %v", db.Keys(model.KindPort))
 	}

@@ -23,7 +23,7 @@ func TestATeamRoutesOnlyWhatIsGranted(t *testing.T) {
 	provider := example(t, "provider-network.yaml")
 	l.apply("", provider+"  routedPrefixes: [10.10.0.0/16, 10.20.0.0/25, '2001:db8::/48']\n")
 	expect("with a grant", "[10.10.0.0/24]", "1")
-	available, _ := l.teams.translator().Available("blue", "outside", 0)
+	available, _ := l.latest().Translator().Available("blue", "outside", 0)
 	wantEqual(t, "what the team sees", available.RoutedPrefixes, "[10.10.0.0/16 10.20.0.0/25 2001:db8::/48]")
 
 	l.apply("", provider+"  routedPrefixes: [10.0.0.1/8]\n")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -67,7 +68,7 @@ func TestServicesOfANamespaceShareAnAddressByKey(t *testing.T) {
 	two := l.addressOf("blue/a")
 	l.apply("blue", sharingYAML("a", "not valid", 81, ""))
 	l.wantStatus(team.KindService, "blue/a", "Invalid", "annotation kvnet.io/share-address must be router, or a key", two.String())
-	l.delete(teamKinds[team.KindRouter], "blue/edge")
+	l.delete(source.TeamKinds[team.KindRouter], "blue/edge")
 	l.apply("blue", sharingYAML("a", "two", 81, ""), teamYAML(team.KindRouter, "other", "{networks: [app], external: outside}"))
 	l.wantSharing("behind another router", "blue/a blue/c")
 	wantEqual(t, "their address", l.addressOf("blue/c"), two.String())
@@ -98,7 +99,7 @@ func TestOneExternalAddressServesARouterAndItsServices(t *testing.T) {
 	wantEqual(t, "their address", l.addressOf("blue/a"), l.db.Snapshot().Router("blue/edge").SNATIP().String())
 	wantEqual(t, "events", l.events(), "<nil>")
 
-	l.delete(teamKinds[team.KindRouter], "blue/edge")
+	l.delete(source.TeamKinds[team.KindRouter], "blue/edge")
 	l.has(model.KindFloatingIP)
 	l.apply("blue", router)
 	l.wantSharing("with a new router", "blue/a blue/b")

@@ -12,6 +12,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -25,9 +26,9 @@ func wantEqual(t testing.TB, what string, got any, want string) {
 func TestDefinitionsFollowTheSwitchsRunDirectory(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
-	l.ovsRunDir = "/run/other/"
+	l.inputs.OVSRunDir = "/run/other/"
 	l.restart()
-	wantEqual(t, "definition", l.objects[networkDefinitions].at("blue/app").plugin.text,
+	wantEqual(t, "definition", l.latest().At(source.NetworkDefinitions, "blue/app").Plugin.Text,
 		`{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450,"ovsdb":"unix:/run/other/db.sock"}`)
 	wantEqual(t, "writes after another restart", l.restart(), "0")
 }
@@ -53,7 +54,7 @@ func TestTwoTeamsApplyTheSameFile(t *testing.T) {
 		if db.PortOfFloatingIP(floating) != web1 || !floating.UseGatewayMAC || service.FixedIP != lb.VIP || *lb.Rules[0].TargetPort != 8080 || db.SecurityGroup(ns+"/web").Salt == "" {
 			t.Errorf("%+v\n%+v\n%+v", floating, service, lb)
 		}
-		wantEqual(t, "definition", l.objects[networkDefinitions].at(ns+"/app").plugin.text, `{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450}`)
+		wantEqual(t, "definition", l.latest().At(source.NetworkDefinitions, ns+"/app").Plugin.Text, `{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450}`)
 		l.wantStatus(team.KindNetwork, ns+"/app", `"status":"True"`, `"observedGeneration"`, `"segmentID":`+app.SegmentID, `"gateway":"10.10.0.1"`)
 		l.wantStatus(team.KindRouter, ns+"/edge", `"status":"False"`, "waits for a gateway node", router.SNATIP().String(), router.MAC.String())
 		l.wantStatus(team.KindFloatingIP, ns+"/web-1", floating.FloatingIP.String(), web1.IP.String(), `"router":"edge"`)
@@ -64,16 +65,16 @@ func TestTwoTeamsApplyTheSameFile(t *testing.T) {
 
 	l.empty("blue")
 	wantEqual(t, "left of blue", l.dump("blue"), "map[]")
-	wantEqual(t, "definitions", len(l.objects[networkDefinitions].List()), "2")
+	wantEqual(t, "definitions", len(l.latest().All(source.NetworkDefinitions)), "2")
 }
 
 func TestAFloatingIPKeepsItsAddressWithoutVMAndRouter(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
 	address := l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP
-	l.delete(instances, "blue/web-1")
+	l.delete(source.Instances, "blue/web-1")
 	l.wantStatus(team.KindFloatingIP, "blue/web-1", address.String(), `"address":null`, "waits for a VM web-1 with an address")
-	l.delete(teamKinds[team.KindRouter], "blue/edge")
+	l.delete(source.TeamKinds[team.KindRouter], "blue/edge")
 	l.has(model.KindRouter)
 	l.apply("red", example(t, "team.yaml"), teamYAML(team.KindFloatingIP, "grab", fmt.Sprintf("{vm: x, externalAddress: %s}", address)))
 	l.wantStatus(team.KindFloatingIP, "red/grab", "AddressUnavailable", `"externalAddress":null`)
@@ -91,7 +92,7 @@ func TestASecondFloatingIPWaitsForTheFirstWhateverItsName(t *testing.T) {
 	l.wantStatus(team.KindFloatingIP, "blue/a", "Conflict", "blue/web-1", `"address":null`)
 	l.wantStatus(team.KindFloatingIP, "blue/b", "Conflict", "blue/web:service", `"address":null`)
 	wantEqual(t, "the first", l.db.Snapshot().FloatingIP("blue/web-1").FixedIP, vm.String())
-	l.delete(teamKinds[team.KindFloatingIP], "blue/web-1")
+	l.delete(source.TeamKinds[team.KindFloatingIP], "blue/web-1")
 	wantEqual(t, "the second, without the first", l.db.Snapshot().FloatingIP("blue/a").FixedIP, vm.String())
 }
 
@@ -114,12 +115,12 @@ func TestAnEventHasTheReasonOfTheCondition(t *testing.T) {
 	l.populate("blue", 1)
 	l.populate("red", 2)
 	var reasons []string
-	for _, r := range refusals(l.errs[teamSubject(team.Ref{Kind: team.KindRouter, Namespace: "red", Name: "edge"})]) {
+	for _, r := range source.Findings(l.errs[teamSubject(team.Ref{Kind: team.KindRouter, Namespace: "red", Name: "edge"})]) {
 		reasons = append(reasons, refusalReason(r))
 	}
 	wantEqual(t, "reasons", reasons, "[PoolExhausted]")
 	l.apply("red", teamYAML(team.KindNetwork, "bad", "{cidr: nonsense}"))
-	wantEqual(t, "reason of an invalid object", complaintReason(l.objects[teamKinds[team.KindNetwork]].at("red/bad")), "Invalid")
+	wantEqual(t, "reason of an invalid object", complaintReason(l.latest().At(source.TeamKinds[team.KindNetwork], "red/bad")), "Invalid")
 }
 
 func TestTheLoadBalancerOfAServiceHasTheSharedOrigin(t *testing.T) {
@@ -132,11 +133,13 @@ func TestAVMIsReconciledWithoutItsNamesakes(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
 	l.populate("red", 2)
-	vms, ports := l.portScope("red/web-1")
-	if len(vms) != 1 || vms[0].Namespace != "red" || len(ports) != 1 || ports[0] != l.port("red", "web-1") {
-		t.Errorf("the scope of red/web-1 is %v with the ports %v", vms, ports)
+	clear(l.errs)
+	l.delete(source.Instances, "red/web-1")
+	for x := range l.errs {
+		if x.Tenant() == "blue" {
+			t.Errorf("%s is reconciled", x)
+		}
 	}
-	l.delete(instances, "red/web-1")
 	if l.port("red", "web-1") != nil || l.port("blue", "web-1") == nil {
 		t.Error("deleting red/web-1 must delete its port, and no other")
 	}
@@ -153,7 +156,7 @@ func TestARouterLeavesOutNetworksThatOverlapOrAreTaken(t *testing.T) {
 	wantEqual(t, "edge", fmt.Sprint(edge.Internal, edge.Routes), "[blue/app blue/db] [{10.9.0.0/16 10.20.0.9 false}]")
 	l.wantStatus(team.KindRouter, "blue/edge", "Conflict", "overlaps 10.10.0.0/24 of network blue/app", "overlaps 203.0.113.0/24", "routes[1]")
 	l.wantStatus(team.KindRouter, "blue/another", "belongs to the older Router edge")
-	l.delete(teamKinds[team.KindRouter], "blue/edge")
+	l.delete(source.TeamKinds[team.KindRouter], "blue/edge")
 	wantEqual(t, "another", l.db.Snapshot().Router("blue/another").Internal, "[blue/app]")
 	l.wantStatus(team.KindService, "blue/web", fmt.Sprintf(`"ip":"%s"`, l.db.Snapshot().LoadBalancer("blue/web").VIP))
 }
@@ -192,13 +195,13 @@ func TestAProviderNetworkServesOnlyTheNamespacesThatItSelects(t *testing.T) {
 	if p := l.port("blue", "printer"); p == nil || p.NetworkID != "kvnet.io/lan" || l.port("red", "printer") != nil || l.port("blue", "exposed") != nil {
 		t.Errorf("ports: %v", l.db.Snapshot().Keys(model.KindPort))
 	}
-	wantEqual(t, "definitions", slices.Sorted(slices.Values(l.objects[networkDefinitions].ListKeys())), "[blue/app blue/db blue/lan red/app red/db]")
+	wantEqual(t, "definitions", l.paths(source.NetworkDefinitions), "[blue/app blue/db blue/lan red/app red/db]")
 
 	l.apply("", strings.Replace(example(t, "provider-network.yaml"), "namespaceSelector: {}", "namespaceSelector: {matchLabels: {team: blue}}", 1))
 	l.has(model.KindFloatingIP, "blue/web-1", "blue/web:service")
 	l.wantStatus(team.KindRouter, "red/edge", "NotAllowed", `"externalAddress":null`)
-	l.delete(teamKinds[team.KindProviderNetwork], "lan")
-	if l.port("blue", "printer") != nil || l.objects[networkDefinitions].at("blue/lan") != nil {
+	l.delete(source.TeamKinds[team.KindProviderNetwork], "lan")
+	if l.port("blue", "printer") != nil || l.latest().At(source.NetworkDefinitions, "blue/lan") != nil {
 		t.Error("a port or a definition outlives its network")
 	}
 }
@@ -213,7 +216,7 @@ func TestEachDirectionKeepsItsDefaultUntilAGroupListsIt(t *testing.T) {
 	l.wantStatus(team.KindSecurityGroup, "blue/db", "ingress[1] waits for Network blue/later")
 	l.apply("blue", teamYAML(team.KindNetwork, "later", "{cidr: 10.30.0.0/24}"))
 	wantEqual(t, "lists", l.db.Snapshot().SecurityGroup("blue/db").Lists(), "[ingress/10.30.0.0/24 ingress/group/blue/web]")
-	l.delete(teamKinds[team.KindSecurityGroup], "blue/db")
+	l.delete(source.TeamKinds[team.KindSecurityGroup], "blue/db")
 	wantEqual(t, "groups", l.port("blue", "db-1").SecurityGroups, "[blue/db:egress blue/db:ingress]")
 }
 
@@ -261,13 +264,13 @@ func TestAServiceSaysWhatIsNotHonoured(t *testing.T) {
 func TestAnEditedDefinitionIsRestoredAndAForeignOneStays(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
-	want := l.objects[networkDefinitions].at("blue/app").plugin.text
+	want := l.latest().At(source.NetworkDefinitions, "blue/app").Plugin.Text
 	l.apply("blue", `{kind: NetworkAttachmentDefinition, metadata: {name: app, labels: {kvnet.io/managed: "true"}}, spec: {config: '{"type":"ovs"}'}}`)
-	wantEqual(t, "edited", l.objects[networkDefinitions].at("blue/app").plugin.text, want)
-	l.delete(networkDefinitions, "blue/app")
-	wantEqual(t, "deleted", l.objects[networkDefinitions].at("blue/app").plugin.text, want)
+	wantEqual(t, "edited", l.latest().At(source.NetworkDefinitions, "blue/app").Plugin.Text, want)
+	l.delete(source.NetworkDefinitions, "blue/app")
+	wantEqual(t, "deleted", l.latest().At(source.NetworkDefinitions, "blue/app").Plugin.Text, want)
 	l.apply("blue", `{kind: NetworkAttachmentDefinition, metadata: {name: mine}, spec: {config: '{"type":"macvlan"}'}}`, teamYAML(team.KindNetwork, "mine", "{cidr: 10.9.0.0/24}"))
-	wantEqual(t, "foreign", l.objects[networkDefinitions].at("blue/mine").plugin.Type, "macvlan")
+	wantEqual(t, "foreign", l.latest().At(source.NetworkDefinitions, "blue/mine").Plugin.Type, "macvlan")
 	l.wantStatus(team.KindNetwork, "blue/mine", "Conflict", "was not created by kvnet")
 }
 
@@ -284,11 +287,11 @@ func TestDeletingTheCustomResourceDefinitionsChangesNothing(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
 	before := l.dump("blue")
-	for name, k := range teamKinds {
+	for name, k := range source.TeamKinds {
 		if name != team.KindService {
 			l.gone[k] = errors.New("its definition is gone")
-			for _, o := range l.objects[k].in("") {
-				l.delete(k, o.path())
+			for _, o := range l.latest().All(k) {
+				l.delete(k, o.Path())
 			}
 		}
 	}
@@ -303,8 +306,8 @@ func TestTheWorkForAChangeDoesNotGrowWithOtherObjects(t *testing.T) {
 	cost := func() int {
 		before := l.looks
 		l.apply("blue", instanceYAML("new", "app", "02:00:00:00:01:09", true, webLabel), teamYAML(team.KindFloatingIP, "new", "{vm: new}"))
-		l.delete(instances, "blue/new")
-		l.delete(teamKinds[team.KindFloatingIP], "blue/new")
+		l.delete(source.Instances, "blue/new")
+		l.delete(source.TeamKinds[team.KindFloatingIP], "blue/new")
 		return l.looks - before
 	}
 	alone := cost()

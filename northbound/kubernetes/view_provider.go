@@ -1,12 +1,12 @@
 package kubernetes
 
 import (
-	"context"
-	"slices"
 	"strings"
 	"time"
 
 	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -14,75 +14,52 @@ import (
 // written to every selected namespace, and one team must not be able to cause that at will.
 const poolInterval = 5 * time.Second
 
-// reconcileProvider writes the AvailableNetwork with a namespace/name.
-func (v *views) reconcileProvider(ctx context.Context, key string) error {
-	providers := teamKinds[team.KindProviderNetwork]
-	if !v.objects[providerViews].synced() || !v.objects[providers].synced() || !v.objects[namespaceKind].synced() {
-		return nil // kindListed queues it again
-	}
+// providerView returns the write for the AvailableNetwork with a namespace/name.
+func providerView(in source.Input, key string, usedPercent func(name string, n *model.Network) int) (writes []viewWrite, exists bool) {
+	providers := source.TeamKinds[team.KindProviderNetwork]
 	namespace, name, _ := strings.Cut(key, "/")
+	owner := in.At(providers, name)
+	exists = in.At(source.ProviderViews, key) != nil || owner != nil && in.At(source.Namespaces, namespace) != nil
+	if !in.Listed(source.ProviderViews, providers, source.Namespaces) {
+		return nil, exists
+	}
 	var want *view
-	if owner := v.objects[providers].at(name); owner != nil {
-		percent, _ := v.usedPercent(name, false)
-		if status, ok := v.teams.translator().Available(namespace, name, percent); ok {
+	if n := in.Translator().Provider(name); owner != nil && n != nil {
+		in.DB.ReadInput(subject{poolKind, name}.ref())
+		if status, ok := in.Translator().Available(namespace, name, usedPercent(name, n)); ok {
 			want = &view{owner: owner, status: status}
 		}
 	}
-	return v.publish(ctx, providerViews, namespace, name, want)
+	return updateView(in, source.ProviderViews, key, want), exists
 }
 
-// reconcilePool queues the AvailableNetworks of a ProviderNetwork if its usage has reached another step.
-func (v *views) reconcilePool(name string) {
-	if _, changed := v.usedPercent(name, true); changed {
-		v.addProvider(name)
-	}
+// poolUsage has the usedPercent that is shown for each ProviderNetwork. It is used only during the tracker's runs, which
+// do not overlap.
+type poolUsage struct {
+	db     *state.DB
+	byName map[string]poolCount
 }
 
-// usedPercent returns the usage that is shown for a ProviderNetwork. It counts only if there is none yet, or if asked to.
-func (v *views) usedPercent(name string, recount bool) (percent int, changed bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	shown, known := v.usage[name]
-	if known && !recount {
-		return shown, false
+type poolCount struct {
+	network *model.Network
+	percent int
+}
+
+// shown counts only for a new version of the network. It records no read, or each allocation would queue its caller.
+func (u poolUsage) shown(name string, n *model.Network) int {
+	if u.byName[name].network != n {
+		u.count(u.db.Snapshot().View, name, n)
 	}
-	t := v.teams.translator()
-	n := t.Provider(name)
+	return u.byName[name].percent
+}
+
+// count reports whether the usage of a network, which may be nil, has changed.
+func (u poolUsage) count(db state.View, name string, n *model.Network) (changed bool) {
 	if n == nil {
-		delete(v.usage, name)
-		return 0, false
+		delete(u.byName, name)
+		return false
 	}
-	v.usage[name] = team.UsageOf(t.DB, n).Percent()
-	return v.usage[name], known && v.usage[name] != shown
-}
-
-func (v *views) addProvider(name string) {
-	for _, namespace := range v.objects[namespaceKind].ListKeys() {
-		v.add(subject{providerViewKind, namespace + "/" + name})
-	}
-}
-
-// addPools queues the ProviderNetworks whose definition or usage a change in the store may alter.
-func (v *views) addPools(c model.Change) {
-	provider := func(network string) (string, bool) {
-		ref, ok := team.RefOf(team.Key{Kind: model.KindNetwork, ID: network})
-		return ref.Name, ok && ref.Kind == team.KindProviderNetwork
-	}
-	if name, ok := provider(c.Key); ok && c.Kind == model.KindNetwork {
-		v.add(subject{poolKind, name})
-		v.addProvider(name)
-	}
-	db := v.db.Snapshot().View
-	for _, h := range slices.Concat(db.AddressesGained(c.Old, c.New), db.AddressesGained(c.New, c.Old)) {
-		n := db.Network(h.Network)
-		if n == nil {
-			continue
-		}
-		for _, id := range db.AddressSpace(n, func(other *model.Network) bool { return other.Prefix().Contains(h.Addr) }) {
-			if name, ok := provider(id); ok {
-				x := subject{poolKind, name}
-				v.queueOf(x).AddAfter(x, min(poolInterval, v.patience))
-			}
-		}
-	}
+	before := u.byName[name].percent
+	u.byName[name] = poolCount{n, team.UsageOf(db, n).Percent()}
+	return u.byName[name].percent != before
 }

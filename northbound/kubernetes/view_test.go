@@ -3,14 +3,11 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -49,12 +46,12 @@ func requesting(network, ip string) string {
 
 // shownPort returns the columns of a Port, or "none".
 func (l *teamLab) shownPort(path string) string {
-	o := l.objects[portViews].at(path)
+	o := l.latest().At(source.PortViews, path)
 	if o == nil {
 		return "none"
 	}
 	var s team.PortStatus
-	if err := json.Unmarshal(o.rawStatus, &s); err != nil {
+	if err := json.Unmarshal(o.RawStatus, &s); err != nil {
 		l.t.Fatal(err)
 	}
 	mac := "-"
@@ -64,8 +61,11 @@ func (l *teamLab) shownPort(path string) string {
 	return strings.Join(strings.Fields(fmt.Sprintln(s.Network, s.State, s.Addresses, s.ExternalAddresses, mac, s.Node, s.SecurityGroups)), " ")
 }
 
-func (l *teamLab) paths(k *kind) []string {
-	return slices.Sorted(slices.Values(l.objects[k].ListKeys()))
+func (l *teamLab) paths(k *source.Kind) (paths []string) {
+	for _, o := range l.latest().All(k) {
+		paths = append(paths, o.Path())
+	}
+	return paths
 }
 
 func TestAPortFollowsItsVM(t *testing.T) {
@@ -91,15 +91,15 @@ func TestAPortFollowsItsVM(t *testing.T) {
 		l.apply("blue", step.manifest)
 		wantEqual(t, step.manifest, l.shownPort("blue/web-1.net"), fmt.Sprintf("app %s %s %s [default:egress web]", step.state, addresses, step.where))
 	}
-	l.delete(instances, "blue/web-1")
-	l.delete(teamKinds[team.KindFloatingIP], "blue/web-1")
-	l.delete(teamKinds[team.KindSecurityGroup], "blue/web")
+	l.delete(source.Instances, "blue/web-1")
+	l.delete(source.TeamKinds[team.KindFloatingIP], "blue/web-1")
+	l.delete(source.TeamKinds[team.KindSecurityGroup], "blue/web")
 	wantEqual(t, "stopped", l.shownPort("blue/web-1.net"), "app Stopped [10.10.0.7] [] "+mac+" [default:egress default:ingress]")
 	l.apply("blue", "{kind: VirtualMachine, metadata: {name: web-1}, spec: {template: {spec: {}}}}")
 	wantEqual(t, "unplugged", l.shownPort("blue/web-1.net"), "none")
 	l.apply("blue", g.machine())
-	l.delete(machines, "blue/web-1")
-	wantEqual(t, "deleted", l.paths(portViews), "[blue/web]")
+	l.delete(source.Machines, "blue/web-1")
+	wantEqual(t, "deleted", l.paths(source.PortViews), "[blue/web]")
 }
 
 func TestAPortShowsTheVIPOfAServiceAndNothingOfAnotherTeam(t *testing.T) {
@@ -114,37 +114,37 @@ func TestAPortShowsTheVIPOfAServiceAndNothingOfAnotherTeam(t *testing.T) {
 	wantEqual(t, "Service", l.shownPort("blue/web"), fmt.Sprintf("app VIP [%s] [%s] - []", db.LoadBalancer("blue/web").VIP, db.FloatingIP("blue/web:service").FloatingIP))
 	wantEqual(t, "internal Service", l.shownPort("blue/same"), "app VIP [10.10.0.9] [] - []")
 	wantEqual(t, "red's", l.shownPort("red/same"), fmt.Sprintf("app VIP [10.10.0.9] [%s] - []", db.FloatingIP("red/same").FloatingIP))
-	l.delete(teamKinds[team.KindRouter], "red/edge")
+	l.delete(source.TeamKinds[team.KindRouter], "red/edge")
 	wantEqual(t, "without router", l.shownPort("red/same"), "app VIP [10.10.0.9] [] - []")
-	l.delete(teamKinds[team.KindService], "blue/web")
+	l.delete(source.TeamKinds[team.KindService], "blue/web")
 	wantEqual(t, "deleted", l.shownPort("blue/web"), "none")
 }
 
 func TestViewsThatAreEditedDeletedOrForgedAreRestored(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)
-	for k, name := range map[*kind]string{portViews: "web-1.net", providerViews: "outside"} {
-		all, status := l.paths(k), string(l.objects[k].at("blue/"+name).rawStatus)
-		forged := "{apiVersion: kvnet.io/v1alpha1, kind: " + k.name + ", metadata: {name: %s}, status: {vm: web-2, mtu: 9}}"
+	for k, name := range map[*source.Kind]string{source.PortViews: "web-1.net", source.ProviderViews: "outside"} {
+		all, status := l.paths(k), string(l.latest().At(k, "blue/"+name).RawStatus)
+		forged := "{apiVersion: kvnet.io/v1alpha1, kind: " + k.Name + ", metadata: {name: %s}, status: {vm: web-2, mtu: 9}}"
 		for _, change := range []func(){
 			func() { l.delete(k, "blue/"+name) },
 			func() { l.apply("blue", fmt.Sprintf(forged, name)) },
 			func() { l.apply("blue", fmt.Sprintf(forged, "web-1.other"), fmt.Sprintf(forged, "other")) },
 		} {
 			change()
-			wantEqual(t, k.name, l.paths(k), fmt.Sprint(all))
-			wantEqual(t, k.name, string(l.objects[k].at("blue/"+name).rawStatus), status)
+			wantEqual(t, k.Name, l.paths(k), fmt.Sprint(all))
+			wantEqual(t, k.Name, string(l.latest().At(k, "blue/"+name).RawStatus), status)
 		}
 	}
 }
 
 func TestEveryInterfaceHasAValidPortName(t *testing.T) {
-	for iface, want := range map[string]string{"app": "a.b.app", "App_1": "a.b." + hashedInterfaceName("App_1"), "x.y": "a.b." + hashedInterfaceName("x.y")} {
-		o := &object{}
-		o.Namespace, o.Name = "blue", portViewName("a.b", iface)
-		wantEqual(t, iface, o.Name+" "+portViewSource(o), want+" blue/a.b")
+	for iface, want := range map[string]string{"app": "a.b.app", "App_1": "a.b." + source.HashedInterfaceName("App_1"), "x.y": "a.b." + source.HashedInterfaceName("x.y")} {
+		o := &source.Object{}
+		o.Namespace, o.Name = "blue", source.PortViewName("a.b", iface)
+		wantEqual(t, iface, o.Name+" "+source.PortViewSource(o), want+" blue/a.b")
 	}
-	wantEqual(t, "too long", portViewName(strings.Repeat("a", 250), "app"), "")
+	wantEqual(t, "too long", source.PortViewName(strings.Repeat("a", 250), "app"), "")
 }
 
 func TestATeamSeesOnlyItsProviderNetworksAndHowFullTheyAre(t *testing.T) {
@@ -153,19 +153,19 @@ func TestATeamSeesOnlyItsProviderNetworksAndHowFullTheyAre(t *testing.T) {
 		return teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 192.0.2.0/24, pool: {start: 192.0.2.1, end: 192.0.2.21}, namespaceSelector: "+selector+"}")
 	}
 	l.apply("", lan("{matchLabels: {team: blue}}"))
-	wantEqual(t, "views", l.paths(providerViews), "[blue/lan blue/outside red/outside]")
+	wantEqual(t, "views", l.paths(source.ProviderViews), "[blue/lan blue/outside red/outside]")
 	for i := 1; i <= 20; i++ {
 		l.apply("blue", instanceYAML(fmt.Sprint("vm", i), "lan", fmt.Sprintf("02:00:00:00:00:%02x", i), true, "labels: {}"))
-		l.refused(string(l.objects[providerViews].at("blue/lan").rawStatus), fmt.Sprintf(`"usedPercent":%d}`, i/2*10), `"external":false`)
+		l.refused(string(l.latest().At(source.ProviderViews, "blue/lan").RawStatus), fmt.Sprintf(`"usedPercent":%d}`, i/2*10), `"external":false`)
 		l.wantStatus(team.KindProviderNetwork, "lan", fmt.Sprintf(`"poolUsage":[{"cidr":"192.0.2.0/24","used":%d,"free":%d}]`, i, 20-i))
 	}
-	l.delete(instances, "blue/vm1")
-	l.refused(string(l.objects[providerViews].at("blue/lan").rawStatus), `"usedPercent":90}`)
+	l.delete(source.Instances, "blue/vm1")
+	l.refused(string(l.latest().At(source.ProviderViews, "blue/lan").RawStatus), `"usedPercent":90}`)
 	l.apply("", namespaceYAML("blue", "{}"), namespaceYAML("green", "{team: blue}"))
-	wantEqual(t, "after relabelling", l.paths(providerViews), "[blue/outside green/lan green/outside red/outside]")
+	wantEqual(t, "after relabelling", l.paths(source.ProviderViews), "[blue/outside green/lan green/outside red/outside]")
 	l.apply("", lan("{matchLabels: {team: red}}"))
-	l.delete(teamKinds[team.KindProviderNetwork], "outside")
-	wantEqual(t, "after a new selector", l.paths(providerViews), "[red/lan]")
+	l.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
+	wantEqual(t, "after a new selector", l.paths(source.ProviderViews), "[red/lan]")
 }
 
 func TestTheWorkForViewsDoesNotGrowWithOtherVMs(t *testing.T) {
@@ -187,21 +187,16 @@ func TestTheWorkForViewsDoesNotGrowWithOtherVMs(t *testing.T) {
 	wantEqual(t, "writes of a new leader", l.viewWrites, "0")
 }
 
-func TestWithoutTheReadOnlyKindsThereIsOneWarning(t *testing.T) {
+func TestViewsWaitQuietlyForTheirKinds(t *testing.T) {
 	l := newTeamLab(t)
-	var log strings.Builder
-	l.session.reach.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	for _, k := range []*kind{portViews, providerViews, portViews} {
-		l.unsynced(k)
-		l.session.reach.answered(k, apierrors.NewForbidden(k.resource.GroupResource(), "", nil))
-	}
+	l.unsynced(source.ProviderViews)
+	l.unsynced(source.PortViews)
 	l.viewWrites = 0
 	l.populate("blue", 1)
-	wantEqual(t, "events, writes and log lines", fmt.Sprintln(l.events(), l.viewWrites, strings.Count(log.String(), "\n")), "<nil> 0 1\n")
-	l.objects[portViews].synced = func() bool { return true }
-	l.session.listed(portViews)
+	wantEqual(t, "events and writes", fmt.Sprint(l.events(), " ", l.viewWrites), "<nil> 0")
+	l.relist()
 	l.drain()
-	wantEqual(t, "once the kind is there", l.paths(portViews), "[blue/db-1.net blue/web blue/web-1.net blue/web-2.net]")
+	wantEqual(t, "once the kind is there", l.paths(source.PortViews), "[blue/db-1.net blue/web blue/web-1.net blue/web-2.net]")
 }
 
 func TestAVMWithoutAMACReservesItsAddress(t *testing.T) {
@@ -232,7 +227,7 @@ func TestAVMWithoutAMACReservesItsAddress(t *testing.T) {
 func TestInAnONOSStyleNetworkAReservationYieldsToARunningVM(t *testing.T) {
 	l := newTeamLab(t)
 	l.apply("", file(t, "networks.yaml"))
-	network := l.objects[networkDefinitions].by(byName, "tenant-a")[0]
+	network := l.latest().By(source.NetworkDefinitions, source.ByKey, "tenant-a")[0]
 	running := guest{name: "running", network: "tenant-a", meta: requesting("tenant-a", "10.10.0.7")}
 	l.apply(network.Namespace, guest{name: "clone", network: "tenant-a", meta: running.meta}.machine(), guest{name: "auto", network: "tenant-a"}.machine(),
 		guest{name: "stopped", network: "tenant-a", meta: requesting("tenant-a", "10.10.0.8")}.machine(), running.instance(runningOn("w1", "02:00:00:00:00:01")))
@@ -258,7 +253,7 @@ func TestAVMThatMayRespondByThePodNetworkGetsOneEvent(t *testing.T) {
 	l := newTeamLab(t)
 	advised := func() (names []string) {
 		for _, n := range l.session.events.Queued() {
-			if n.Tenant == "blue" && n.Reason == reasonAsymmetricRouting {
+			if n.Tenant == "blue" && n.Reason == source.AsymmetricRouting {
 				names = append(names, n.Name)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -134,7 +135,7 @@ func TestSelectorsSeeTheLabelsOfTheLauncherPod(t *testing.T) {
 	}
 
 	long := strings.Repeat("a", 70) + ".b"
-	labels := one(t, "{kind: VirtualMachine, metadata: {name: "+long+"}, spec: {template: {}}}").vm.labels.Pod
+	labels := one(t, "{kind: VirtualMachine, metadata: {name: "+long+"}, spec: {template: {}}}").VM.Labels.Pod
 	if id := fmt.Sprintf("%s-%x", long[:54], sha1.Sum([]byte(long)))[:63]; labels["vmi.kubevirt.io/id"] != id || labels["vm.kubevirt.io/name"] != long[:63] {
 		t.Errorf("labels of a stopped VM with a long name: %v", labels)
 	}
@@ -174,7 +175,7 @@ func TestTheFloatingIPOfAStoppedVMWaitsForIt(t *testing.T) {
 	waits("running", false)
 	l.apply("blue", webVM("", "", "phase: Succeeded"))
 	waits("shut down", true)
-	l.delete(instances, "blue/web-1")
+	l.delete(source.Instances, "blue/web-1")
 	waits("stopped", true)
 }
 
@@ -221,7 +222,7 @@ func TestAFinishedPodIsNotTakenForTheCurrentOne(t *testing.T) {
 	c := withNetworks(t)
 	const away = "nodeName: w1, activePods: {first: w2, second: w1}, migrationState: {sourceNode: w2, targetNode: w1, completed: true}"
 	c.refused(c.apply(webWith(t, "default", "office", away)))
-	if hosts := webWith(t, "default", "office", away).vm.hosts(); !slices.Equal(hosts, []string{"w1"}) {
+	if hosts := webWith(t, "default", "office", away).VM.Hosts(); !slices.Equal(hosts, []string{"w1"}) {
 		t.Errorf("hosts %v", hosts)
 	}
 	const back = "nodeName: w1, activePods: {first: w2, second: w1, third: w2}, migrationState: {targetNode: w2, targetNodeDomainReadyTimestamp: now"
@@ -239,27 +240,27 @@ func TestTheVMsOfAMigrationBetweenNamespacesShareAMAC(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := withNetworks(t)
 			const onW1, onW2 = "nodeName: w1, activePods: {source: w1}", "nodeName: w2, activePods: {target: w2}"
-			source, receiver := webWith(t, "blue", "default/office", onW1), webWith(t, "green", "default/office", "phase: WaitingForSync")
-			early := func(o *object) *object {
-				o.vm.interfaces[0].mac, _ = model.ParseMAC(receiverMAC)
+			sender, receiver := webWith(t, "blue", "default/office", onW1), webWith(t, "green", "default/office", "phase: WaitingForSync")
+			early := func(o *source.Object) *source.Object {
+				o.VM.Interfaces[0].MAC, _ = model.ParseMAC(receiverMAC)
 				return o
 			}
-			halted := machine(source)
-			halted.vm.interfaces[0].mac = source.vm.interfaces[0].mac
-			c.refused(c.apply(halted, source))
+			halted := machine(sender)
+			halted.VM.Interfaces[0].MAC = sender.VM.Interfaces[0].MAC
+			c.refused(c.apply(halted, sender))
 			c.refused(c.apply(early(receiver)))
 			for _, step := range []struct{ state, node string }{{"", "w1"}, {", targetNodeDomainReadyTimestamp: now", "w2"}, {", completed: true", "w2"}} {
 				state := fmt.Sprintf(", migrationState: {targetNode: w2, targetState: {virtualMachineInstanceUID: %q}%s}", receiver.UID, step.state)
-				c.refused(c.apply(withStatus(t, source, onW1+state), early(withStatus(t, receiver, onW2+state))))
-				if p := c.db.Snapshot().PortByKey(macOf(1)); !slices.Contains(p.InterfaceIDs, "target/"+hashedInterfaceName("i")) || !strings.HasSuffix(c.ports("web"), step.node) {
+				c.refused(c.apply(withStatus(t, sender, onW1+state), early(withStatus(t, receiver, onW2+state))))
+				if p := c.db.Snapshot().PortByKey(macOf(1)); !slices.Contains(p.InterfaceIDs, "target/"+source.HashedInterfaceName("i")) || !strings.HasSuffix(c.ports("web"), step.node) {
 					t.Errorf("after %q: %+v", step.state, p)
 				}
 				if strings.Contains(state, "completed") {
 					c.refused(c.apply(withStatus(t, receiver, "phase: Running, "+onW2+state)))
 				}
 			}
-			c.refused(c.delete(source))
-			c.refused(c.apply(source), "is in use by VM") // started again, it is in conflict
+			c.refused(c.delete(sender))
+			c.refused(c.apply(sender), "is in use by VM") // started again, it is in conflict
 		})
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // Config says how a Watcher works.
@@ -112,8 +113,8 @@ func (w *Watcher) report() Report {
 	case a.problem != nil:
 		return Report{Reason: a.problem.Error()}
 	}
-	out := Report{Server: a.server, Refused: a.session.refused()}
-	out.Connected, out.Reason = a.session.reach.status()
+	out := Report{Server: a.server, Refused: a.session.journal.refused(a.session.inputs.Cache.Snapshot())}
+	out.Connected, out.Reason = a.session.informers.Status()
 	return out
 }
 
@@ -171,7 +172,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		return nil
 	}
 	w.c.Logger.Info("watching Kubernetes", "server", config.Host)
-	s := newSession(w.c, client, meta)
+	s := newSession(w.c, source.NewCache(), client, source.NewCRDs(client, meta))
 	s.prepared = w.release
 	s.teams.routesReleased = w.routesReleased
 	w.now.Store(&attempt{server: config.Host, session: s})

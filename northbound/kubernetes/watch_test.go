@@ -16,6 +16,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // watching runs a Watcher until the test ends.
@@ -100,8 +101,8 @@ func followsAVM(t *testing.T, old bool) {
 		p, n := s.PortByKey("fa:16:3e:00:00:31"), s.Node("w1")
 		return p != nil && n != nil && p.DeviceID == n.IntegrationBridge && p.IP == netip.MustParseAddr("10.10.0.31")
 	})
-	s.delete(instances, "vm1")
-	s.delete(machines, "vm1")
+	s.delete(source.Instances, "vm1")
+	s.delete(source.Machines, "vm1")
 	until(t, "the port goes", func(s state.Snapshot) bool { return s.PortByKey("fa:16:3e:00:00:31") == nil })
 }
 
@@ -158,8 +159,8 @@ func TestVMsHavePortsAsSoonAsTheirNetworkIsThere(t *testing.T) {
 
 // The ports of a VM need the lists of several kinds, which arrive in any order.
 func TestVMsHavePortsWhicheverListArrivesLast(t *testing.T) {
-	for _, late := range []*kind{networkDefinitions, machines, instances} {
-		t.Run(late.name, func(t *testing.T) {
+	for _, late := range []*source.Kind{source.NetworkDefinitions, source.Machines, source.Instances} {
+		t.Run(late.Name, func(t *testing.T) {
 			s := newAPIServer(t)
 			s.apply(file(t, "networks.yaml"))
 			s.apply(file(t, "vm.yaml"))
@@ -167,7 +168,7 @@ func TestVMsHavePortsWhicheverListArrivesLast(t *testing.T) {
 			s.late = late
 			w := watching(t, s.kubeconfig())
 			until(t, "the other kinds are read", hasRouter("a", true))
-			untilReason(t, w, "reading "+late.resource.Resource)
+			untilReason(t, w, "reading "+late.Resource.Resource)
 			s.answerAll()
 			until(t, "the port is there", func(s state.Snapshot) bool { return s.PortByKey("fa:16:3e:00:00:31") != nil })
 		})
@@ -185,7 +186,7 @@ func TestAServerThatCannotBeReadDeletesNothing(t *testing.T) {
 
 	s.answer(http.StatusUnauthorized)
 	untilReason(t, w, "Unauthorized")
-	s.delete(routers, "a") // nobody hears of it
+	s.delete(source.Routers, "a") // nobody hears of it
 	if snap := engine.db.Snapshot(); snap.Router("a") == nil || snap.Router("b") == nil {
 		t.Error("a router is gone")
 	}
@@ -204,8 +205,8 @@ func TestADeletedDefinitionDeletesNothing(t *testing.T) {
 	watching(t, s.kubeconfig())
 	until(t, "a", hasRouter("a", true))
 	until(t, "g", func(s state.Snapshot) bool { return s.SecurityGroup("g") != nil })
-	s.undefine(routers)
-	s.delete(securityGroups, "g") // another kind goes on
+	s.undefine(source.Routers)
+	s.delete(source.SecurityGroups, "g") // another kind goes on
 	until(t, "g goes", func(s state.Snapshot) bool { return s.SecurityGroup("g") == nil })
 	if engine.db.Snapshot().Router("a") == nil {
 		t.Error("the router is gone")

@@ -15,7 +15,7 @@ func (t Translator) Resolve(namespace, name string) (Ref, *model.Network) {
 
 // Attach returns the security groups for a VM's port in a stored network, or why the VM may not attach.
 // current is the port that it has there, or nil.
-func (t Translator) Attach(namespace string, vm VM, network Ref, current *model.Port) (Groups, *model.Problem) {
+func (t Translator) Attach(namespace string, vm Labels, network Ref, current *model.Port) (Groups, *model.Problem) {
 	if p := t.access(network, namespace, forVMs, current != nil); p != nil {
 		return Groups{}, p
 	}

@@ -60,8 +60,8 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 
 // portsOf returns the ports of a VM that have an address in a Network of its own namespace.
 func (t Translator) portsOf(namespace, vm string) (out []*model.Port) {
-	for p := range t.DB.PortsByVM(vm) {
-		if p.Origin.Namespace != namespace || !p.IP.IsValid() {
+	for p := range t.DB.PortsByQualifiedVM(namespace + "/" + vm) {
+		if !p.IP.IsValid() {
 			continue
 		}
 		if n := stored[*model.Network](t.DB, p.NetworkID); n != nil && n.Origin.Namespace == namespace {
@@ -177,8 +177,8 @@ func (t Translator) otherFloatingIP(id string, router *model.Router, address net
 	if router == nil {
 		return nil
 	}
-	for f := range t.DB.FloatingIPsByFixed(address.String()) {
-		if f.ID != id && f.RouterName == router.Name {
+	for f := range t.DB.FloatingIPsByTarget(router.Name, address) {
+		if f.ID != id {
 			return f
 		}
 	}

@@ -92,9 +92,9 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	}
 	r.store(defaults.Group(o.ID(), append(rules, rules6...)...))
 	if t.Cluster.VMsListed() {
-		vms := t.Cluster.VMs(o.Namespace)
+		vms := t.Cluster.VMs(o.Namespace, spec.VMSelector.Selects)
 		t.warnOfEmptyGroups(r, o, spec, vms)
-		warnOfUncoveredInterfaces(r, spec, vms)
+		warnOfUncoveredInterfaces(r, vms)
 	}
 }
 
@@ -104,9 +104,9 @@ const UncoveredInterface = "UncoveredInterface"
 // IgnoreAnnotation lists the warnings that the owner of a VM has dealt with.
 const IgnoreAnnotation = "kvnet.io/ignore-warnings"
 
-func warnOfUncoveredInterfaces(r *Result, spec *SecurityGroupSpec, vms []VM) {
+func warnOfUncoveredInterfaces(r *Result, vms []VM) {
 	for _, vm := range vms {
-		if len(vm.Uncovered) > 0 && spec.VMSelector.Selects(vm.Labels) {
+		if len(vm.Uncovered) > 0 {
 			r.warn("the group does not cover interface %q of VM %s, which is not in a Network or ProviderNetwork. Protect it otherwise, as with a NetworkPolicy "+
 				"for the pod network, and then give the VM's template the annotation %s: %s", vm.Uncovered[0], vm.Name, IgnoreAnnotation, UncoveredInterface)
 			return
@@ -116,10 +116,7 @@ func warnOfUncoveredInterfaces(r *Result, spec *SecurityGroupSpec, vms []VM) {
 
 // warnOfEmptyGroups says if a group selects no VM, or a group that its rules have as a peer. An invalid peer keeps its VMs.
 func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupSpec, vms []VM) {
-	empty := func(s Selector) bool {
-		return !slices.ContainsFunc(vms, func(vm VM) bool { return s.Selects(vm.Labels) })
-	}
-	if empty(spec.VMSelector) {
+	if len(vms) == 0 {
 		r.warn("vmSelector %s of the namespace, so the group has no effect", SelectsNoVM)
 		return
 	}
@@ -134,7 +131,7 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 			if vm := t.memberWithoutAddress(defaults.ID(o.Namespace, rule.SecurityGroup)); vm != "" {
 				r.warn("%s[%d] does not match VM %s, which has no address from kvnet: use cidr, or give the VM its ipAddress in the annotation interfaces", direction, i, vm)
 			}
-			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && empty(s.VMSelector) {
+			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && len(t.Cluster.VMs(o.Namespace, s.VMSelector.Selects)) == 0 {
 				r.warn("%s[%d] allows nothing: %s %s", direction, i, peer.Ref, SelectsNoVM)
 			}
 		}
@@ -151,6 +148,12 @@ func (t Translator) memberWithoutAddress(group string) string {
 	return ""
 }
 
+// GroupSelects reports whether an object, which may be nil or invalid, is a SecurityGroup that selects a VM.
+func GroupSelects(o *Object, vm Labels) bool {
+	spec := specOf[*SecurityGroupSpec](o)
+	return spec != nil && spec.VMSelector.Selects(vm)
+}
+
 // MaxGroups is how many SecurityGroups can select a VM. It leaves room for the two default groups of a port.
 const MaxGroups = model.MaxPortSecurityGroups - 2
 
@@ -165,7 +168,7 @@ type Groups struct {
 //
 // A group that is invalid, or went with its CustomResourceDefinition, keeps its VMs and gets no others. In its
 // directions a port that lacks the default group, as a new one does, does not get it.
-func (t Translator) groupsOf(namespace string, vm VM, network string, current []string) (out Groups) {
+func (t Translator) groupsOf(namespace string, vm Labels, network string, current []string) (out Groups) {
 	defaultID := map[string]string{defaults.Ingress: defaults.IngressGroupID(network), defaults.Egress: defaults.EgressGroupID(network)}
 	has, replaced := map[string]bool{}, map[string]bool{} // by id; by direction
 	for _, id := range current {
@@ -188,9 +191,9 @@ func (t Translator) groupsOf(namespace string, vm VM, network string, current []
 		}
 	}
 	var joining []*Object
-	for _, o := range t.Cluster.List(KindSecurityGroup, namespace) {
+	for _, o := range t.Cluster.GroupsSelecting(namespace, vm) {
 		spec := specOf[*SecurityGroupSpec](o)
-		if spec == nil || kept[o.ID()] || !spec.VMSelector.Selects(vm.Labels) {
+		if kept[o.ID()] {
 			continue
 		}
 		if t.fault(o) != nil {

@@ -97,18 +97,6 @@ func (t Translator) MayUsePoolOf(o model.Object, namespace string) bool {
 	return !ok || t.access(provider, namespace, forRouters, true) == nil
 }
 
-// awaitingPrefix returns the Networks of a namespace, or of all, that have yet to get their prefix from a provider.
-func (t Translator) awaitingPrefix(namespace string) (out []Ref) {
-	for _, o := range t.Cluster.List(KindNetwork, namespace) {
-		if spec := specOf[*NetworkSpec](o); spec != nil && spec.CIDR6From != "" {
-			if n := t.DB.Network(o.ID()); n == nil || n.CIDR6From != spec.provider6().ID() {
-				out = append(out, o.Ref)
-			}
-		}
-	}
-	return out
-}
-
 // appliesTo reports whether a rule of the group allows traffic of a family.
 func (s *SecurityGroupSpec) appliesTo(r Rule, f model.Family) bool {
 	switch {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
 )
 
@@ -78,6 +79,12 @@ func (t Translator) warnOfSharedExternalMode(r *Result, provider Ref) {
 	}
 }
 
+// maxTunnelMTU is a fact, so that an agent's report translates no Network unless it changes the limit. It is 0 if unknown.
+var maxTunnelMTU = state.NewFact(func(db state.View, _ struct{}) int32 {
+	limit, _ := defaults.MaxTunnelMTU(db)
+	return limit
+})
+
 func (t Translator) translateNetwork(r *Result, o *Object) {
 	var n *model.Network
 	var err error
@@ -119,7 +126,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		subnet := spec.subnet(cmp.Or(spec.MTU, decided.MTU))
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
-		} else if limit, known := defaults.MaxTunnelMTU(t.DB); known && subnet.MTU > limit {
+		} else if limit := maxTunnelMTU.Of(t.DB, struct{}{}); limit > 0 && subnet.MTU > limit {
 			r.warn("mtu %d is more than the %d that the network between the nodes carries: longer packets are lost", subnet.MTU, limit)
 		}
 		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {

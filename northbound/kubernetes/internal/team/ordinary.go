@@ -25,8 +25,8 @@ func (t Translator) claims(o *Object, spec *ServiceSpec) bool {
 	if spec.LoadBalancerClass != "" || stored[*model.LoadBalancer](t.DB, o.ID()) != nil || o.Allocated.VIP.HasValue() {
 		return true
 	}
-	return slices.ContainsFunc(t.Cluster.VMs(o.Namespace), func(vm VM) bool {
-		return spec.Selects(vm.Labels) && len(t.portsOf(o.Namespace, vm.Name)) > 0
+	return slices.ContainsFunc(t.Cluster.VMs(o.Namespace, spec.Selects), func(vm VM) bool {
+		return len(t.portsOf(o.Namespace, vm.Name)) > 0
 	})
 }
 

@@ -36,6 +36,9 @@ func (r Ref) ID() string {
 	return defaults.ID(r.Namespace, r.Name)
 }
 
+// Path returns namespace/name, or the name of a ProviderNetwork.
+func (r Ref) Path() string { return model.Origin{Namespace: r.Namespace, Name: r.Name}.Path() }
+
 // Key names a stored object.
 type Key struct {
 	Kind model.Kind

@@ -42,13 +42,12 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	selected := false
 	current := cmp.Or(old.NetworkID, o.Allocated.VIP.Network)
 	namesCurrent := false
-	for _, vm := range t.Cluster.VMs(o.Namespace) {
-		if spec.Selects(vm.Labels) {
-			selected, vm.Ready = true, vm.Ready || spec.PublishNotReadyAddresses
-			namesCurrent = namesCurrent || slices.Contains(vm.Networks, current)
-			for _, p := range t.portsOf(o.Namespace, vm.Name) {
-				backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm})
-			}
+	for _, vm := range t.Cluster.VMs(o.Namespace, spec.Selects) {
+		selected = true
+		vm.Ready = vm.Ready || spec.PublishNotReadyAddresses
+		namesCurrent = namesCurrent || slices.Contains(vm.Networks, current)
+		for _, p := range t.portsOf(o.Namespace, vm.Name) {
+			backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm})
 		}
 	}
 	name := spec.Network

@@ -71,21 +71,6 @@ func (t Translator) WithGrant(o model.Object, c Claim) model.Object {
 	return out
 }
 
-// sharersOf returns the Services that may follow the address of a changed floating IP.
-func (t Translator) sharersOf(namespace string, c model.Change) (out []Ref) {
-	for _, f := range model.Versions[*model.FloatingIP](c) {
-		if f.ShareKey == "" || f.ShareKey == shareWithRouter {
-			continue
-		}
-		for other := range t.DB.FloatingIPsByRouter(f.RouterName) {
-			if ref, ok := RefOf(Key{model.KindFloatingIP, other.ID}); ok && ref.Namespace == namespace && other.ShareKey == f.ShareKey {
-				out = append(out, ref)
-			}
-		}
-	}
-	return out
-}
-
 // SharesAddress reports whether an object, which may be nil, is a Service with shareAnnotation.
 func SharesAddress(o *Object) bool {
 	spec := specOf[*ServiceSpec](o)

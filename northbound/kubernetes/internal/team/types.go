@@ -96,7 +96,7 @@ func (l Labels) match(s labels.Selector) bool {
 	return s.Matches(labels.Set(l.Pod)) || l.Instance != nil && s.Matches(labels.Set(l.Instance))
 }
 
-// Cluster gives access to the objects of Kubernetes.
+// Cluster gives access to the objects of Kubernetes. A translation runs again when a result changes, so it asks for no more than it needs.
 type Cluster interface {
 	// Get returns an object, or nil.
 	Get(Ref) *Object
@@ -106,8 +106,10 @@ type Cluster interface {
 	NamespaceLabels(name string) (labels map[string]string, ok bool)
 	// Namespaces returns the names of all namespaces.
 	Namespaces() []string
-	// VMs returns the VMs of a namespace.
-	VMs(namespace string) []VM
+	// VMs returns the VMs of a namespace that a selector selects, the oldest first.
+	VMs(namespace string, selects func(Labels) bool) []VM
+	// GroupsSelecting returns the SecurityGroups of a namespace that select a VM.
+	GroupsSelecting(namespace string, vm Labels) []*Object
 	// VMsListed reports whether VMs returns all that there are.
 	VMsListed() bool
 	// Prefixes returns the IPv4 addresses of all Nodes and their pods, sorted.

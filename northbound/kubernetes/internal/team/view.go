@@ -132,9 +132,9 @@ func ServicePortStatus(db state.View, service *Object) (s PortStatus, ok bool) {
 
 // ExternalAddresses returns the floating IPs that are forwarded to an address of a network.
 func ExternalAddresses(db state.View, network string, ip netip.Addr) (out []netip.Addr) {
-	for f := range db.FloatingIPsByFixed(ip.String()) {
-		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, network) && f.FloatingIP.IsValid() {
-			out = append(out, f.FloatingIP)
+	for r := range db.RoutersByInternal(network) {
+		for f := range db.FloatingIPsByTarget(r.Name, ip) {
+			out = withValid(out, f.FloatingIP)
 		}
 	}
 	slices.SortFunc(out, netip.Addr.Compare)

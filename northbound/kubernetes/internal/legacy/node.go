@@ -1,0 +1,49 @@
+package legacy
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
+)
+
+// keepForVMs says why a node stays although it is now reserved for the control plane: a taint evicts
+// nothing that is there, and can be tolerated.
+func keepForVMs(in source.Input, hostname string) error {
+	return refuseWhileVMsRun(in, hostname, "the node is reserved for the control plane, but kvnet keeps its bridges while VMs run on it")
+}
+
+// checkRunVMs says why a node stays as it is although runVMs has changed. old is nil for a new node.
+func checkRunVMs(in source.Input, o *source.Object, old, next *model.Node) error {
+	switch was := old != nil && old.IsCombined(); {
+	case was && next.IsDedicatedGateway():
+		return refuseWhileVMsRun(in, next.Hostname, "runVMs is no longer set, but kvnet keeps the node unchanged while VMs run on it: move them, or set runVMs again")
+	case !was && next.IsCombined() && in.ServersBefore != nil:
+		if older := in.ServersBefore(handlers.CombinedNodesSince); len(older) > 0 {
+			return &source.Finding{o, fmt.Errorf("runVMs takes effect when these servers are upgraded: %s", strings.Join(older, ", "))}
+		}
+	}
+	return nil
+}
+
+// refuseWhileVMsRun returns a refusal for a Node if a VM with a port runs on it.
+func refuseWhileVMsRun(in source.Input, hostname, reason string) error {
+	o := in.At(source.Nodes, hostname)
+	if o == nil {
+		return nil
+	}
+	if !in.Known(source.Instances) {
+		return source.ErrUnsynced
+	}
+	for _, i := range in.By(source.Instances, source.ByNode, hostname) {
+		for p := range in.DB.PortsByVM(i.Name) {
+			if p.Origin.Namespace == i.Namespace || p.Origin.Namespace == "" {
+				return &source.Finding{o, errors.New(reason)}
+			}
+		}
+	}
+	return nil
+}

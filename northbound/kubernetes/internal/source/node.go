@@ -1,0 +1,181 @@
+package source
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// The annotations of nodes, as ONOS reads them.
+const (
+	dataIPAnnotation  = "sonaproject.github.io/data-ip"
+	GatewayAnnotation = "sonaproject.github.io/gateway-config"
+	PhysnetAnnotation = "sonaproject.github.io/physnet-config"
+)
+
+// rolePrefix begins the labels and the taints that say what a node is for.
+const rolePrefix = "node-role.kubernetes.io/"
+
+// criticalAddonsTaint reserves the control plane nodes of RKE2 and k3s.
+const criticalAddonsTaint = "CriticalAddonsOnly"
+
+// node is a node whose object is applied again and again.
+type node struct{ *api.Node }
+
+// Key implements wanted.
+func (n node) Key() string { return *n.Hostname }
+
+// Apply implements wanted.
+func (n node) Apply(before model.Object) model.Object {
+	old, _ := before.(*model.Node)
+	if old == nil {
+		return n.Model()
+	}
+	out := *n.Update(old) // which may be old itself
+	return &out
+}
+
+// nodeOf is the node that a Kubernetes node is. One that is kept for the control plane has no
+// VMs and so no network, unless it is a gateway.
+func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
+	var o struct {
+		Spec struct {
+			Taints []taint `json:"taints"`
+		} `json:"spec"`
+		Status struct {
+			Addresses []struct{ Type, Address string } `json:"addresses"`
+		} `json:"status"`
+	}
+	if err := json.Unmarshal(raw, &o); err != nil {
+		return nil, err
+	}
+	n := &api.Node{Hostname: &m.Name, Type: new(string(model.NodeWorker))}
+	if text, ok := m.Annotations[GatewayAnnotation]; ok {
+		config, err := parseGatewayConfig(text)
+		if err != nil {
+			return nil, fmt.Errorf("annotation %s: %w", GatewayAnnotation, err)
+		}
+		n.GatewayBridgeName = &config.Bridge
+		if config.RunVMs {
+			n.EnableGateway = new(true)
+		} else {
+			n.Type = new(string(model.NodeGateway))
+		}
+	} else if forControlPlane(m.Labels, o.Spec.Taints) {
+		return nil, nil
+	}
+	for _, a := range o.Status.Addresses {
+		// Of several, ONOS takes the last. Tunnels need IPv4, so a dual-stack node keeps that.
+		if a.Type == "InternalIP" && (n.ManagementIP == nil || isIPv4(a.Address) || !isIPv4(*n.ManagementIP)) {
+			n.ManagementIP = new(a.Address)
+		}
+	}
+	if n.ManagementIP == nil {
+		return nil, errors.New("status.addresses has no InternalIP")
+	}
+	if _, err := netip.ParseAddr(*n.ManagementIP); err != nil {
+		return nil, fmt.Errorf("status.addresses: InternalIP %q is not an IP address", model.Shown(*n.ManagementIP))
+	}
+	n.DataIP = n.ManagementIP
+	if ip, ok := m.Annotations[dataIPAnnotation]; ok {
+		if a, err := netip.ParseAddr(ip); err != nil || a.IsUnspecified() || a.IsMulticast() {
+			return nil, fmt.Errorf("annotation %s: %q is not the IP address of a host", dataIPAnnotation, model.Shown(ip))
+		}
+		n.DataIP = &ip
+	}
+	if text, ok := m.Annotations[PhysnetAnnotation]; ok {
+		var err error
+		if n.PhysIntfs, err = physicalInterfaces(text); err != nil {
+			return nil, fmt.Errorf("annotation %s: %w", PhysnetAnnotation, err)
+		}
+	}
+	var faults model.Faults
+	if n.Model().Validate(&faults); len(faults) > 0 {
+		return nil, faults.Err()
+	}
+	return node{n}, nil
+}
+
+func isIPv4(text string) bool {
+	a, err := netip.ParseAddr(text)
+	return err == nil && a.Is4()
+}
+
+// GatewayConfig is the value of gatewayAnnotation.
+type GatewayConfig struct {
+	Bridge string `json:"gatewayBridgeName"`
+	// RunVMs makes the node a combined one. ONOS does not have it.
+	RunVMs bool `json:"runVMs,omitempty"`
+}
+
+func parseGatewayConfig(text string) (config GatewayConfig, err error) {
+	if err := decodeJSON(text, &config); err != nil {
+		return config, err
+	}
+	if config.Bridge == "" {
+		return config, errors.New("gatewayBridgeName is missing")
+	}
+	return config, nil
+}
+
+func physicalInterfaces(text string) (out []api.PhysicalInterface, err error) {
+	var config []struct {
+		Network   *string `json:"network"`
+		Interface *string `json:"interface"` // intf in REST
+		Bridge    *string `json:"physBridgeId"`
+	}
+	if err := decodeJSON(text, &config); err != nil {
+		return nil, err
+	}
+	for i, p := range config {
+		if p.Network == nil || p.Interface == nil {
+			return nil, fmt.Errorf("element %d needs network and interface", i)
+		}
+		out = append(out, api.PhysicalInterface{Network: p.Network, Intf: p.Interface, PhysBridge: p.Bridge})
+	}
+	return out, nil
+}
+
+type taint struct{ Key, Effect string }
+
+// forControlPlane reports whether a node is labelled as one of the control plane, and a taint
+// keeps VMs away from it.
+func forControlPlane(labels map[string]string, taints []taint) bool {
+	for label := range labels {
+		role, ok := strings.CutPrefix(label, rolePrefix)
+		if !ok || !strings.EqualFold(role, "master") && role != "control-plane" {
+			continue
+		}
+		for _, t := range taints {
+			if (t.Key == label || t.Key == criticalAddonsTaint) && (t.Effect == "NoSchedule" || t.Effect == "NoExecute") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// readNodePrefixes returns the IPv4 addresses of a Node and of its pods.
+func readNodePrefixes(raw []byte) (out []netip.Prefix) {
+	var node struct {
+		Spec   struct{ PodCIDRs []string }
+		Status struct{ Addresses []struct{ Address string } }
+	}
+	_ = json.Unmarshal(raw, &node) // nodeOf reports that
+	for _, a := range node.Status.Addresses {
+		node.Spec.PodCIDRs = append(node.Spec.PodCIDRs, a.Address+"/32")
+	}
+	for _, text := range node.Spec.PodCIDRs {
+		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() {
+			out = append(out, p.Masked())
+		}
+	}
+	return out
+}

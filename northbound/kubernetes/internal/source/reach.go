@@ -1,0 +1,115 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"sync"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+)
+
+// reach remembers what the API server last answered for each kind, and logs when that changes.
+type reach struct {
+	log *slog.Logger
+
+	mu    sync.Mutex
+	fault map[*Kind]string
+	asked bool // the server has answered
+}
+
+// answered notes the outcome of a request.
+func (r *reach) answered(k *Kind, err error) {
+	if errors.Is(err, context.Canceled) || askedAnew(err) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// An installation need not grant the rights that the kinds of teams need.
+	if apierrors.IsNotFound(err) || k.parse != nil && apierrors.IsForbidden(err) {
+		switch {
+		case r.fault[k] == notDefined:
+		case k.ifAbsent != "":
+			r.log.Warn(k.ifAbsent, "kind", k.OriginKind())
+		default:
+			r.log.Info("a Kubernetes resource is missing or forbidden; waiting for it", "kind", k.OriginKind())
+		}
+		r.fault[k], r.asked = notDefined, true
+		return
+	}
+	before := r.problem()
+	if err != nil {
+		var request *url.Error
+		if errors.As(err, &request) {
+			err = request.Err // the URL has nothing but options in it that help nobody
+		}
+		r.fault[k] = fmt.Sprintf("reading %s: %v", k.Resource.Resource, err)
+	} else {
+		delete(r.fault, k)
+		r.asked = true
+	}
+	switch now := r.problem(); {
+	case now != "" && before == "":
+		r.log.Warn("cannot read from Kubernetes; keeping the last known objects", "error", now)
+	case now == "" && before != "":
+		r.log.Info("connection to Kubernetes restored")
+	}
+}
+
+// absent reports whether the last answer said that there is no such kind.
+func (r *reach) absent(k *Kind) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.fault[k] == notDefined
+}
+
+// observerKey is the context key of a function that is told whether a request reached the server.
+type observerKey struct{}
+
+// observingTransport reports successful responses and transport errors. client-go hides the latter for
+// watches: after EOF or a timeout it returns an empty watch and no error.
+type observingTransport struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t observingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(request)
+	if observe, ok := request.Context().Value(observerKey{}).(func(error)); ok && (err != nil || response.StatusCode == http.StatusOK) {
+		observe(err)
+	}
+	return response, err
+}
+
+// WrappedRoundTripper lets client-go close idle connections.
+func (t observingTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
+
+// askedAnew reports whether client-go asks in another way, or in a moment, after such an answer.
+func askedAnew(err error) bool {
+	return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.IsInvalid(err) || apierrors.IsTooManyRequests(err)
+}
+
+// notDefined is no problem: a cluster needs only the kinds that it uses.
+const notDefined = "not defined"
+
+// problem is why the API server can't be read, or empty. It is called with r.mu held.
+func (r *reach) problem() string {
+	for _, k := range Kinds {
+		if f := r.fault[k]; f != "" && f != notDefined {
+			return f
+		}
+	}
+	return ""
+}
+
+// status is whether the API server can be read, and if not, why.
+func (r *reach) status() (ok bool, reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	reason = r.problem()
+	return r.asked && reason == "", reason
+}
+
+// ObserveTransport wraps the transport of the client that Informers get.
+func ObserveTransport(next http.RoundTripper) http.RoundTripper { return observingTransport{next} }

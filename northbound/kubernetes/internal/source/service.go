@@ -1,0 +1,30 @@
+package source
+
+import "kvnet/northbound/kubernetes/internal/team"
+
+// OrdinaryService is what is kept of a Service that is not of kvnet's class.
+type OrdinaryService struct {
+	*team.ServiceSpec
+	// classless is set for a LoadBalancer without a class, which kvnet serves if it is the default.
+	classless *team.Object
+}
+
+// keepOrdinary keeps little, because a cluster may have many Services. spec is nil if it is unreadable.
+func (o *Object) keepOrdinary(parsed *team.Object, spec *team.ServiceSpec) {
+	o.Labels = nil
+	if spec == nil || !spec.IsServed(true) {
+		o.RawStatus = nil
+		parsed = nil
+	}
+	if spec != nil {
+		o.Service = &OrdinaryService{spec, parsed}
+	}
+}
+
+// ServeByDefault makes a LoadBalancer without a class one of the teams' objects.
+func (o *Object) ServeByDefault() {
+	if o.Service != nil && o.Service.classless != nil {
+		o.Spec = o.Service.classless
+		o.Err = o.Spec.Err
+	}
+}

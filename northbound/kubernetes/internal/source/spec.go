@@ -1,0 +1,122 @@
+package source
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+)
+
+// ONOS's own kinds have the JSON of REST as spec. What they are called there counts, and not
+// the name in the metadata.
+
+// specOf reads the spec of an object as REST reads a body.
+func specOf[T any, E interface {
+	*T
+	api.Object
+}](raw []byte) (E, error) {
+	spec, err := rawSpec(raw)
+	if err != nil {
+		return nil, err
+	}
+	b, err := api.Decode[T, E](spec)
+	if err != nil {
+		return nil, fmt.Errorf("spec: %w", err)
+	}
+	return b, nil
+}
+
+func rawSpec(raw []byte) (json.RawMessage, error) {
+	var o struct {
+		Spec json.RawMessage `json:"spec"`
+	}
+	if err := json.Unmarshal(raw, &o); err != nil {
+		return nil, err
+	}
+	if len(o.Spec) == 0 {
+		return nil, errors.New("spec is missing")
+	}
+	return o.Spec, nil
+}
+
+func floatingIPOf(_ *metav1.ObjectMeta, raw []byte) (Wanted, error) {
+	return given(specOf[api.FloatingIP](raw))
+}
+
+func loadBalancerOf(_ *metav1.ObjectMeta, raw []byte) (Wanted, error) {
+	return given(specOf[api.LoadBalancer](raw))
+}
+
+func securityGroupOf(_ *metav1.ObjectMeta, raw []byte) (Wanted, error) {
+	return given(specOf[api.SecurityGroup](raw))
+}
+
+// given makes sure that there is nothing wanted beside an error.
+func given(w Wanted, err error) (Wanted, error) {
+	if err != nil {
+		return nil, err
+	}
+	return w, nil
+}
+
+// router is a router whose spec is applied again and again.
+type router struct{ *api.Router }
+
+func routerOf(_ *metav1.ObjectMeta, raw []byte) (Wanted, error) {
+	r, err := specOf[api.Router](raw)
+	if err != nil {
+		return nil, err
+	}
+	return router{r}, nil
+}
+
+// Apply implements wanted. A gateway or a MAC of the upstream router is a new wish only if it
+// differs from the one that was written last: what the leader has decided since then stays.
+func (r router) Apply(before model.Object) model.Object {
+	out := r.Router.Apply(before).(*model.Router)
+	old, _ := before.(*model.Router)
+	if old == nil {
+		return out
+	}
+	if out.Gateway == old.Gateway {
+		out.GatewayWrite = old.GatewayWrite
+	}
+	if out.Peer != nil && old.Peer != nil && out.Peer.IP == old.Peer.IP && out.Peer.MAC == old.Peer.MAC {
+		out.Peer.Write = old.Peer.Write
+	}
+	return out
+}
+
+// Rule is a rule of a security group. Its key is that of the group.
+type Rule struct{ model.SecurityGroupRule }
+
+// Key implements wanted.
+func (r Rule) Key() string { return r.SecurityGroupID }
+
+// Apply implements wanted. A rule makes no group.
+func (r Rule) Apply(old model.Object) model.Object { return old }
+
+func securityGroupRuleOf(_ *metav1.ObjectMeta, raw []byte) (Wanted, error) {
+	spec, err := rawSpec(raw)
+	if err != nil {
+		return nil, err
+	}
+	const group = `{"id":"-","name":"-","rules":[%s]}` // REST has rules within groups only
+	g, err := api.Decode[api.SecurityGroup](fmt.Appendf(nil, group, spec))
+	if err != nil {
+		return nil, fmt.Errorf("spec: %s", strings.ReplaceAll(err.Error(), "rules[0].", ""))
+	}
+	return Rule{g.Apply(nil).(*model.SecurityGroup).Rules[0]}, nil
+}
+
+// RuleOf returns the rule of a valid SecurityGroupRule.
+func RuleOf(o *Object) model.SecurityGroupRule {
+	r := o.Wanted.(Rule).SecurityGroupRule
+	r.Origin = o.Origin()
+	return r
+}

@@ -1,0 +1,84 @@
+package source
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// teamCluster implements team.Cluster.
+type teamCluster struct {
+	Snapshot
+	now time.Time
+}
+
+func (c teamCluster) Get(ref team.Ref) *team.Object { return TeamObject(c.Team(ref)) }
+
+func (c teamCluster) List(k team.Kind, namespace string) []*team.Object {
+	return teamObjects(c.In(TeamKinds[k], namespace))
+}
+
+func (c teamCluster) GroupsSelecting(namespace string, vm team.Labels) []*team.Object {
+	return teamObjects(c.where(TeamKinds[team.KindSecurityGroup], namespace, func(o *Object) bool { return team.GroupSelects(o.Spec, vm) }, nil))
+}
+
+func teamObjects(list []*Object) (out []*team.Object) {
+	for _, o := range list {
+		if o.Spec != nil {
+			out = append(out, o.Spec)
+		}
+	}
+	return out
+}
+
+func (c teamCluster) NamespaceLabels(name string) (map[string]string, bool) {
+	if o := c.At(Namespaces, name); o != nil {
+		return o.Labels, true
+	}
+	return nil, false
+}
+
+func (c teamCluster) Namespaces() []string { return c.read(Namespaces, byNamespace, "").objects.Keys() }
+
+func (c teamCluster) VMs(namespace string, selects func(team.Labels) bool) []team.VM {
+	selected := c.selectVMs(namespace, selects, sameForTeams)
+	out := make([]team.VM, len(selected))
+	for i, o := range selected {
+		out[i] = teamVM(o, c.now)
+		if !o.VM.Ignores(team.UncoveredInterface) {
+			out[i].Uncovered = c.InterfacesOutside(o.VM, IsGenerated)
+		}
+	}
+	return out
+}
+
+// sameForTeams reports whether VMs returns the same for two versions of a VM. Most updates of an instance only move it.
+func sameForTeams(a, b *Object) bool {
+	return a.UID == b.UID && reflect.DeepEqual(teamVM(a, time.Time{}), teamVM(b, time.Time{})) &&
+		slices.Equal(a.VM.PodInterfaces, b.VM.PodInterfaces) && a.VM.Ignores(team.UncoveredInterface) == b.VM.Ignores(team.UncoveredInterface) &&
+		slices.EqualFunc(a.VM.Interfaces, b.VM.Interfaces, func(x, y Interface) bool { return x.Name == y.Name })
+}
+
+func (c teamCluster) VMsListed() bool { return c.Known(Machines, Instances) }
+
+func teamVM(o *Object, now time.Time) team.VM {
+	out := team.VM{Name: o.Name, Instance: o.VM.uid, Labels: o.VM.Labels, Ready: o.VM.ready, GraceUntil: o.VM.graceUntil(now)}
+	for _, i := range o.VM.Interfaces {
+		out.Networks = append(out.Networks, i.Definition())
+		if i.Down {
+			out.Down = append(out.Down, i.Name)
+		}
+	}
+	return out
+}
+
+func (c teamCluster) Prefixes() (out []netip.Prefix) {
+	for _, o := range c.All(Nodes) {
+		out = append(out, o.prefixes...)
+	}
+	slices.SortFunc(out, netip.Prefix.Compare)
+	return slices.Compact(out)
+}

@@ -1,0 +1,88 @@
+package vmport
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/kubernetes/internal/legacy"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// This file says what keeps a port from working.
+
+// noteObstacles notes what keeps a port from working.
+func (r *request) noteObstacles(p *model.Port) {
+	db := r.in.DB
+	if err := legacy.NetworkConflicts(r.in, p.NetworkID); err != nil {
+		r.note("network %s: %w", p.NetworkID, err)
+	}
+	if why := effect.DeclinedAddress(db.View, cmp.Or(db.Port(p.MAC), p)); why != "" {
+		r.note("%s", why)
+	}
+	if w := team.DNSServerWarning(db.View, r.vm.Namespace, team.Claim{Network: p.NetworkID, Address: p.IP}); w != "" && r.attachment.confined {
+		r.note("%s", w)
+	}
+	for _, id := range readiness.MissingGroups(db, p) {
+		r.notes = append(r.notes, source.Transient(fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))))
+	}
+}
+
+// noteHosts notes the nodes of a VM on which no port works.
+func (r *request) noteHosts() {
+	db := r.in.DB
+	for _, host := range r.vm.VM.Hosts() {
+		n, o := db.Node(host), r.in.At(source.Nodes, host)
+		switch {
+		case n != nil && n.IsDedicatedGateway():
+			r.note("node %s is a gateway, where VMs get no DHCP, port security or security groups: "+
+				"set runVMs for it in the chart's gateways or in its gateway-config annotation, or taint the node and move the VM", host)
+		case n == nil && o != nil && o.Wanted == nil && o.Err == nil:
+			r.note("node %s is reserved for the control plane, and kvnet does not serve it: move the VM", host)
+		}
+	}
+}
+
+// noteReportedAddresses notes the addresses that the guest has, as after an import, and that port security drops.
+func (r *request) noteReportedAddresses(p *model.Port) {
+	db := r.in.DB
+	n := db.Network(p.NetworkID)
+	if policy := db.Policy(); n == nil || policy != nil && !policy.Guard {
+		return
+	}
+	for _, ip := range r.Reported {
+		var remedy string
+		switch {
+		case ip == p.IP || ip == n.Addressing6().OfPort(p) || p.Allows(ip), ip.Is6() && !n.CIDR6.Contains(ip):
+			continue
+		case ip.Is6():
+			remedy = fmt.Sprintf("let it use only %s, or list the address in allowedAddresses of the annotation %s", n.Addressing6().OfPort(p), source.AddressesAnnotation)
+		case !n.Prefix().Contains(ip):
+			remedy = fmt.Sprintf("let it use DHCP, or attach the VM to a network with that address; this one is %s", n.Prefix())
+		case r.attachment.confined && !n.ExternalIPv4 && !decide.InPool(n, ip):
+			remedy = "let it use DHCP, or ask the network's owner for a pool with that address, or on a ProviderNetwork for ipv4Mode: External; then request it as ipAddress"
+		default:
+			remedy = fmt.Sprintf(`let it use DHCP, or give the VM's template the annotation %s: '[{"network":%q,"ipAddress":"%s"}]' and restart the VM`, source.AddressesAnnotation, r.Network, ip)
+		}
+		r.notes = append(r.notes, source.Transient(fmt.Errorf("the guest has the address %s, whose packets port security drops: %s", ip, remedy)))
+	}
+}
+
+var errMultusDefault = errors.New("multus.default is not supported, and the VM's pod cannot start: the plugin kvnet gives a pod no address. " +
+	"Remove the field; a VM needs no pod network")
+
+// checkMultusDefault refuses an interface that is to replace the pod network, if kvnet's plugin attaches it.
+func checkMultusDefault(in source.Input, i source.Interface) error {
+	if !i.MultusDefault {
+		return nil
+	}
+	if definition := in.At(source.NetworkDefinitions, i.Definition()); definition == nil || definition.Plugin.Type != source.PluginKvnet {
+		return nil
+	}
+	return errMultusDefault
+}

@@ -1,0 +1,45 @@
+package vmport
+
+import (
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// restoreShown makes the request one for the values that the interface's Port shows. It reports whether there is such a
+// port to restore.
+func (r *request) restoreShown() bool {
+	shown := r.in.ShownPort(r.vm, source.PortViewName(r.vm.Name, r.Name))
+	if r.old != nil || shown.Network == "" {
+		return false
+	}
+	if !shown.IsIn(r.vm.Namespace, r.attachment.network) && !r.returnToNetwork(shown) {
+		return false
+	}
+	r.restoring = true
+	r.former.Network = r.attachment.network
+	r.former.Address = shown.Address()
+	r.grantedMACs = shown.AllowedMACs
+	if !shown.MAC.IsZero() { // releases up to v0.5.0 show none for a stopped VM
+		r.former.MAC = shown.MAC
+		r.former.MACRequested = false
+		if !r.MAC.IsZero() {
+			r.MAC = shown.MAC // the requested one may have been refused
+		}
+	}
+	return true
+}
+
+// returnToNetwork undoes a change of networkName that has not taken effect yet, if the VM may still use the former network.
+func (r *request) returnToNetwork(shown team.PortStatus) bool {
+	p := &model.Port{MAC: shown.MAC, NetworkID: r.in.Translator().NetworkOf(r.vm.Namespace, shown), InterfaceIDs: r.IDs}
+	p.Origin.Part = r.Name
+	former := formerInterface(r.in, r.vm, p)
+	a, err := attach(r.in, r.vm, former, nil)
+	if err != nil || !shown.IsIn(r.vm.Namespace, a.network) {
+		return false
+	}
+	r.Interface = former
+	r.attachment = a
+	return true
+}

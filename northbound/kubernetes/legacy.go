@@ -1,0 +1,47 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+
+	"kvnet/cluster/store"
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/legacy"
+	"kvnet/northbound/kubernetes/internal/source"
+)
+
+// legacyReconciler writes what package legacy decides.
+type legacyReconciler struct {
+	tracker *tracker
+	writer  *writer
+	crds    crds
+}
+
+func (l *legacyReconciler) reconcile(ctx context.Context, x subject) error {
+	var (
+		write      store.Write
+		findings   error
+		candidates []*source.Object
+		deletes    bool
+	)
+	in := l.tracker.RunLatest(x, func(in source.Input) bool {
+		write, findings = legacy.Plan(in, x.ref(), func(*source.Kind) error {
+			deletes = true
+			return nil
+		})
+		candidates = in.By(legacy.KindOf(x.kind), source.ByKey, x.key)
+		return write.Old != nil || len(candidates) > 0 || x.kind == model.KindSecurityGroup && len(in.By(source.SecurityGroupRules, source.ByKey, x.key)) > 0
+	})
+	if deletes { // that needs a question to the API server, which must not be asked during a run
+		write, findings = legacy.Plan(in, x.ref(), func(k *source.Kind) error { return l.crds.Defined(ctx, k) })
+	}
+	err := l.writer.replace(ctx, write.Old, write.New)
+	upgrade, ok := errors.AsType[*model.UpgradeError](err)
+	if !ok || len(candidates) == 0 {
+		return errors.Join(findings, err)
+	}
+	for _, o := range candidates {
+		findings = errors.Join(findings, o.Finding(upgrade))
+	}
+	return findings
+}

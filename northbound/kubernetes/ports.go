@@ -1,0 +1,91 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"kvnet/cluster/store"
+	"kvnet/northbound/kubernetes/internal/claim"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/vmport"
+)
+
+// maxPlans bounds one reconciliation of a VM that keeps changing.
+const maxPlans = 8 * source.MaxInterfaces
+
+// portReconciler writes what package vmport decides.
+type portReconciler struct {
+	tracker *tracker
+	inputs  *source.Inputs
+	ledger  *claim.Ledger
+	writer  *writer
+	crds    crds
+	waiters *addressWaiters
+}
+
+func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
+	err := p.complete(ctx, vmport.Task{Key: x.key}, func(task vmport.Task) (plan vmport.Plan) {
+		p.tracker.RunLatest(x, func(in source.Input) bool {
+			plan = vmport.Decide(in, p.ledger.At(in), task)
+			return plan.Exists
+		})
+		return plan
+	})
+	p.waiters.set(x, awaitedByPort(err))
+	return err
+}
+
+// restore stores the ports that a VM's Ports show.
+func (p *portReconciler) restore(ctx context.Context, key string) error {
+	return p.complete(ctx, vmport.Task{Key: key, Restore: true}, func(task vmport.Task) vmport.Plan {
+		in := p.inputs.Latest()
+		return vmport.Decide(in, p.ledger.At(in), task)
+	})
+}
+
+// complete carries out plans until one has no writes, and returns its findings.
+func (p *portReconciler) complete(ctx context.Context, task vmport.Task, decide func(vmport.Task) vmport.Plan) error {
+	task.Failed = map[vmport.WriteID]error{}
+	for range maxPlans {
+		plan := decide(task)
+		if len(plan.Writes) == 0 {
+			p.reportLost(plan.Lost)
+			return errors.Join(plan.Findings...)
+		}
+		for _, w := range plan.Writes {
+			switch err := p.write(ctx, w); {
+			case err == nil:
+				p.reportLost(w.Lost)
+			case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrUnavailable), ctx.Err() != nil:
+				return err
+			default:
+				task.Failed[w.ID] = err
+			}
+		}
+	}
+	return fmt.Errorf("they still change after %d writes", maxPlans)
+}
+
+func (p *portReconciler) write(ctx context.Context, w vmport.Write) error {
+	if w.Orphaned != nil {
+		if err := p.crds.Defined(ctx, w.Orphaned); err != nil {
+			return fmt.Errorf("port %s is kept: %w", w.Old.MAC, err)
+		}
+	}
+	switch {
+	case w.Old == nil:
+		return p.writer.put(ctx, store.Write{New: w.New})
+	case w.New == nil:
+		return p.writer.put(ctx, store.Write{Old: w.Old})
+	case w.Old.MAC != w.New.MAC:
+		return p.writer.put(ctx, store.Write{Old: w.Old}, store.Write{New: w.New})
+	}
+	return p.writer.put(ctx, store.Write{Old: w.Old, New: w.New})
+}
+
+func (p *portReconciler) reportLost(values []vmport.Lost) {
+	for _, lost := range values {
+		p.writer.reportLost(lost.VM, lost.Value.String(), lost.Why)
+	}
+}

@@ -1,0 +1,71 @@
+package kubernetes
+
+import (
+	"errors"
+	"net/netip"
+
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/record"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/vmport"
+)
+
+// This file answers what the rest of the leader asks about Kubernetes.
+
+// MACOf returns the MAC for an interface of a launcher pod, or zero if any will do. id is as in model.Interface.
+// known is false while Kubernetes has not said whose the pod is.
+func (w *Watcher) MACOf(namespace, id string) (mac model.MAC, known bool) {
+	for p := range w.c.DB.Snapshot().PortsByInterface(id) {
+		return p.MAC, true
+	}
+	switch a := w.now.Load(); {
+	case a == nil:
+		return mac, false
+	case a.session == nil:
+		return mac, errors.Is(a.problem, errNoServer)
+	case !a.session.gate.isOpen():
+		return mac, false
+	default:
+		in := a.session.inputs.Latest()
+		return vmport.MACOf(in, a.session.ledger.At(in), namespace, id)
+	}
+}
+
+// AwaitsVM reports whether the VM of a port is stopped or starting, so that the port is on no worker for a good reason.
+// It is false for a port that is not from Kubernetes.
+func (w *Watcher) AwaitsVM(p *model.Port) bool {
+	a := w.now.Load()
+	return a != nil && a.session != nil && awaitsVM(a.session.inputs.Latest(), p)
+}
+
+func awaitsVM(in source.Input, p *model.Port) bool {
+	o := in.VMOf(p)
+	return o != nil && o.Err == nil && o.VM != nil && in.Listed(source.Instances) && o.VM.Phase != source.PhaseRunning
+}
+
+// RouteReserved reports whether a router must not begin to route a prefix, because it may be another's.
+func (w *Watcher) RouteReserved(r *model.Router, p netip.Prefix) bool {
+	switch a := w.now.Load(); {
+	case !r.IsTeams():
+		return false
+	case a == nil:
+		return true
+	case a.session == nil:
+		return false
+	case !a.session.gate.isOpen(), a.session.ledger.Reservations.BlocksRoute(r, p):
+		return true
+	}
+	// The caller's snapshot may be from before the gate opened.
+	return len(record.OtherRouters(w.c.DB.Snapshot().View, r.Name, p)) > 0
+}
+
+// RoutesReleased receives when RouteReserved may have become false.
+func (w *Watcher) RoutesReleased() <-chan struct{} { return w.routesReleased }
+
+// notify wakes the receiver of a buffered channel, which may be nil.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,141 @@
+package kubernetes
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"kvnet/handlers/loadbalancer"
+	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+// teamStatus returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
+func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
+	spec := source.TeamObject(o)
+	if spec == nil {
+		return withdrawnStatus(o), nil
+	}
+	c := metav1.Condition{Type: source.ConditionReady, Status: metav1.ConditionFalse, ObservedGeneration: o.Generation}
+	last := in.outcome
+	switch {
+	case last != nil:
+		c.Reason, c.Message = teamCondition(spec.Ref, last, in)
+	case in.refusal != "":
+		last, c.Reason, c.Message = &outcome{}, reasonNotAsWanted, in.refusal
+	}
+	if c.Reason == "" {
+		return nil, nil
+	}
+	if c.Reason == reasonReady {
+		c.Status = metav1.ConditionTrue
+	}
+	var present struct {
+		Conditions []metav1.Condition `json:"conditions"`
+	}
+	_ = json.Unmarshal(o.RawStatus, &present) // what cannot be read is overwritten
+	setCondition(&present.Conditions, c)
+	next := team.Status(in.DB.View, spec, last.exposure, present.Conditions)
+	if s, ok := next.(team.FloatingIPStatus); ok && c.Reason == reasonWaiting && leadsToStoppedVM(in.Input, spec.ID()) {
+		s.VMStopped = new(true)
+		next = s
+	}
+	if !patchChanges(o.RawStatus, next) {
+		return nil, &c
+	}
+	return next, &c
+}
+
+func leadsToStoppedVM(in source.Input, floatingIP string) bool {
+	f := in.DB.FloatingIP(floatingIP)
+	if f == nil || in.DB.PortOfFloatingIP(f) == nil {
+		return false
+	}
+	p := in.DB.PortOfFloatingIP(f)
+	vm := in.VMOf(p)
+	return vm != nil && vm.IsStopped()
+}
+
+// teamCondition returns the reason and the message of the Ready condition. The reason is empty while the
+// snapshot is older than the outcome.
+func teamCondition(ref team.Ref, last *outcome, in statusInput) (reason, message string) {
+	var warnings []*model.Problem
+	for _, w := range last.warnings {
+		warnings = append(warnings, &model.Problem{Code: model.CodeWarning, Message: w})
+	}
+	var conflicts []*model.Problem // they outlast what a Service waits for
+	if f := in.DB.FloatingIP(defaults.ServiceAddressID(ref.ID())); f != nil && ref.Kind == team.KindService {
+		conflicts = loadbalancer.PortConflicts(in.DB.View, f)
+	}
+	if len(last.problems) > 0 {
+		return condition(readiness.Result{Blocking: last.problems, Notes: append(conflicts, warnings...)})
+	}
+	if ref.Kind == team.KindNetwork {
+		switch definition := in.At(source.NetworkDefinitions, ref.ID()); {
+		case definition == nil && in.refusal != "":
+			return reasonNotAsWanted, in.refusal
+		case definition == nil:
+			return reasonWaiting, "waits for its NetworkAttachmentDefinition, which needs Multus"
+		case !source.IsGenerated(definition):
+			return string(model.CodeConflict), fmt.Sprintf("%s exists and was not created by kvnet: delete it, or use another name", definition)
+		}
+	}
+	var notes []*model.Problem
+	for _, key := range ref.Keys() {
+		o := in.DB.Get(key.Kind, key.ID)
+		if o == nil && (key.Kind == model.KindSecurityGroup && ref.Kind == team.KindProviderNetwork || key.Kind == model.KindFloatingIP && !last.exposure.HasFloatingIP()) {
+			continue
+		}
+		if o == nil || source.OriginOf(o).UID != string(last.uid) {
+			return "", ""
+		}
+		in.DB.ReadInput(model.RefOf(o))
+		waits := in.waits[model.RefOf(o)]
+		if f, ok := o.(*model.FloatingIP); ok {
+			if cause := unreachableVM(in.Input, f); cause != nil { // the port's worker follows from it
+				waits = slices.Concat(cause, slices.DeleteFunc(slices.Clone(waits), func(p *model.Problem) bool { return p.Code == model.CodeNoWorker }))
+			}
+		}
+		r := readiness.Of(in.DB, o, waits)
+		// A network works without its default groups, as it does with --security-groups=false.
+		if !r.Ready() && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
+			r.Notes = append(r.Notes, conflicts...)
+			return condition(r)
+		}
+		notes = slices.Concat(notes, r.Blocking, r.Notes)
+		if router, ok := o.(*model.Router); ok && router.External == nil && len(router.Routes) == 0 { // no event, because that may be meant
+			notes = append(notes, &model.Problem{Code: model.CodeWarning, Message: "it has no external, so its VMs reach nothing beyond its networks"})
+		}
+	}
+	return condition(readiness.Result{Notes: append(notes, warnings...)})
+}
+
+// patchChanges reports whether a merge patch would change a JSON document.
+func patchChanges(document json.RawMessage, patch any) bool {
+	var present, wanted any
+	raw, err := json.Marshal(patch)
+	if err != nil || json.Unmarshal(raw, &wanted) != nil || json.Unmarshal(document, &present) != nil {
+		return true
+	}
+	return differs(present, wanted)
+}
+
+func differs(present, patch any) bool {
+	fields, ok := patch.(map[string]any)
+	if !ok {
+		return !reflect.DeepEqual(present, patch)
+	}
+	old, _ := present.(map[string]any)
+	for name, value := range fields {
+		if differs(old[name], value) {
+			return true
+		}
+	}
+	return false
+}
