@@ -29,7 +29,10 @@ type world struct {
 	kvnet *server.Server
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldWith(t, server.Config{}, false) }
+
+// newWorldWith starts kvnet with some settings, and perhaps after the kinds of kvnet.io.
+func newWorldWith(t *testing.T, c server.Config, teams bool) *world {
 	if !*apiserver {
 		t.Skip("make test-kubernetes runs this")
 	}
@@ -50,7 +53,16 @@ func newWorld(t *testing.T) *world {
 	if err := w.api.Account(w.ctx, config); err != nil {
 		t.Fatal(err)
 	}
-	w.kvnet = harness.StartServers(w.ctx, t, server.Config{Dir: t.TempDir(), Name: "kvnet", Args: []string{"--kubeconfig", config}})[0]
+	if teams {
+		if err := w.api.InstallTeamKinds(w.ctx); err != nil {
+			t.Fatal(err)
+		}
+		w.sh("kubectl apply -f ../../deploy/examples/provider-network.yaml -f " + recorded + "nodes.yaml")
+	}
+	c.Dir = t.TempDir()
+	c.Name = "kvnet"
+	c.Args = []string{"--kubeconfig", config}
+	w.kvnet = harness.StartServers(w.ctx, t, c)[0]
 	return w
 }
 

@@ -356,7 +356,7 @@ func (l *addressLab) check(db state.Snapshot, settled bool) {
 // requests reports whether the VM of a port names its address.
 func (l *addressLab) requests(p *model.Port) bool {
 	o := l.latest().VMOf(p)
-	return o != nil && o.VM.Addresses.For("app", 0).IP != ""
+	return o != nil && o.VM.Addresses.For(source.Entry{Network: "app"}).IP != ""
 }
 
 // outlivedNetwork reports whether a port's definition was deleted and has returned.

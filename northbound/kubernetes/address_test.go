@@ -138,7 +138,7 @@ func TestARecreatedNetworkRenumbersWhatWasAllocated(t *testing.T) {
 	}
 	wantEqual(t, "the target of the floating IP", s.FloatingIP("blue/web-1").FixedIP, vm.String())
 	wantEqual(t, "the VM of another network", l.port("blue", "db-1").IP, db.IP.String())
-	l.refused(l.events(), "ipAddress 10.10.0.9 is outside of network blue/app (10.99.0.0/24)")
+	l.refused(l.told(), "ipAddress 10.10.0.9 is outside of network blue/app, 10.99.0.0/24")
 	l.wantStatus(team.KindFloatingIP, "blue/fixed", "AddressUnavailable", "outside the pool")
 
 	l.unset(l.latest().At(source.TeamKinds[team.KindNetwork], "blue/app"))

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 func TestOnlyAVMThatDoesNotRunIsAwaited(t *testing.T) {
@@ -31,7 +32,7 @@ func TestAVMWithTwoDefaultRoutesGetsOneEvent(t *testing.T) {
 	l := newTeamLab(t)
 	advised := func() (names []string) {
 		for _, e := range l.session.events.Queued() {
-			if e.Reason == source.SeveralDefaultRoutes {
+			if e.Reason == diagnosis.SeveralDefaultRoutes.Name {
 				names = append(names, e.Name)
 			}
 		}
@@ -40,7 +41,7 @@ func TestAVMWithTwoDefaultRoutesGetsOneEvent(t *testing.T) {
 	const machine = `{kind: VirtualMachine, metadata: {name: %s}, spec: {template: {metadata: {annotations: {%s}}, spec: {
   domain: {devices: {interfaces: [{name: a}, {name: b}]}}, networks: [{name: a, multus: {networkName: app}}, {name: b, multus: {networkName: db}}]}}}}`
 	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24, defaultRoute: false}"))
-	l.apply("blue", fmt.Sprintf(machine, "both", ""), fmt.Sprintf(machine, "aware", team.IgnoreAnnotation+": "+source.SeveralDefaultRoutes),
+	l.apply("blue", fmt.Sprintf(machine, "both", ""), fmt.Sprintf(machine, "aware", warning.IgnoreAnnotation+": "+diagnosis.SeveralDefaultRoutes.Name),
 		guest{name: "single", network: "app", podNetwork: true}.machine())
 	wantEqual(t, "with one default route", advised(), "[]")
 	l.apply("blue", teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24}"))
@@ -82,7 +83,7 @@ func TestAServiceWarnsOfGroupsThatAdmitNoneOfItsClients(t *testing.T) {
 	} {
 		l.apply("blue", serviceYAML("web", c.annotations, "selector: {app: web}, ports: [{port: 80}]"+c.spec),
 			teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {}, ingress: [{protocol: TCP, port: 80, "+c.peer+"}]}"))
-		got := strings.Join(l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings, "; ")
+		got := strings.Join(l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings.Texts(), "; ")
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: %q", c, got)
 		}

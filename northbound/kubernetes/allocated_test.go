@@ -156,7 +156,7 @@ func TestAnAddressThatNoHostCanHaveGetsAnEvent(t *testing.T) {
 	l.apply("blue", example(t, "team.yaml"),
 		instanceYAML("own", "app", "02:00:00:00:00:01", true, addressAnnotation("app", "10.10.0.255")),
 		instanceYAML("guest", "office", "02:00:00:00:00:02", true, addressAnnotation("office", "198.51.100.255")))
-	l.refused(l.events(), "10.10.0.255 is not a host address", "198.51.100.255 is not a host address")
+	l.refused(l.told(), "10.10.0.255 is the broadcast address", "198.51.100.255 is not a host address")
 }
 
 func TestARestoredVMGetsItsValuesAndACloneDoesNot(t *testing.T) {

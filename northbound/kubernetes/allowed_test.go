@@ -51,7 +51,6 @@ func TestABadAllowedAddressIsReportedAndLeftOut(t *testing.T) {
 		{`[7]`, `[0].allowedAddresses[0] "7" is neither`, "[]"},
 		{`["10.0.0.100/24"]`, "[0].allowedAddresses[0] 10.0.0.100/24 has host bits set", "[]"},
 		{`"10.0.0.100"`, "[0].allowedAddresses is not a list", "[]"},
-		{`["fd00::1"]`, "[0].allowedAddresses: fd00::1/128 has no effect", "[fd00::1/128]"},
 	} {
 		vm := allowing(t, "default", x.list)
 		if got := vm.Complaint(); !strings.Contains(got, "annotation interfaces: "+x.complaint) {

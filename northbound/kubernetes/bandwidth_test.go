@@ -42,7 +42,7 @@ func TestAVMOverridesItsNetworksBandwidthAndKeepsItsOwnWhileTheAnnotationIsInval
 		`"10M"`:                    "[0].bandwidth is not an object",
 	} {
 		wantEqual(t, bad, l.askBandwidth("blue", "app", bad), own)
-		l.refused(strings.Join(l.latest().At(source.Instances, "blue/vm").Warnings, "; "), want)
+		l.refused(strings.Join(l.latest().At(source.Instances, "blue/vm").Warnings.Texts(), "; "), want)
 	}
 	wantEqual(t, "with broken JSON", l.askBandwidth("blue", "app", `{`), own)
 

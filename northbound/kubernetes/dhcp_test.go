@@ -67,8 +67,8 @@ func TestATeamSeesADeclinedAddress(t *testing.T) {
 		}
 		l.drain()
 		shown := string(l.latest().At(source.PortViews, "blue/"+source.PortViewName(p.VMName, p.Origin.Part)).RawStatus)
-		if strings.Contains(shown, `"declinedAddresses":["`+p.IP.String()) != ip.IsValid() || strings.Contains(l.events(), "DHCPDECLINE") != ip.IsValid() {
-			t.Errorf("declined %s: the Port is %s, and the events are %s", ip, shown, l.events())
+		if strings.Contains(shown, `"declinedAddresses":["`+p.IP.String()) != ip.IsValid() || strings.Contains(l.told(), "DHCPDECLINE") != ip.IsValid() {
+			t.Errorf("declined %s: the Port is %s, and the events are %s", ip, shown, l.told())
 		}
 	}
 }

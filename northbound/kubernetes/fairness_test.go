@@ -53,7 +53,7 @@ func TestANamespaceWhoseRequestsHangDelaysNoOther(t *testing.T) {
 	s.applyIn("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.0.0.0/24}"))
 	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "good", "{vmSelector: {}}"))
 	s.applyIn("blue", teamYAML(team.KindSecurityGroup, "bad", badSelector))
-	s.untilReady(source.TeamKinds[team.KindSecurityGroup], "blue:good", "True Ready vmSelector selects no VM of the namespace, so the group has no effect")
+	s.untilReady(source.TeamKinds[team.KindSecurityGroup], "blue:good", "True Ready vmSelector selects no VM of the namespace, so the group has no effect [SelectsNoVM]")
 	s.untilTold("bad", "label selector")
 	eventually(t, "blue's definition", func() bool {
 		s.mu.Lock()

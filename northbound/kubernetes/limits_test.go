@@ -208,7 +208,7 @@ func (l *teamLab) output() (events []kubeevent.Event, statusBytes int) {
 				if o.Err != nil {
 					in.refusal = o.Err.Error()
 				}
-				patch, _ := statusPatch(o, in)
+				patch := evaluate(o, in).patch
 				raw, _ := json.Marshal(patch)
 				statusBytes = max(statusBytes, len(raw))
 			}

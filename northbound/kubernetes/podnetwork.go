@@ -9,17 +9,19 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // This file warns of what goes wrong between pods, their network and kvnet's networks.
 
 // podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
-const podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
+var podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
 	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/reference/teams.md, ` +
-	`and then give the VM's template the annotation ` + team.IgnoreAnnotation + `: ` + source.AsymmetricRouting
+	`and then give the VM's template the annotation ` + warning.IgnoreAnnotation + `: ` + diagnosis.AsymmetricRouting.Name
 
 // warnPlainPod writes an event for a pod whose new interface has no port. A VM's pod gets none: its port may come later.
 func warnPlainPod(db state.View, events *kubeevent.Writer, i *model.Interface) {
@@ -32,19 +34,19 @@ func warnPlainPod(db state.View, events *kubeevent.Writer, i *model.Interface) {
 		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network"})
 }
 
-// routeAdvice returns the events for a VM, which may be nil, that may send by the wrong interface. They are no findings,
+// routeAdvice returns the events for a VM, which may be nil, that may send by the wrong interface. Each is written once,
 // because kvnet cannot see whether the guest's routes are right.
 func routeAdvice(in source.Input, o *source.Object) (events []kubeevent.Event) {
 	if o == nil || o.VM == nil {
 		return nil
 	}
 	ports := in.PortsOf(o)
-	if len(o.VM.PodInterfaces) > 0 && !o.VM.Ignores(source.AsymmetricRouting) &&
+	if len(o.VM.PodInterfaces) > 0 && !o.Ignores(diagnosis.AsymmetricRouting) &&
 		slices.ContainsFunc(ports, func(p *model.Port) bool { return remoteClients.Of(in.DB.View, p.MAC) }) {
-		events = append(events, eventAbout(o, source.AsymmetricRouting, podNetworkAdvice))
+		events = append(events, eventAbout(o, diagnosis.AsymmetricRouting.Name, podNetworkAdvice))
 	}
-	if text := defaultRouteAdvice(in.DB.View, ports); text != "" && !o.VM.Ignores(source.SeveralDefaultRoutes) {
-		events = append(events, eventAbout(o, source.SeveralDefaultRoutes, text))
+	if text := defaultRouteAdvice(in.DB.View, ports); text != "" && !o.Ignores(diagnosis.SeveralDefaultRoutes) {
+		events = append(events, eventAbout(o, diagnosis.SeveralDefaultRoutes.Name, text))
 	}
 	return events
 }
@@ -98,7 +100,7 @@ func defaultRouteAdvice(db state.View, ports []*model.Port) string {
 	slices.Sort(names)
 	return "the interfaces " + strings.Join(names, " and ") + " each get a default route, and the guest may use one that leads nowhere. " +
 		"Set defaultRoute: false in all of their networks but one. If the guest chooses its routes itself, " +
-		"give the VM's template the annotation " + team.IgnoreAnnotation + ": " + source.SeveralDefaultRoutes
+		"give the VM's template the annotation " + warning.IgnoreAnnotation + ": " + diagnosis.SeveralDefaultRoutes.Name
 }
 
 // remoteClients is a fact, so that a Service's new member queues none of the others.

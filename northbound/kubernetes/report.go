@@ -97,7 +97,7 @@ func (r *reporter) follow(inputs *source.Inputs) {
 	r.objects = inputs.Cache
 	r.waits.Store(&waitsByObject{})
 	r.tracker = follow.New(inputs, follow.Config[statusKey]{Queue: r.statuses.Add, OfObject: func(_ source.Snapshot, o *source.Object) []statusKey {
-		if o.Kind.Reports || o.Kind == source.Nodes {
+		if o.Kind.Reports || o.Kind.Makes != "" {
 			return []statusKey{statusKeyOf(o)}
 		}
 		return nil
@@ -140,10 +140,11 @@ func (r *reporter) evaluate(key statusKey) (e evaluation) {
 		if o == nil {
 			return false
 		}
+		status := statusInput{Input: in, waits: *r.waits.Load()}
 		if o.Kind.Reports {
 			in.ReadVersion(o)
+			status.refusal = r.refusalOf(in.DB.View, o)
 		}
-		status := statusInput{Input: in, refusal: r.refusalOf(in.DB.View, o), waits: *r.waits.Load()}
 		if o.Spec != nil {
 			status.outcome = r.outcomeOf(o.Spec)
 		}

@@ -94,11 +94,11 @@ func (l *statusLab) compareWithFullComputation(step string) {
 	for _, p := range l.problems {
 		waits[p.Object] = append(waits[p.Object], p)
 	}
-	refusals, existing := map[types.UID]string{}, len(l.latest().All(source.Nodes))
+	refusals, existing := map[types.UID]string{}, 0
 	for _, f := range l.journal.said {
 		maps.Copy(refusals, f.refusals)
 	}
-	for _, k := range slices.DeleteFunc(slices.Clone(source.Kinds), func(k *source.Kind) bool { return !k.Reports }) {
+	for _, k := range slices.DeleteFunc(slices.Clone(source.Kinds), func(k *source.Kind) bool { return !k.Reports && k.Makes == "" }) {
 		for _, o := range l.latest().All(k) {
 			existing++
 			in := l.statusInput(o)
@@ -107,7 +107,7 @@ func (l *statusLab) compareWithFullComputation(step string) {
 			if in.refusal = refusals[o.UID]; o.Err != nil {
 				in.refusal = o.Complaint()
 			}
-			if patch, _ := statusPatch(o, in); patchText(patch) != l.shown[o.UID] {
+			if patch := evaluate(o, in).patch; patchText(patch) != l.shown[o.UID] {
 				l.t.Fatalf("after %s, %s has\n%s, want\n%s", step, o, l.shown[o.UID], patchText(patch))
 			}
 		}
@@ -173,7 +173,7 @@ func TestARoutedRouterComputesNoStatusOfOtherTeams(t *testing.T) {
 		l.apply(namespace, teamYAML(team.KindNetwork, "app", fmt.Sprintf("{cidr: 10.1.%d.0/24}", i)),
 			teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside, routeExternal: true}"))
 		l.elect(namespace+"/edge", "")
-		wantEqual(t, "computed", l.round(), fmt.Sprintf("[Network %s/app ProviderNetwork outside Router %[1]s/edge]", namespace))
+		wantEqual(t, "computed", l.round(), fmt.Sprintf("[Network %s/app NetworkAttachmentDefinition %[1]s/app ProviderNetwork outside Router %[1]s/edge]", namespace))
 		wantEqual(t, "computed when idle", l.round(), "[]")
 		l.refused(l.shown[l.latest().At(source.TeamKinds[team.KindRouter], namespace+"/edge").UID], `"reason":"Ready"`)
 	}

@@ -19,10 +19,11 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/model/state"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/queue"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/sourcetest"
-	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // recordingClient counts patches by name and events by namespace. It rejects the patches of the object "rejected".
@@ -151,7 +152,7 @@ func TestANewObjectsWaitIsNormalUntilItLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := one(t, ruleYAML(1))
 		o.CreationTimestamp = metav1.Now()
-		if eventAbout(o, reasonNotAsWanted, "is invalid").Normal || !eventAbout(o, reasonNotAsWanted, "vmSelector "+team.SelectsNoVM).Normal {
+		if eventOf(o.Finding(errors.New("selects no VM"))).Normal || !eventOf(o.Finding(warning.New(diagnosis.SelectsNoVM, "x"))).Normal {
 			t.Error("of a new object's problems, only a selector without VMs is normal")
 		}
 		client := reportOn(t, c, o)

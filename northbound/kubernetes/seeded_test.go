@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -158,15 +159,10 @@ func (l *teamLab) picture() []string {
 				raw, _ := json.Marshal(o.Allocated)
 				add("record %s: %s", o, raw)
 			}
-			if o.Complaint() != "" {
-				add("event %s: %s: %s", o, complaintReason(o), o.Complaint())
-			}
 		}
 	}
-	for _, err := range l.errs {
-		for _, r := range source.Findings(err) {
-			add("event %s: %s: %s", r.Object, refusalReason(r), sentence(r.Err))
-		}
+	for _, e := range l.lastingEvents() {
+		add("event %s %s: %s: %s", e.Kind, path.Join(e.Namespace, e.Name), e.Reason, e.Text)
 	}
 	return slices.Sorted(maps.Keys(lines))
 }
@@ -211,10 +207,14 @@ func TestAfterEachChangeAFullPassChangesNothing(t *testing.T) {
 	l := newSeededLab(t, testseed.Get(t))
 	for i := range steps {
 		change := l.change()
-		l.decideRoutes()
-		l.drain()
+		for revision := int64(-1); revision != l.db.Snapshot().Revision(); { // a prefix is released before it is claimed
+			revision = l.db.Snapshot().Revision()
+			l.decideRoutes()
+			l.drain()
+		}
 		l.writeStatuses()
 		before := l.picture()
+		l.expectNoForeignNames()
 		events := len(l.session.events.Queued())
 		for _, x := range l.allSubjects() {
 			l.add(x)
@@ -259,4 +259,28 @@ func TestNothingIsFollowedForWhatIsGone(t *testing.T) {
 	l.populate("blue", 1)
 	l.empty("blue")
 	wantEqual(t, "followed subjects", l.tracker.Len(), fmt.Sprint(before))
+}
+
+var namespacedName = regexp.MustCompile(`\b(blue|red)/[\w:-]+`)
+
+// expectNoForeignNames allows a VM only the networks that it names itself. In an ONOS-style network, names are global.
+func (l *seededLab) expectNoForeignNames() {
+	for _, line := range l.picture() {
+		names := namespacedName.FindAllStringSubmatch(line, -1)
+		if len(names) == 0 || !strings.HasPrefix(line, "event ") && !strings.HasPrefix(line, "status ") {
+			continue
+		}
+		var written []string
+		if vm := l.latest().VM(strings.TrimSuffix(names[0][0], ":")); vm != nil {
+			written = append(written, "blue/app") // where it may be until it restarts
+			for _, i := range vm.VM.Interfaces {
+				written = append(written, i.Definition())
+			}
+		}
+		for _, name := range names[1:] {
+			if name[1] != names[0][1] && !slices.Contains(written, strings.TrimSuffix(name[0], ":")) && !slices.Contains(written, "blue/old") {
+				l.t.Fatalf("%s is named in: %s", name[0], line)
+			}
+		}
+	}
 }

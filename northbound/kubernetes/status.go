@@ -11,9 +11,11 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/readiness"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // The reasons of the condition, and of events.
@@ -28,26 +30,27 @@ const (
 
 // statusOf is what the status of an object has to say in the place of the present one. refusal is why the object can't have what
 // it wants; empty: it can. ok is false as long as nobody knows.
-func statusOf(db state.Snapshot, o *source.Object, present source.Status, refusal string, waits []*model.Problem) (next source.Status, ok bool) {
-	next = present
+func statusOf(db state.Snapshot, o *source.Object, warnings warning.List, refusal string, waits []*model.Problem) (next source.Status, ok bool) {
+	next = o.Status
 	next.ObservedGeneration = o.Generation
-	next.Conditions = slices.Clone(present.Conditions)
+	next.Conditions = slices.Clone(o.Status.Conditions)
 	c := metav1.Condition{Type: source.ConditionReady, Status: metav1.ConditionFalse, Reason: reasonNotAsWanted, Message: refusal, ObservedGeneration: o.Generation}
 	if refusal == "" {
 		stored := db.Get(o.Kind.Makes, o.Wanted.Key())
 		switch {
 		case o.Kind == source.SecurityGroupRules:
-			c.Reason, c.Message = readyRule(db, stored, o)
-		case stored == nil || source.OriginOf(stored).UID != string(o.UID):
+			c.Reason, c.Message = readyRule(db, stored, o, warnings)
+		case !isStoredFor(o, stored):
 			return next, false
 		default:
-			c.Reason, c.Message = condition(readiness.Of(db, stored, waits))
+			c.Reason, c.Message = condition(readiness.WithFindings(db, stored, waits, warnings.Findings()))
 		}
 		if c.Reason == reasonReady {
 			c.Status = metav1.ConditionTrue
 		}
 	}
 	setCondition(&next.Conditions, c)
+	setDegraded(&next.Conditions, o, warnings)
 	if o.Kind == source.Routers && o.Wanted != nil {
 		next.Gateway, next.PeerMAC = "", ""
 		if r := db.RouterStatus(o.Wanted.Key()); r != nil {
@@ -61,7 +64,7 @@ func statusOf(db state.Snapshot, o *source.Object, present source.Status, refusa
 }
 
 // readyRule says whether a security group has a rule that is an object of its own.
-func readyRule(db state.Snapshot, group model.Object, o *source.Object) (reason, message string) {
+func readyRule(db state.Snapshot, group model.Object, o *source.Object, warnings warning.List) (reason, message string) {
 	if group == nil {
 		return reasonWaiting, fmt.Sprintf("waits for security group %s", o.Wanted.Key())
 	}
@@ -72,8 +75,7 @@ func readyRule(db state.Snapshot, group model.Object, o *source.Object) (reason,
 		case r.Origin.UID != string(o.UID):
 			return reasonNoEffect, fmt.Sprintf("security group %s has another rule with the id %s", group.Key(), model.Shown(r.ID))
 		default:
-			alone := &model.SecurityGroup{ID: group.Key(), Name: group.Key(), Rules: []model.SecurityGroupRule{r}}
-			return condition(readiness.Of(db, alone, nil))
+			return condition(readiness.WithFindings(db, groupOfOne(o), nil, warnings.Findings()))
 		}
 	}
 	return reasonWaiting, fmt.Sprintf("waits to be added to security group %s", group.Key())
@@ -116,6 +118,8 @@ type statusInput struct {
 	// outcome is that of this version of a team's object, or nil.
 	outcome *outcome
 	waits   waitsByObject
+	// warnings are those of storedWarnings. evaluate sets them.
+	warnings warning.List
 }
 
 type waitsByObject map[model.Ref][]*model.Problem
@@ -129,7 +133,7 @@ func statusPatch(o *source.Object, in statusInput) (patch any, ready *metav1.Con
 	if o.Wanted != nil {
 		waits = slices.Concat(deletedDependencies(in.Input, o), in.waits[model.Ref{Kind: o.Kind.Makes, Key: o.Wanted.Key()}])
 	}
-	s, ok := statusOf(in.DB, o, o.Status, in.refusal, waits)
+	s, ok := statusOf(in.DB, o, slices.Concat(in.warnings, o.Warnings), in.refusal, waits)
 	if !ok {
 		return nil, nil
 	}
@@ -159,22 +163,25 @@ type evaluation struct {
 type reminder struct{ reason, text string }
 
 func evaluate(o *source.Object, in statusInput) evaluation {
-	e := evaluation{object: o}
+	in.warnings = storedWarnings(o, in)
+	e := evaluation{object: o, reminders: warningReminders(o, in.warnings)}
 	if o.Kind == source.Nodes {
 		reason, faults := nodeFaults(in.DB, o.Name)
 		for _, text := range faults {
 			e.reminders = append(e.reminders, reminder{reason, text})
 		}
+	}
+	if !o.Kind.Reports {
 		return e
 	}
 	var ready *metav1.Condition
 	switch e.patch, ready = statusPatch(o, in); {
 	case ready == nil && o.Service != nil:
-		e.reminders = []reminder{{reasonUnreachableVM, unreachableVMs(in.Input, o)}}
+		e.reminders = []reminder{{diagnosis.UnreachableVM.Name, unreachableVMs(in.Input, o)}}
 	case ready == nil:
 		e.undecided = true
 	case ready.Reason == reasonWaiting || ready.Reason == reasonNoEffect:
-		e.reminders = []reminder{{ready.Reason, ready.Message}}
+		e.reminders = append(e.reminders, reminder{ready.Reason, ready.Message})
 	}
 	return e
 }

@@ -8,17 +8,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // This file is about the Services that are not of kvnet's class. One that selects VMs which it cannot reach gets an event.
 
-const reasonUnreachableVM = "UnreachableVM"
-
 // unreachableVMs says why an ordinary Service does not reach the first of its VMs that it does not reach, or returns "".
 func unreachableVMs(in source.Input, service *source.Object) string {
 	db := in.DB.View
-	if service.Spec != nil && db.LoadBalancer(service.Path()) != nil {
+	if service.Ignores(diagnosis.UnreachableVM) || service.Spec != nil && db.LoadBalancer(service.Path()) != nil {
 		return ""
 	}
 	for _, o := range in.SelectVMs(service.Namespace, service.Service.SelectsPodOf) {
@@ -52,5 +51,6 @@ func withdrawnStatus(o *source.Object) any {
 	if !o.Allocated.VIP.HasValue() || json.Unmarshal(o.RawStatus, &present) != nil || !meta.RemoveStatusCondition(&present.Conditions, source.ConditionReady) {
 		return nil
 	}
+	meta.RemoveStatusCondition(&present.Conditions, conditionDegraded)
 	return map[string]any{"conditions": present.Conditions, "loadBalancer": map[string]any{"ingress": nil}}
 }

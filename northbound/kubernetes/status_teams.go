@@ -11,6 +11,8 @@ import (
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/internal/readiness"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -26,7 +28,7 @@ func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
 	last := in.outcome
 	switch {
 	case last != nil:
-		c.Reason, c.Message = teamCondition(spec.Ref, last, in)
+		c.Reason, c.Message = teamCondition(spec.Ref, in, slices.Concat(in.warnings, last.warnings, o.Warnings).Findings().Problems())
 	case in.refusal != "":
 		last, c.Reason, c.Message = &outcome{}, reasonNotAsWanted, in.refusal
 	}
@@ -41,6 +43,7 @@ func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
 	}
 	_ = json.Unmarshal(o.RawStatus, &present) // what cannot be read is overwritten
 	setCondition(&present.Conditions, c)
+	setDegraded(&present.Conditions, o, slices.Concat(in.warnings, last.warnings))
 	next := team.Status(in.DB.View, spec, last.exposure, present.Conditions)
 	if s, ok := next.(team.FloatingIPStatus); ok && c.Reason == reasonWaiting && leadsToStoppedVM(in.Input, spec.ID()) {
 		s.VMStopped = new(true)
@@ -64,11 +67,8 @@ func leadsToStoppedVM(in source.Input, floatingIP string) bool {
 
 // teamCondition returns the reason and the message of the Ready condition. The reason is empty while the
 // snapshot is older than the outcome.
-func teamCondition(ref team.Ref, last *outcome, in statusInput) (reason, message string) {
-	var warnings []*model.Problem
-	for _, w := range last.warnings {
-		warnings = append(warnings, &model.Problem{Code: model.CodeWarning, Message: w})
-	}
+func teamCondition(ref team.Ref, in statusInput, warnings []*model.Problem) (reason, message string) {
+	last := in.outcome
 	var conflicts []*model.Problem // they outlast what a Service waits for
 	if f := in.DB.FloatingIP(defaults.ServiceAddressID(ref.ID())); f != nil && ref.Kind == team.KindService {
 		conflicts = loadbalancer.PortConflicts(in.DB.View, f)
@@ -102,9 +102,13 @@ func teamCondition(ref team.Ref, last *outcome, in statusInput) (reason, message
 				waits = slices.Concat(cause, slices.DeleteFunc(slices.Clone(waits), func(p *model.Problem) bool { return p.Code == model.CodeNoWorker }))
 			}
 		}
-		r := readiness.Of(in.DB, o, waits)
+		findings := in.warnings.Findings()
+		if isDefaultGroup(ref, key) {
+			findings = diagnosis.Findings(in.DB, o, lint.Blocking)
+		}
+		r := readiness.WithFindings(in.DB, o, waits, findings)
 		// A network works without its default groups, as it does with --security-groups=false.
-		if !r.Ready() && (key.Kind != model.KindSecurityGroup || ref.Kind == team.KindSecurityGroup) {
+		if !r.Ready() && !isDefaultGroup(ref, key) {
 			r.Notes = append(r.Notes, conflicts...)
 			return condition(r)
 		}

@@ -39,7 +39,7 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 	s.apply(strings.NewReplacer("vm1", "vm2", ":31", ":32", ".31", ".32").Replace(file(t, "vm.yaml")))
 	s.apply(router1("a"))
 	s.apply("kind: VirtualRouter\nmetadata: {name: b}\nspec: {name: b}")
-	s.apply("kind: LoadBalancer\nmetadata: {name: web}\nspec: {name: web, networkId: tenant-a, vip: 10.10.0.200, members: [10.10.0.31, 10.10.0.32]}")
+	s.apply("kind: LoadBalancer\nmetadata: {name: web}\nspec: {name: web, networkId: tenant-a, vip: 10.10.0.200, members: [10.10.0.31, 10.10.0.32], rules: [{protocol: tcp, portRangeMin: 80, portRangeMax: 80}]}")
 	s.apply("kind: FloatingIP\nmetadata: {name: f}\nspec: {id: f, routerName: a, networkName: x, floatingIp: 172.16.0.9, fixedIp: 10.10.0.200}")
 	s.apply("kind: FloatingIP\nmetadata: {name: g}\nspec: {id: g, routerName: a, networkName: x, floatingIp: 172.16.0.8, fixedIp: 10.10.0.7}")
 	s.apply("kind: SecurityGroupRule\nmetadata: {name: r}\nspec: {id: r, securityGroupId: sg, direction: ingress}")
@@ -75,7 +75,7 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 	if err := db.Replace(1, []model.Object{r, &model.RouterStatus{Name: "a", Life: 1, Gateway: "gw2"}}); err != nil {
 		t.Fatal(err)
 	}
-	next, ok := statusOf(db.Snapshot(), o, o.Status, "", nil)
+	next, ok := statusOf(db.Snapshot(), o, nil, "", nil)
 	if !ok || next.Gateway != "gw2" || next.PeerMAC != "" || len(next.Conditions) != 2 || next.Conditions[1].ObservedGeneration != 3 {
 		t.Errorf("%+v", next)
 	}
@@ -84,10 +84,10 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 	}
 	// A client of REST has the router now.
 	r.Origin = model.Origin{}
-	if _, ok := statusOf(db.Snapshot(), o, o.Status, "", nil); ok {
+	if _, ok := statusOf(db.Snapshot(), o, nil, "", nil); ok {
 		t.Error("something is said about the router of somebody else")
 	}
-	if next, _ := statusOf(db.Snapshot(), o, o.Status, source.ErrByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
+	if next, _ := statusOf(db.Snapshot(), o, nil, source.ErrByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
 		t.Errorf("%+v", next)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"kvnet/northbound/kubernetes/internal/reservation"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // teamReconciler writes the translations of the kinds of kvnet.io and of Services.
@@ -41,7 +42,8 @@ type outcome struct {
 	uid        types.UID
 	generation int64
 	problems   []*model.Problem
-	warnings   []string
+	warnings   warning.List
+	paths      map[string]string
 	exposure   team.Exposure
 }
 
@@ -82,6 +84,7 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 		}
 		if spec := source.TeamObject(in.Team(ref)); spec != nil {
 			result = in.Translator().Translate(spec)
+			t.followReserved(in, in.Team(ref), result)
 			return true
 		}
 		gone = planRemoval(in, ref)
@@ -95,6 +98,18 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 		return errors.Join(t.remove(ctx, ref, gone), t.createEgress(ctx, gone.egress))
 	default:
 		return t.store(ctx, in, o, result)
+	}
+}
+
+// followReserved reads the holders of a requested address that is reserved, so that the refusal changes when they are back.
+// It reads those of no other, because addressWaiters decides whose turn it is.
+func (t *teamReconciler) followReserved(in source.Input, o *source.Object, r team.Result) {
+	unrecorded := t.writer.ledger.At(t.writer.inputs.Latest())
+	for key, next := range r.Objects {
+		c := team.ClaimOf(next)
+		if c.Address.IsValid() && c != team.ClaimOf(in.DB.Get(key.Kind, key.ID)) && unrecorded.CheckRequest(o, c) != nil {
+			_ = slices.Collect(in.DB.AddressHolders(c.Network, c.Address))
+		}
 	}
 }
 
@@ -114,15 +129,16 @@ func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.O
 	if !result.Expires.IsZero() {
 		t.later(teamSubject(ref), time.Until(result.Expires))
 	}
-	t.record(ref, &outcome{o.UID, o.Generation, result.Problems, result.Warnings, result.Exposure}, starved)
+	warnings := result.Warnings.Without(o.Ignored...)
+	t.record(ref, &outcome{o.UID, o.Generation, result.Problems, warnings, result.Paths, result.Exposure}, starved)
 	var errs []error
 	for _, p := range result.Problems {
 		if !p.Code.Waits() && o.Err == nil { // those get their events elsewhere
 			errs = append(errs, o.Finding(p))
 		}
 	}
-	for _, w := range result.Warnings {
-		errs = append(errs, o.Finding(source.Transient(errors.New(w))))
+	for _, w := range warnings {
+		errs = append(errs, o.Finding(source.Transient(w)))
 	}
 	return errors.Join(errs...)
 }

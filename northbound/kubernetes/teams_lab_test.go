@@ -237,7 +237,7 @@ func (l *teamLab) statusInput(o *source.Object) statusInput {
 // status returns the status that kvnet would write, as JSON.
 func (l *teamLab) status(k team.Kind, path string) string {
 	o := l.latest().At(source.TeamKinds[k], path)
-	patch, _ := teamStatus(o, l.statusInput(o))
+	patch := evaluate(o, l.statusInput(o)).patch
 	raw, _ := json.Marshal(patch)
 	return string(raw)
 }

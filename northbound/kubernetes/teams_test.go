@@ -337,5 +337,5 @@ func TestANetworksMTUFitsTheNodesAndIsKept(t *testing.T) {
 	l.wantStatus(team.KindNetwork, "blue/a", `"mtu":1350`)
 	l.wantStatus(team.KindNetwork, "blue/b", `"mtu":1450`)
 	l.apply("blue", teamYAML(team.KindNetwork, "b", "{cidr: 10.2.0.0/24, mtu: 9000}"))
-	l.refused(l.events(), "mtu 9000 is more than the 8950")
+	l.refused(l.told(), "mtu 9000 is more than the 8950")
 }

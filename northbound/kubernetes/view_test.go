@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -253,7 +254,7 @@ func TestAVMThatMayRespondByThePodNetworkGetsOneEvent(t *testing.T) {
 	l := newTeamLab(t)
 	advised := func() (names []string) {
 		for _, n := range l.session.events.Queued() {
-			if n.Tenant == "blue" && n.Reason == source.AsymmetricRouting {
+			if n.Tenant == "blue" && n.Reason == diagnosis.AsymmetricRouting.Name {
 				names = append(names, n.Name)
 			}
 		}

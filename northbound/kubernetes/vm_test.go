@@ -198,8 +198,8 @@ func TestAServiceWarnsOfATargetPortThatNoGroupAllows(t *testing.T) {
 		"{protocol: TCP, port: 8000, endPort: 9000}": false, "{protocol: TCP}": false, "{cidr: 192.0.2.0/24}": false,
 	} {
 		l.apply("blue", teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {matchLabels: {app: web}}, ingress: ["+ingress+"]}"))
-		warnings := l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings
-		if slices.Contains(warnings, "no SecurityGroup of VM web-1 allows the target port, TCP 8080") != closed {
+		warnings := l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings.Texts()
+		if slices.Contains(warnings, "no SecurityGroup of VM web-1 allows the target port, TCP 8080 [ClosedTargetPort]") != closed {
 			t.Errorf("ingress [%s]: %q", ingress, warnings)
 		}
 	}

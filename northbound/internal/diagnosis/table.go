@@ -19,7 +19,7 @@ const (
 )
 
 // Checks has every check.
-var Checks = slices.Concat(lint.Checks, stateChecks)
+var Checks = slices.Concat(lint.Checks, stateChecks, kubernetesChecks)
 
 // awaited is lint.For for findings about a field that rules may wait for too. kvnet check then reports only the wait.
 func awaited[T model.Object](field string, run func(state.Snapshot, T) lint.Findings) lint.Func {
@@ -81,7 +81,7 @@ var stateChecks = lint.Table{
 		Name: "TooManyUplinks", Severity: lint.Degraded, Field: "phyIntfs", Run: lint.For(unusedUplinks),
 		Summary:         "A worker has more physical networks than it can use.",
 		Example:         "node/w1 {phyIntfs: [" + exampleUplinks(handlers.MaxUplinks+1) + "]}",
-		NotInKubernetes: "only kvnet check reports on nodes",
+		NotInKubernetes: "no team writes a Node, which gets the event",
 	},
 	{
 		Name: "UplinkConflict", Severity: lint.OnWrite, Field: "phyIntfs", Run: lint.For(networksOnNode),
@@ -116,15 +116,14 @@ var stateChecks = lint.Table{
 	// Ports
 	{
 		Name: "ClosedPort", Severity: lint.Degraded, Field: "securityGroups", Run: awaited("securityGroups", closedPort),
-		Summary:         "A port has no security group, and so no traffic.",
-		Example:         "port/web {securityGroups: null}",
-		NotInKubernetes: "a team's VM has the default groups of its network",
+		Summary: "A port has no security group, and so no traffic.",
+		Example: "port/web {securityGroups: null}",
 	},
 	{
 		Name: "OpenPort", Severity: lint.Advisory, Field: "securityGroups", Run: awaited("securityGroups", openPort), Code: model.CodePortOpen,
 		Summary:         "A port has no security group, and is open because the installation predates them.",
 		Example:         "port/web {securityGroups: null}",
-		NotInKubernetes: "a team's VM has the default groups of its network",
+		NotInKubernetes: "it follows from a setting of the servers, so kvnet check reports it once for all VMs",
 	},
 	{
 		Name: "PortSecurityMismatch", Severity: lint.Advisory, Field: "ipAddress", Run: lint.For(sourceWarnings),
@@ -273,8 +272,9 @@ var stateChecks = lint.Table{
 	},
 	{
 		Name: "NoUpstreamRoute", Severity: lint.Degraded, Field: "floatingIp", Run: awaited("floatingIp", unroutedFloatingIP),
-		Summary: "The upstream router gets no route to a floating IP.",
-		Example: "network/out {floatingPool: 198.18.0.0/28}; floating-ip/ssh {floatingIp: 198.18.1.1}",
+		Summary:         "The upstream router gets no route to a floating IP.",
+		Example:         "network/out {floatingPool: 198.18.0.0/28}; floating-ip/ssh {floatingIp: 198.18.1.1}",
+		NotInKubernetes: "a team's floating IP that leaves the pool is detached, and is not Ready",
 	},
 	{
 		Name: "MisplacedFloatingIP", Severity: lint.Advisory, Field: "floatingIp", Run: lint.For(misplacedFloatingIP),

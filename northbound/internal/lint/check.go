@@ -46,8 +46,7 @@ type Check struct {
 	// Example has writes of the form KIND/NAME {FIELDS}, separated by "; ". The last one gets the finding.
 	// They change the site of northbound/cli/checks_test.go, and a new name copies the first object of its kind.
 	Example string
-	// Kubernetes is the example for kubectl. A check without one has NotInKubernetes, which says why.
-	Kubernetes      string
+	// NotInKubernetes says why the check has no example in northbound/kubernetes/testdata/checks. It is not run for VMs then.
 	NotInKubernetes string
 	// Code is that of the findings as problems, if it is not model.CodeWarning.
 	Code model.ProblemCode

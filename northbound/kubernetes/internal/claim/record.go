@@ -27,7 +27,10 @@ func withStored(in source.Input, o *source.Object, former team.Allocated) (_ tea
 		return former, false
 	}
 	out := team.Allocated{Interfaces: map[string]team.Interface{}}
+	asked := map[string]source.Entry{}
+	entryOf := o.VM.Entries()
 	for _, i := range o.VM.Interfaces {
+		asked[i.Name] = entryOf(i)
 		if entry, has := former.Interfaces[i.Name]; has {
 			if i.MACRequested && i.MAC != entry.MAC {
 				entry.MAC = model.MAC{}
@@ -45,6 +48,9 @@ func withStored(in source.Input, o *source.Object, former team.Allocated) (_ tea
 		// The network may be gone before the port, or wait for its ProviderNetwork.
 		if before := out.Interfaces[p.Origin.Part]; before.Network == p.NetworkID && !entry.Prefix.HasValue() {
 			entry.Prefix = before.Prefix
+		}
+		if e := asked[p.Origin.Part]; e.IsQualified() {
+			entry.Qualified = out.Interfaces[p.Origin.Part].Qualified || o.VM.Addresses.For(e).ShowsIn(p)
 		}
 		out.Interfaces[p.Origin.Part] = entry
 	}

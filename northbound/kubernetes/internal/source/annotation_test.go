@@ -10,8 +10,8 @@ func FuzzAnnotationsOfAVM(f *testing.F) {
 		v := &VM{}
 		v.readAddresses(text)
 		v.readGroups(text)
-		if invalid := v.incomplete || v.GroupsInvalid || len(v.invalid) > 0; invalid && len(v.ignored) == 0 || len(v.ignored) > MaxReasons+1 {
-			t.Errorf("complaints %q", v.ignored)
+		if invalid := v.incomplete || v.GroupsInvalid || len(v.invalid) > 0; invalid && len(v.warnings) == 0 || len(v.warnings) > 3*(MaxReasons+1) {
+			t.Errorf("complaints %q", v.warnings.Texts())
 		}
 	})
 }

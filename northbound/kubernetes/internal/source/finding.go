@@ -59,16 +59,6 @@ func Transient(err error) error { return transient{err} }
 // IsTransient reports whether the reason is marked with Transient.
 func (f *Finding) IsTransient() bool { return errors.As(f.Err, new(transient)) }
 
-type postponed struct{ error }
-
-func (p postponed) Unwrap() error { return p.error }
-
-// Postponed marks a valid change that needs a new pod. Its event is no warning.
-func Postponed(err error) error { return postponed{err} }
-
-// IsPostponed reports whether the reason is marked with Postponed.
-func (f *Finding) IsPostponed() bool { return errors.As(f.Err, new(postponed)) }
-
 // maxJoined is how many things a message names.
 const maxJoined = 8
 

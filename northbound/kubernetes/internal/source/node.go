@@ -125,12 +125,15 @@ func parseGatewayConfig(text string) (config GatewayConfig, err error) {
 	return config, nil
 }
 
+// physnetConfig is an element of PhysnetAnnotation.
+type physnetConfig struct {
+	Network   *string `json:"network"`
+	Interface *string `json:"interface"` // intf in REST
+	Bridge    *string `json:"physBridgeId"`
+}
+
 func physicalInterfaces(text string) (out []api.PhysicalInterface, err error) {
-	var config []struct {
-		Network   *string `json:"network"`
-		Interface *string `json:"interface"` // intf in REST
-		Bridge    *string `json:"physBridgeId"`
-	}
+	var config []physnetConfig
 	if err := decodeJSON(text, &config); err != nil {
 		return nil, err
 	}

@@ -13,8 +13,11 @@ import (
 
 	"kvnet/internal/quote"
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // Wanted is what an object of Kubernetes wants one of kvnet's to be. The types for bodies of
@@ -34,8 +37,9 @@ type Object struct {
 	// Wanted is nil if the object wants nothing, and if Err says why it can't have it.
 	Wanted Wanted
 	Err    error
-	// Warnings are sentences about what doesn't fit, though the object has what it wants.
-	Warnings []string
+	// Warnings are the findings that need no other object. Ignored are the checks of warning.IgnoreAnnotation.
+	Warnings warning.List
+	Ignored  []*lint.Check
 	// VM is set for virtual machines and their instances.
 	VM *VM
 	// Status is what the object says of itself, if kvnet writes that.
@@ -73,6 +77,7 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 		o.Labels, o.OwnerReferences, o.RawStatus = m.Labels, m.OwnerReferences, head.Status
 		o.Written = lastWrite(m.ManagedFields)
 		o.Err = k.parse(o, raw)
+		o.check(m.Annotations, raw)
 		return o, nil
 	}
 	if k.Reports && len(head.Status) > 0 {
@@ -83,9 +88,6 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 	} else {
 		o.VM, o.Err = readVM(m, raw)
 	}
-	if o.VM != nil {
-		o.Warnings = o.VM.ignored
-	}
 	if k == Nodes {
 		o.prefixes = readNodePrefixes(raw)
 	}
@@ -94,16 +96,10 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 		o.Labels, o.OwnerReferences = m.Labels, m.OwnerReferences
 		o.Plugin, configErr = readPlugin(raw)
 	}
-	if o.Wanted != nil {
-		if w, ok := o.Wanted.Apply(nil).(model.Warner); ok {
-			o.Warnings = w.Warnings() // as REST says them
-		}
-		if configErr != nil {
-			o.Warnings = append(o.Warnings, configErr.Error())
-		} else if k == NetworkDefinitions {
-			o.Warnings = append(o.Warnings, o.Plugin.misfits(o.Wanted.Apply(nil).(*model.Network))...)
-		}
+	if o.Wanted != nil && configErr != nil {
+		o.Warnings.Add(diagnosis.PluginMismatch, "%v", configErr)
 	}
+	o.check(m.Annotations, raw)
 	return o, nil
 }
 
@@ -129,7 +125,7 @@ func (o *Object) Complaint() string {
 	if o.Err != nil {
 		return kubeevent.Truncate(o.Err.Error(), MaxMessage)
 	}
-	return kubeevent.Truncate(strings.Join(o.Warnings, "; "), MaxMessage)
+	return kubeevent.Truncate(strings.Join(o.Warnings.Texts(), "; "), MaxMessage)
 }
 
 // Tenant is the namespace of the object, or its kind if it has none.

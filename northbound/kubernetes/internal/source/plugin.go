@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // The CNI plugins that attach to kvnet's bridges.
@@ -60,37 +62,37 @@ func (c Plugin) usesKvnetBridge() bool {
 	return c.Type == PluginKvnet || c.Type == pluginOVS && strings.HasPrefix(c.Bridge, model.BridgeIntegration)
 }
 
-// misfits says what in the configuration doesn't fit its network.
-func (c Plugin) misfits(n *model.Network) (out []string) {
+// mismatches says what in the configuration doesn't fit its network.
+func (c Plugin) mismatches(n *model.Network) (out warning.List) {
 	switch c.Type {
 	case pluginOVS:
-		out = c.ovsMisfits(n)
+		out = c.ovsMismatches(n)
 	case PluginKvnet:
 		if c.Bridge != "" || c.VLAN != nil || c.Trunk != nil {
-			out = append(out, "spec.config has bridge, vlan or trunk, which the plugin kvnet refuses")
+			out.Add(diagnosis.PluginMismatch, "spec.config has bridge, vlan or trunk, which the plugin kvnet refuses")
 		}
 	default:
 		return nil
 	}
 	if n.ClusterIngress && (c.Type != PluginKvnet || !c.ClusterIngress) {
-		out = append(out, `the network's clusterIngress has no effect: spec.config needs the plugin kvnet with "clusterIngress": true`)
+		out.Add(diagnosis.PluginMismatch, `the network's clusterIngress has no effect: spec.config needs the plugin kvnet with "clusterIngress": true`)
 	} else if c.ClusterIngress && !n.ClusterIngress {
-		out = append(out, "clusterIngress in spec.config has no effect: the network needs that field too")
+		out.Add(diagnosis.PluginMismatch, "clusterIngress in spec.config has no effect: the network needs that field too")
 	}
 	// KubeVirt sizes the VM's tap device by the pod's interface.
 	if mtu := cmp.Or(c.MTU, defaultPodMTU); mtu < n.MTU {
-		out = append(out, fmt.Sprintf("spec.config gives pods the mtu %d, so larger packets are lost: set mtu to %d, which DHCP announces", mtu, n.MTU))
+		out.Add(diagnosis.PluginMismatch, "spec.config gives pods the mtu %d, so larger packets are lost: set mtu to %d, which DHCP announces", mtu, n.MTU)
 	} else if c.MTU > n.MTU && c.Type == PluginKvnet {
-		out = append(out, fmt.Sprintf("spec.config has mtu %d, and the network has %d", c.MTU, n.MTU))
+		out.Add(diagnosis.PluginMismatch, "spec.config has mtu %d, and the network has %d", c.MTU, n.MTU)
 	}
 	if len(c.IPAM) > 0 && string(c.IPAM) != "{}" && string(c.IPAM) != "null" {
-		out = append(out, "spec.config has ipam: KubeVirt then answers DHCP itself")
+		out.Add(diagnosis.PluginMismatch, "spec.config has ipam: KubeVirt then answers DHCP itself")
 	}
 	return out
 }
 
-// ovsMisfits checks the bridge and the VLAN, which ovs-cni takes from whoever writes the configuration.
-func (c Plugin) ovsMisfits(n *model.Network) (out []string) {
+// ovsMismatches checks the bridge and the VLAN, which ovs-cni takes from whoever writes the configuration.
+func (c Plugin) ovsMismatches(n *model.Network) (out warning.List) {
 	vlan := 0
 	if segment, ok := n.Segment(); ok && n.Type == model.NetworkVLAN {
 		vlan = int(segment)
@@ -101,19 +103,19 @@ func (c Plugin) ovsMisfits(n *model.Network) (out []string) {
 		if n.HasDedicatedBridge() {
 			bridges += " or " + model.BridgeIntegration
 		}
-		out = append(out, fmt.Sprintf("spec.config names the bridge %q, and VMs of the network belong to %s", c.Bridge, bridges))
+		out.Add(diagnosis.PluginMismatch, "spec.config names the bridge %q, and VMs of the network belong to %s", c.Bridge, bridges)
 	case c.Bridge != model.BridgeIntegration && !n.HasDedicatedBridge():
-		out = append(out, fmt.Sprintf("spec.config names the bridge %q, which is not created because dedicatedBridge is false: use %s", c.Bridge, model.BridgeIntegration))
+		out.Add(diagnosis.PluginMismatch, "spec.config names the bridge %q, which is not created because dedicatedBridge is false: use %s", c.Bridge, model.BridgeIntegration)
 	}
 	switch {
 	case len(c.Trunk) > 0:
-		out = append(out, fmt.Sprintf("spec.config has trunk, so ovs-cni ignores vlan and VMs get a trunk port: remove it and set vlan to %d", vlan))
+		out.Add(diagnosis.PluginMismatch, "spec.config has trunk, so ovs-cni ignores vlan and VMs get a trunk port: remove it and set vlan to %d", vlan)
 	case c.VLAN == nil:
-		out = append(out, fmt.Sprintf("spec.config has no vlan: VMs reach all VLANs of the bridge; it has to be %d", vlan))
+		out.Add(diagnosis.PluginMismatch, "spec.config has no vlan: VMs reach all VLANs of the bridge; it has to be %d", vlan)
 	case *c.VLAN != 0 && n.Type.IsTunnel() && c.Bridge == model.BridgeIntegration:
-		out = append(out, fmt.Sprintf("spec.config has vlan %d, but VMs of a %s network get no traffic on %s with a VLAN tag: it has to be 0", *c.VLAN, n.Type, c.Bridge))
+		out.Add(diagnosis.PluginMismatch, "spec.config has vlan %d, but VMs of a %s network get no traffic on %s with a VLAN tag: it has to be 0", *c.VLAN, n.Type, c.Bridge)
 	case *c.VLAN != vlan:
-		out = append(out, fmt.Sprintf("spec.config has vlan %d, and the network has %d", *c.VLAN, vlan))
+		out.Add(diagnosis.PluginMismatch, "spec.config has vlan %d, and the network has %d", *c.VLAN, vlan)
 	}
 	return out
 }

@@ -8,7 +8,7 @@ import (
 
 func TestAConfigurationThatDoesNotFitItsNetworkIsSaidSo(t *testing.T) {
 	for _, o := range recorded(t, "networks.yaml") {
-		if o.Warnings != nil {
+		if len(o.Warnings) > 0 {
 			t.Errorf("%s: %q", o, o.Warnings)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -48,7 +49,7 @@ func (c teamCluster) VMs(namespace string, selects func(team.Labels) bool) []tea
 	out := make([]team.VM, len(selected))
 	for i, o := range selected {
 		out[i] = teamVM(o, c.now)
-		if !o.VM.Ignores(team.UncoveredInterface) {
+		if !o.Ignores(diagnosis.UncoveredInterface) {
 			out[i].Uncovered = c.InterfacesOutside(o.VM, IsGenerated)
 		}
 	}
@@ -58,7 +59,7 @@ func (c teamCluster) VMs(namespace string, selects func(team.Labels) bool) []tea
 // sameForTeams reports whether VMs returns the same for two versions of a VM. Most updates of an instance only move it.
 func sameForTeams(a, b *Object) bool {
 	return a.UID == b.UID && reflect.DeepEqual(teamVM(a, time.Time{}), teamVM(b, time.Time{})) &&
-		slices.Equal(a.VM.PodInterfaces, b.VM.PodInterfaces) && a.VM.Ignores(team.UncoveredInterface) == b.VM.Ignores(team.UncoveredInterface) &&
+		slices.Equal(a.VM.PodInterfaces, b.VM.PodInterfaces) && a.Ignores(diagnosis.UncoveredInterface) == b.Ignores(diagnosis.UncoveredInterface) &&
 		slices.EqualFunc(a.VM.Interfaces, b.VM.Interfaces, func(x, y Interface) bool { return x.Name == y.Name })
 }
 

@@ -14,7 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // VM is what is read of a VirtualMachine or of a VirtualMachineInstance, which is one that runs.
@@ -25,8 +27,9 @@ type VM struct {
 	Started Addresses
 	// Running says that a VirtualMachine has an instance.
 	Running bool
-	// ignored says which parts of the VM have no effect, and why.
-	ignored []string
+	// warnings and ignoredChecks are what reading has found for the Object.
+	warnings      warning.List
+	ignoredChecks string
 	// Node runs the VM; empty: none, or it isn't known yet.
 	Node string
 	// target is the node to which the VM migrates, or last migrated.
@@ -96,6 +99,15 @@ func (v *VM) RunsIn(ids []string) bool {
 		}
 	}
 	return some && (all || len(ids) >= model.MaxInterfaceIDs)
+}
+
+// IsNewStart reports whether an instance's guest has not used a port with these interface ids: it is yet to boot, or has
+// started since they were stored.
+func (v *VM) IsNewStart(ids []string) bool {
+	if v.Receiver || v.target != "" {
+		return false // a migration gives a running guest a new pod
+	}
+	return slices.Contains([]string{"", "Pending", "Scheduling", "Scheduled"}, v.Phase) || v.Phase == PhaseRunning && len(v.Pods) > 0 && !v.RunsIn(ids)
 }
 
 // Likeliest returns n of a VM's pods or interface ids. It drops first those of pods that the VM has left, which stay in its
@@ -253,16 +265,14 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*VM, error) {
 	}
 	out.readInterfaces(&spec, m.Namespace, &o.Status)
 	out.readAddresses(annotations[AddressesAnnotation])
-	for _, network := range slices.Sorted(maps.Keys(out.Addresses)) {
-		attached := slices.ContainsFunc(out.Interfaces, func(i Interface) bool { return i.Network == network })
-		if !attached && network != "" && o.Spec.Template != nil { // an instance keeps the annotation of an unplugged interface
-			out.ignore("annotation %s: network %q has no effect: the VM has no interface in it", AddressesAnnotation, model.Shown(network))
-		}
+	if o.Spec.Template != nil { // an instance keeps the annotation of an unplugged interface
+		out.warnOfUnusedEntries()
+		out.warnings = slices.Concat(out.warnings, misplacedAnnotations(m.Annotations, annotations), unknownAnnotations(annotations, nil))
+		out.ignoredChecks = annotations[warning.IgnoreAnnotation]
 	}
 	if text, ok := annotations[SecurityGroupsAnnotation]; ok {
 		out.readGroups(text)
 	}
-	out.readIgnoredWarnings(annotations[team.IgnoreAnnotation])
 	return out, nil
 }
 
@@ -347,16 +357,16 @@ func (v *VM) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 				x.MAC = model.MAC(m)
 			} else {
 				x.BadMAC = true
-				v.ignore("interface %q: macAddress %q is not a MAC address of an interface", model.Shown(i.Name), model.Shown(text))
+				v.invalidPart("interface %q: macAddress %q is not a MAC address of an interface", model.Shown(i.Name), model.Shown(text))
 			}
 		}
 		if len(i.Name) > MaxInterfaceName {
-			v.ignore("interface %q gets no new port: its name has %d bytes, but the limit is %d", model.Shown(i.Name), len(i.Name), MaxInterfaceName)
+			v.invalidPart("interface %q gets no new port: its name has %d bytes, but the limit is %d", model.Shown(i.Name), len(i.Name), MaxInterfaceName)
 		}
 		v.Interfaces = append(v.Interfaces, x)
 	}
 	if err := OverLimit("spec.domain.devices.interfaces", len(v.Interfaces), MaxInterfaces); err != nil {
-		v.ignored = slices.Insert(v.ignored, 0, fmt.Sprintf("%v in networks of Multus, so the VM gets no new port", err))
+		v.warnings = slices.Insert(v.warnings, 0, warning.New(diagnosis.LimitExceeded, "%v in networks of Multus, so the VM gets no new port", err))
 	}
 }
 

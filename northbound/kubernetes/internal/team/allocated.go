@@ -52,6 +52,8 @@ type Interface struct {
 	Address      netip.Addr `json:"address,omitzero"`
 	// Prefix is Allocated.External of the Network, which loses its annotation when it is deleted and applied again.
 	Prefix Claim `json:"prefix,omitzero"`
+	// Qualified says that an entry of the annotation interfaces with a namespace in its network has taken effect.
+	Qualified bool `json:"qualified,omitempty"`
 }
 
 // Claim is an address or a prefix from the pool of a network, or a MAC.

@@ -24,7 +24,7 @@ const format1WithFloatingPool = `{"kind":"VirtualMachine","namespace":"blue","na
 
 func TestAnAnnotationOfFormat1IsReadWhole(t *testing.T) {
 	var all []Allocated
-	for _, sample := range []string{format1, format1WithDNS, format1WithFloatingPool} {
+	for _, sample := range []string{format1, format1WithDNS, format1WithFloatingPool, format1WithQualified} {
 		a := ParseAllocated(sample, "VirtualMachine", "blue", "vm")
 		if got, err := json.Marshal(a); err != nil || string(got) != sample {
 			t.Errorf("%s is read as %s: %v", sample, got, err)
@@ -33,6 +33,8 @@ func TestAnAnnotationOfFormat1IsReadWhole(t *testing.T) {
 	}
 	testsample.RequireAllFields(t, all...)
 }
+
+const format1WithQualified = `{"kind":"VirtualMachine","namespace":"blue","name":"vm","interfaces":{"net":{"network":"blue/app","qualified":true}}}`
 
 func FuzzParseAllocated(f *testing.F) {
 	f.Add(format1)

@@ -7,6 +7,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // target is what a floating IP leads to.
@@ -109,7 +110,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 				"nobody outside can reach ProviderNetwork %s, so it has no FloatingIPs: see docs/tasks/ssh.md", nameOf(next.NetworkName))}
 			return
 		}
-		r.warn("only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
+		r.Warnings.Add(diagnosis.NodeOnlyAddress, "only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
 	}
 	// Without a router nobody knows whose address it will share, and the pool may have no other.
 	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "") {
@@ -139,7 +140,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 	switch shared := t.sharedAddress(old, next); {
 	case shared.IsValid():
 		if next.FloatingIP = shared; requested.IsValid() && requested != shared {
-			r.warn("loadBalancerIP %s has no effect: the annotation %s gives the Service the address %s", requested, shareAnnotation, shared)
+			r.Warnings.Add(diagnosis.IdleField, "loadBalancerIP %s has no effect: the annotation %s gives the Service the address %s", requested, shareAnnotation, shared)
 		}
 	case requested.IsValid():
 		next.FloatingIP = requested

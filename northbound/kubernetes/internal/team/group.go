@@ -8,7 +8,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 func (s *SecurityGroupSpec) directions() iter.Seq2[string, []Rule] {
@@ -53,12 +54,11 @@ func (s *SecurityGroupSpec) withoutPeers() *model.SecurityGroup {
 
 func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec) {
 	var rules, rules6 []model.SecurityGroupRule // the IPv4 rules keep their numbers when IPv6 is added
+	var paths, paths6 []string
 	for direction, written := range spec.directions() {
 		for i, w := range written {
 			rule, rule6 := w.withoutPeer(direction, model.IPv4), w.withoutPeer(direction, model.IPv6)
-			if x := w.withoutPeer(direction, model.FamilyOf(w.CIDR.Addr())); lint.HasNoPeer(&x) {
-				r.warn("%s", lint.NoHost(fmt.Sprintf("%s[%d].cidr", direction, i), w.CIDR))
-			}
+			path := fmt.Sprintf("%s[%d]", direction, i)
 			var peer Ref
 			found := true
 			switch {
@@ -75,20 +75,25 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 			}
 			if !found {
 				r.Problems = append(r.Problems,
-					&model.Problem{Code: model.CodeWaiting, Part: fmt.Sprintf("%s[%d]", direction, i), Message: peer.String()})
+					&model.Problem{Code: model.CodeWaiting, Part: path, Message: peer.String()})
 				continue
 			}
 			if spec.appliesTo(w, model.IPv4) {
 				rules = append(rules, rule)
+				paths = append(paths, path)
 			}
 			switch {
 			case !spec.appliesTo(w, model.IPv6):
 			case w.Network == "" || rule6.RemoteIPPrefix.IsValid():
 				rules6 = append(rules6, rule6)
+				paths6 = append(paths6, path)
 			case !spec.appliesTo(w, model.IPv4):
-				r.warn("%s[%d] allows nothing: %s has no cidr6", direction, i, peer)
+				r.Warnings.Add(diagnosis.UnmatchedPeer, "%s[%d] allows nothing: %s has no cidr6", direction, i, peer)
 			}
 		}
+	}
+	for i, path := range append(paths, paths6...) {
+		r.Paths[fmt.Sprintf("rules[%d]", i)] = path
 	}
 	r.store(defaults.Group(o.ID(), append(rules, rules6...)...))
 	if t.Cluster.VMsListed() {
@@ -98,17 +103,11 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	}
 }
 
-// UncoveredInterface names the warning about an interface that no SecurityGroup applies to.
-const UncoveredInterface = "UncoveredInterface"
-
-// IgnoreAnnotation lists the warnings that the owner of a VM has dealt with.
-const IgnoreAnnotation = "kvnet.io/ignore-warnings"
-
 func warnOfUncoveredInterfaces(r *Result, vms []VM) {
 	for _, vm := range vms {
 		if len(vm.Uncovered) > 0 {
-			r.warn("the group does not cover interface %q of VM %s, which is not in a Network or ProviderNetwork. Protect it otherwise, as with a NetworkPolicy "+
-				"for the pod network, and then give the VM's template the annotation %s: %s", vm.Uncovered[0], vm.Name, IgnoreAnnotation, UncoveredInterface)
+			r.Warnings.Add(diagnosis.UncoveredInterface, "the group does not cover interface %q of VM %s, which is not in a Network or ProviderNetwork. Protect it otherwise, as with a NetworkPolicy "+
+				"for the pod network, and then give the VM's template the annotation %s: %s", vm.Uncovered[0], vm.Name, warning.IgnoreAnnotation, diagnosis.UncoveredInterface.Name)
 			return
 		}
 	}
@@ -117,7 +116,7 @@ func warnOfUncoveredInterfaces(r *Result, vms []VM) {
 // warnOfEmptyGroups says if a group selects no VM, or a group that its rules have as a peer. An invalid peer keeps its VMs.
 func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupSpec, vms []VM) {
 	if len(vms) == 0 {
-		r.warn("vmSelector %s of the namespace, so the group has no effect", SelectsNoVM)
+		r.Warnings.Add(diagnosis.SelectsNoVM, "vmSelector selects no VM of the namespace, so the group has no effect")
 		return
 	}
 	seen := map[string]bool{"": true}
@@ -129,10 +128,10 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 			seen[rule.SecurityGroup] = true
 			peer := t.Cluster.Get(Ref{KindSecurityGroup, o.Namespace, rule.SecurityGroup})
 			if vm := t.memberWithoutAddress(defaults.ID(o.Namespace, rule.SecurityGroup)); vm != "" {
-				r.warn("%s[%d] does not match VM %s, which has no address from kvnet: use cidr, or give the VM its ipAddress in the annotation interfaces", direction, i, vm)
+				r.Warnings.Add(diagnosis.UnmatchedPeer, "%s[%d] does not match VM %s, which has no address from kvnet: use cidr, or give the VM its ipAddress in the annotation interfaces", direction, i, vm)
 			}
 			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && len(t.Cluster.VMs(o.Namespace, s.VMSelector.Selects)) == 0 {
-				r.warn("%s[%d] allows nothing: %s %s", direction, i, peer.Ref, SelectsNoVM)
+				r.Warnings.Add(diagnosis.SelectsNoVM, "%s[%d] allows nothing: %s selects no VM", direction, i, peer.Ref)
 			}
 		}
 	}
@@ -218,7 +217,7 @@ func (t Translator) groupsOf(namespace string, vm Labels, network string, curren
 		case len(out.IDs) < max(model.MaxPortSecurityGroups, len(current)):
 			out.IDs = append(out.IDs, defaultID[direction])
 		default:
-			out.Refused = append(out.Refused, fmt.Errorf("%d SecurityGroups select the VM, but the limit is %d, so it does not get the default for %s",
+			out.Refused = append(out.Refused, warning.New(diagnosis.LimitExceeded, "%d SecurityGroups select the VM, but the limit is %d, so it does not get the default for %s",
 				len(out.IDs), MaxGroups, direction))
 		}
 	}
@@ -230,7 +229,7 @@ func (t Translator) groupsOf(namespace string, vm Labels, network string, curren
 func (g *Groups) join(groups []*Object) {
 	slices.SortFunc(groups, compareAge)
 	if room := max(MaxGroups-len(g.IDs), 0); len(groups) > room {
-		g.Refused = append(g.Refused, fmt.Errorf("%d SecurityGroups select the VM, but the limit is %d: it does not join %s or a younger one",
+		g.Refused = append(g.Refused, warning.New(diagnosis.LimitExceeded, "%d SecurityGroups select the VM, but the limit is %d: it does not join %s or a younger one",
 			len(g.IDs)+len(groups), MaxGroups, groups[room].Ref))
 		groups = groups[:room]
 	}

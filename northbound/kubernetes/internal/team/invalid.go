@@ -88,9 +88,6 @@ func (t Translator) fault(o *Object) error {
 	return nil
 }
 
-// specFields are the fields of specs that have another name in the model.
-var specFields = map[string]string{"rules": "ingress plus egress", "internal": "networks", "dnses": "dnsServers"}
-
 // inSpecTerms names the field of an exceeded limit as the spec does.
 func inSpecTerms(err error) error {
 	limit, ok := errors.AsType[*model.LimitError](err)
@@ -98,7 +95,7 @@ func inSpecTerms(err error) error {
 		return err
 	}
 	renamed := *limit
-	renamed.Field = cmp.Or(specFields[limit.Field], limit.Field)
+	renamed.Field = FieldName(limit.Field)
 	return fmt.Errorf("spec: %w", &renamed)
 }
 

@@ -11,6 +11,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // autoPrefix is the cidr6 of a Network that wants a unique local prefix.
@@ -128,17 +129,17 @@ func (t Translator) servesIPv6(r *Result, o *Object, spec *ServiceSpec, n *model
 	}
 	if n != nil && !n.CIDR6.IsValid() {
 		if spec.needsIPv6() {
-			r.warn("the Service gets only an IPv4 address: Network %s has no cidr6", n.ID)
+			r.Warnings.Add(diagnosis.NotServed, "the Service gets only an IPv4 address: Network %s has no cidr6", n.ID)
 		}
 		return false
 	}
 	// One that has a floating IP keeps it, because it may have clients.
 	r.IPv6Only = spec.wantsOnlyIPv6() && !r.Internal && t.DB.Get(model.KindFloatingIP, defaults.ServiceAddressID(o.ID())) == nil
 	if r.IPv6Only && (spec.LoadBalancerIP != "" || spec.ShareKey != "") {
-		r.warn("loadBalancerIP and annotation %s have no effect: an IPv6-only Service has no floating IP", shareAnnotation)
+		r.Warnings.Add(diagnosis.IdleField, "loadBalancerIP and annotation %s have no effect: an IPv6-only Service has no floating IP", shareAnnotation)
 	}
 	if n != nil && spec.needsIPv6() && !r.Internal && !routed6(t.DB, n.ID) {
-		r.warn("the Service has no external IPv6 address: no Router with routeExternal6 routes %s of Network %s", n.CIDR6, n.ID)
+		r.Warnings.Add(diagnosis.NotServed, "the Service has no external IPv6 address: no Router with routeExternal6 routes %s of Network %s", n.CIDR6, n.ID)
 	}
 	return true
 }

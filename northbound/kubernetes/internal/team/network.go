@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // subnet returns the description of the network.
@@ -74,16 +74,10 @@ func (t Translator) addDNSDefaults(n *model.Network, spec *NetworkSpec, decided 
 func (t Translator) warnOfSharedExternalMode(r *Result, provider Ref) {
 	served := slices.DeleteFunc(t.Cluster.Namespaces(), func(namespace string) bool { return t.access(provider, namespace, forVMs, false) != nil })
 	if len(served) > 1 {
-		r.warn("with ipv4Mode External, VMs can take each other's addresses, and namespaceSelector selects several namespaces: " +
+		r.Warnings.Add(diagnosis.SharedExternalMode, "with ipv4Mode External, VMs can take each other's addresses, and namespaceSelector selects several namespaces: "+
 			"select one, or give each VM its ipAddress in the annotation interfaces")
 	}
 }
-
-// maxTunnelMTU is a fact, so that an agent's report translates no Network unless it changes the limit. It is 0 if unknown.
-var maxTunnelMTU = state.NewFact(func(db state.View, _ struct{}) int32 {
-	limit, _ := defaults.MaxTunnelMTU(db)
-	return limit
-})
 
 func (t Translator) translateNetwork(r *Result, o *Object) {
 	var n *model.Network
@@ -107,27 +101,20 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 		if n.IsNodeEgress() {
 			n.ClusterPrefixes = t.Cluster.Prefixes()
 		}
-		if err == nil {
-			for _, w := range n.ExceptionWarnings() {
-				r.warn("%s", w)
-			}
-		}
 		if hasVMs = !spec.External; !hasVMs && !spec.DHCPOptions.model().IsZero() {
-			r.warn("dhcpOptions have no effect: an external network has no VMs")
+			r.Warnings.Add(diagnosis.IdleField, "dhcpOptions have no effect: an external network has no VMs")
 		}
 		bandwidth = spec.Bandwidth
 		if spec.External && bandwidth != (Bandwidth{}) {
-			r.warn("bandwidth has no effect: an external network has no VMs, and routerBandwidth limits its routers")
+			r.Warnings.Add(diagnosis.IdleField, "bandwidth has no effect: an external network has no VMs, and routerBandwidth limits its routers")
 		} else if !spec.External && spec.RouterBandwidth != (Bandwidth{}) {
-			r.warn("routerBandwidth has no effect: the network is not external, and bandwidth limits its VMs")
+			r.Warnings.Add(diagnosis.IdleField, "routerBandwidth has no effect: the network is not external, and bandwidth limits its VMs")
 		}
 	case *NetworkSpec:
 		bandwidth = spec.Bandwidth
 		subnet := spec.subnet(cmp.Or(spec.MTU, decided.MTU))
 		if subnet.MTU == 0 {
 			subnet.MTU = defaults.FittingTunnelMTU(t.DB)
-		} else if limit := maxTunnelMTU.Of(t.DB, struct{}{}); limit > 0 && subnet.MTU > limit {
-			r.warn("mtu %d is more than the %d that the network between the nodes carries: longer packets are lost", subnet.MTU, limit)
 		}
 		if n, err = defaults.TunnelNetwork(o.ID(), subnet); err == nil && old != nil {
 			n.SegmentID = old.SegmentID
@@ -150,9 +137,6 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 	}
 	if spec := specOf[*NetworkSpec](o); spec != nil {
 		t.claimPrefix(r, o, spec, n, old)
-	}
-	for _, w := range n.DNSWarnings() {
-		r.warn("%s", w)
 	}
 	n.DecideDefaultDNS(old)
 	if old == nil && !decided.NoDefaultDNS {

@@ -30,6 +30,9 @@ const (
 	sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 )
 
+// ServiceAnnotations are those of kvnet.io that a Service may have.
+var ServiceAnnotations = []string{networkAnnotation, internalAnnotation, healthCheckAnnotation, preserveAnnotation, shareAnnotation}
+
 // Parse reads the JSON of an object. Of a Service that kvnet does not serve, only Spec counts; see ServiceSpec.IsServed.
 func Parse(kind Kind, raw []byte) (*Object, error) {
 	var head struct {
@@ -223,6 +226,7 @@ func (s *ServiceSpec) readAnnotations(annotations map[string]string) (err error)
 	s.Network = annotations[networkAnnotation]
 	if text := annotations[sourceRangesAnnotation]; text != "" && len(s.LoadBalancerSourceRanges) == 0 {
 		s.LoadBalancerSourceRanges = strings.Split(text, ",")
+		s.rangesFromAnnotation = true
 	}
 	if text, ok := annotations[internalAnnotation]; ok {
 		if s.Internal, err = strconv.ParseBool(text); err != nil {

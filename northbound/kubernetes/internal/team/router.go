@@ -2,11 +2,13 @@ package team
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/lint"
 )
 
 func (t Translator) translateRouter(r *Result, o *Object, spec *RouterSpec) {
@@ -112,6 +114,14 @@ func (t Translator) internalNetworks(r *Result, o *Object, spec *RouterSpec, old
 	return ids
 }
 
+// routeFault says with the teams' names why the route at a path is invalid.
+func (t Translator) routeFault(router model.Router, route model.Route, path string) string {
+	router.Routes = []model.Route{route}
+	return lint.FromTexts(decide.LintRoutes(t.DB, &router)).Renamed(func(stored string) string {
+		return FieldName(renamed(stored, map[string]string{"routes[0]": path}))
+	})[0].String()
+}
+
 // routes returns the static routes that are valid. A next hop must be in one of the router's own networks.
 func (t Translator) routes(r *Result, spec *RouterSpec, router *model.Router) (out []model.Route) {
 	check := decide.RouteChecker(t.DB, router)
@@ -121,10 +131,12 @@ func (t Translator) routes(r *Result, spec *RouterSpec, router *model.Router) (o
 			n := t.DB.Network(id)
 			return n.Prefix().Contains(route.Nexthop) || n.CIDR6.Contains(route.Nexthop)
 		}) {
-			r.fail(model.CodeInvalid, "routes[%d].nexthop %s is in none of the attached networks", i, route.Nexthop)
+			r.fail(model.CodeInvalid, "routes[%d].nextHop %s is in none of the attached networks", i, route.Nexthop)
 		} else if p := check(i, route); p != nil {
+			p.Message = t.routeFault(*router, route, p.Field)
 			r.Problems = append(r.Problems, p)
 		} else {
+			r.Paths[fmt.Sprintf("routes[%d]", len(out))] = fmt.Sprintf("routes[%d]", i)
 			out = append(out, route)
 		}
 	}

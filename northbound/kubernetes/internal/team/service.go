@@ -14,6 +14,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // maxServicePorts bounds the rules of one Service on its gateway.
@@ -97,7 +98,7 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	if r.HasFloatingIP() {
 		t.floatingIP(r, o, defaults.ServiceAddressID(o.ID()), requested, spec.ShareKey, targets)
 	} else if r.Internal && spec.ShareKey != "" {
-		r.warn("annotation %s has no effect: the Service has no external address", shareAnnotation)
+		r.Warnings.Add(diagnosis.IdleField, "annotation %s has no effect: the Service has no external address", shareAnnotation)
 	}
 }
 
@@ -163,7 +164,7 @@ func (t Translator) staysInside(namespace, network string) bool {
 func (s *ServiceSpec) requestedAddress(r *Result) netip.Addr {
 	ip, err := netip.ParseAddr(s.LoadBalancerIP)
 	if s.LoadBalancerIP != "" && (err != nil || !ip.Is4()) {
-		r.warn("loadBalancerIP %q has no effect: it is not an IPv4 address", model.Shown(s.LoadBalancerIP))
+		r.Warnings.Add(diagnosis.IdleField, "loadBalancerIP %q has no effect: it is not an IPv4 address", model.Shown(s.LoadBalancerIP))
 		return netip.Addr{}
 	}
 	return ip
@@ -180,20 +181,20 @@ func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer, du
 		lb.Rules = nil // no ranges would admit everybody
 	}
 	if len(lb.Rules) == 0 {
-		r.fail(model.CodeInvalid, "%s", strings.Join(append([]string{"no port can be served"}, r.Warnings...), "; "))
+		r.fail(model.CodeInvalid, "%s", strings.Join(append([]string{"no port can be served"}, r.Warnings.Texts()...), "; "))
 		r.Warnings = nil
 	}
 	if s.SessionAffinity == "ClientIP" {
 		seconds := cmp.Or(s.SessionAffinityConfig.ClientIP.TimeoutSeconds, defaultAffinity)
 		if lb.SessionAffinity = min(seconds, math.MaxUint16); lb.SessionAffinity != seconds {
-			r.warn("session affinity lasts %d seconds, which is the maximum, instead of %d", lb.SessionAffinity, seconds)
+			r.Warnings.Add(diagnosis.LimitExceeded, "session affinity lasts %d seconds, which is the maximum, instead of %d", lb.SessionAffinity, seconds)
 		}
 	}
 	if len(s.Selector) == 0 {
-		r.warn("a Service without a selector has no members: EndpointSlices are not read")
+		r.Warnings.Add(diagnosis.NotServed, "a Service without a selector has no members: EndpointSlices are not read")
 	}
 	if len(s.ExternalIPs) > 0 {
-		r.warn("kvnet does not serve externalIPs: request an address with loadBalancerIP")
+		r.Warnings.Add(diagnosis.NotServed, "kvnet does not serve externalIPs: request an address with loadBalancerIP")
 	}
 	return lb
 }
@@ -205,7 +206,7 @@ func (s *ServiceSpec) addHealthCheck(r *Result, lb *model.LoadBalancer) {
 	case slices.ContainsFunc(lb.Rules, func(rule model.LoadBalancerRule) bool { return rule.Protocol == model.ProtocolTCP }):
 		lb.HealthCheck = &model.HealthCheck{Type: model.CheckTCP}
 	case s.HealthCheck != nil:
-		r.warn("annotation %s has no effect: the check needs a TCP port", healthCheckAnnotation)
+		r.Warnings.Add(diagnosis.IdleField, "annotation %s has no effect: the check needs a TCP port", healthCheckAnnotation)
 	}
 }
 
@@ -214,13 +215,13 @@ func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
 		rule := model.LoadBalancerRule{Protocol: cmp.Or(p.Protocol, model.ProtocolTCP), PortRangeMin: &p.Port, PortRangeMax: &p.Port}
 		switch {
 		case len(out) == maxServicePorts:
-			r.warn("ports[%d] and later ones are not served: a Service may have %d ports", i, maxServicePorts)
+			r.Warnings.Add(diagnosis.LimitExceeded, "ports[%d] and later ones are not served: a Service may have %d ports", i, maxServicePorts)
 			return out
 		case !model.HasPorts(rule.Protocol):
-			r.warn("port %d is not served: its protocol %s is neither TCP nor UDP", p.Port, rule.Protocol)
+			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: its protocol %s is neither TCP nor UDP", p.Port, rule.Protocol)
 			continue
 		case p.TargetPort.Type == intstr.String:
-			r.warn("port %d is not served: targetPort %q must be a number, because VMs have no named ports", p.Port, p.TargetPort.StrVal)
+			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: targetPort %q must be a number, because VMs have no named ports", p.Port, p.TargetPort.StrVal)
 			continue
 		case p.TargetPort.IntVal != 0 && p.TargetPort.IntVal != p.Port:
 			rule.TargetPort = &p.TargetPort.IntVal
@@ -234,12 +235,12 @@ func (s *ServiceSpec) sourceRanges(r *Result, dualStack bool, limit int) (out []
 	for _, text := range s.LoadBalancerSourceRanges {
 		switch p, err := netip.ParsePrefix(strings.TrimSpace(text)); {
 		case len(out) == limit:
-			r.warn("source range %s and later ones admit nobody: a Service with these ports may have %d", model.Shown(text), limit)
+			r.Warnings.Add(diagnosis.LimitExceeded, "source range %s and later ones admit nobody: a Service with these ports may have %d", model.Shown(text), limit)
 			return out
 		case err != nil || p.Addr().Is4In6():
-			r.warn("source range %s admits nobody: it is not an IP prefix", model.Shown(text))
+			r.Warnings.Add(diagnosis.NotServed, "source range %s admits nobody: it is not an IP prefix", model.Shown(text))
 		case p.Addr().Is6() && !dualStack:
-			r.warn("source range %s admits nobody: the Service has no IPv6 address", model.Shown(text))
+			r.Warnings.Add(diagnosis.NotServed, "source range %s admits nobody: the Service has no IPv6 address", model.Shown(text))
 		case !slices.Contains(out, p.Masked()):
 			out = append(out, p.Masked())
 		}
@@ -292,7 +293,7 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 	}
 	slices.SortFunc(lb.Members, netip.Addr.Compare)
 	if limit := room(lb, model.MaxMembers, model.MaxMemberPortMasks, len(old.Members)*len(old.Rules)); len(lb.Members) > limit {
-		r.warn("only %d of the selected VMs are members, which is the maximum for a Service with these ports", limit)
+		r.Warnings.Add(diagnosis.LimitExceeded, "only %d of the selected VMs are members, which is the maximum for a Service with these ports", limit)
 		lb.Members = presentFirst(lb.Members, old.Members)[:limit]
 		slices.SortFunc(lb.Members, netip.Addr.Compare)
 	}
@@ -300,7 +301,7 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		lb.Instances = checkedInstances(lb, old, instances)
 	}
 	if len(elsewhere) > 0 {
-		r.warn("VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)
+		r.Warnings.Add(diagnosis.VMInOtherNetwork, "VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)
 	}
 	slices.SortFunc(ports, func(a, b *model.Port) int { return cmp.Compare(a.VMName, b.VMName) })
 	return ports

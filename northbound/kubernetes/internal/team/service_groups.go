@@ -6,8 +6,12 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 )
+
+// closedTargetPort skips the load balancers of Services, which do not show who their clients are.
+var closedTargetPort = diagnosis.Checks.Named(diagnosis.ClosedTargetPort)
 
 // warnOfClosedPorts says if the security groups of a member admit nobody to a target port. The health check does
 // not show that, because groups admit it.
@@ -21,7 +25,7 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 	for _, p := range members {
 		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
 			if f == model.IPv4 || r.IPv6Only { // once is enough
-				r.warn("VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", p.VMName)
+				r.Warnings.Add(closedTargetPort, "VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", p.VMName)
 			}
 			return
 		}
@@ -30,11 +34,11 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 			if f == model.IPv6 {
 				hint = ", over IPv6: add IPv6 to a group's ipFamilies"
 			}
-			r.warn("no SecurityGroup of VM %s allows the target port, %s%s", p.VMName, target, hint)
+			r.Warnings.Add(closedTargetPort, "no SecurityGroup of VM %s allows the target port, %s%s", p.VMName, target, hint)
 			return
 		}
 		if target := blockedForClients(p, f); target != "" {
-			r.warn("the SecurityGroups of VM %s allow the target port, %s, to none of the Service's %s clients: %s", p.VMName, target, f, clients.remedy())
+			r.Warnings.Add(closedTargetPort, "the SecurityGroups of VM %s allow the target port, %s, to none of the Service's %s clients: %s", p.VMName, target, f, clients.remedy())
 			return
 		}
 	}

@@ -2,12 +2,13 @@ package team
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // Translator translates against one state of the cluster and the store.
@@ -34,8 +35,10 @@ type Result struct {
 	Fallbacks map[Key]model.Object
 	// Problems make the object not ready.
 	Problems []*model.Problem
-	// Warnings name what has no effect.
-	Warnings []string
+	// Warnings are the findings that the stored objects do not show.
+	Warnings warning.List
+	// Paths has the source of each stored rule and route, as "egress[0]" for "rules[2]".
+	Paths map[string]string
 	// Expires is when the object must be translated again although nothing has changed; zero: never.
 	Expires time.Time
 	Exposure
@@ -60,19 +63,12 @@ func (r *Result) fail(code model.ProblemCode, format string, args ...any) {
 	r.Problems = append(r.Problems, problem(code, format, args...))
 }
 
-// SelectsNoVM is a part of the warnings that end when a VM is created.
-const SelectsNoVM = "selects no VM"
-
-func (r *Result) warn(format string, args ...any) {
-	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
-}
-
 // Translate returns what must be stored for an object.
 func (t Translator) Translate(o *Object) Result {
 	if spec := specOf[*ServiceSpec](o); spec != nil && !t.claims(o, spec) {
 		return Result{Keep: true, Unclaimed: true}
 	}
-	r := Result{Objects: map[Key]model.Object{}, Fallbacks: map[Key]model.Object{}}
+	r := Result{Objects: map[Key]model.Object{}, Fallbacks: map[Key]model.Object{}, Paths: map[string]string{}}
 	for _, key := range o.Keys() {
 		if stored := t.DB.Get(key.Kind, key.ID); stored != nil && !o.Owns(stored) {
 			r.fail(model.CodeConflict, "%s %s exists already, and was written through REST or for one of ONOS's kinds", key.Kind, key.ID)
@@ -90,7 +86,7 @@ func (t Translator) Translate(o *Object) Result {
 		if o = t.standIn(o); o.Spec == nil {
 			r.Keep = !t.lostAddress(o.Ref)
 			if o.Kind == KindSecurityGroup && stored[*model.SecurityGroup](t.DB, o.ID()) != nil {
-				r.warn("until this is fixed, the group keeps its former rules and VMs")
+				r.Warnings.Add(diagnosis.InvalidValue, "until this is fixed, the group keeps its former rules and VMs")
 			}
 			return r
 		}
@@ -111,9 +107,7 @@ func (t Translator) Translate(o *Object) Result {
 		if err := model.CheckLimits(t.DB.Get(key.Kind, key.ID), r.Objects[key]); err != nil {
 			return Result{Keep: true, Problems: []*model.Problem{problem(model.CodeInvalid, "%v", inSpecTerms(err))}}
 		}
-		if w := DNSServerWarning(t.DB, o.Namespace, ClaimOf(r.Objects[key])); w != "" {
-			r.warn("%s", w)
-		}
+		r.Warnings = append(r.Warnings, DNSServerWarning(t.DB, o.Namespace, ClaimOf(r.Objects[key]))...)
 	}
 	for _, objects := range []map[Key]model.Object{r.Objects, r.Fallbacks} {
 		for _, x := range objects {

@@ -58,6 +58,7 @@ type ServiceSpec struct {
 	HealthCheck           *bool  `json:"-"`
 	PreserveClientAddress bool   `json:"-"`
 	ShareKey              string `json:"-"`
+	rangesFromAnnotation  bool
 }
 
 // ServicePort is a port of a Service.

@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/kubernetes/internal/claim"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -35,14 +36,14 @@ func (r *request) lostTo(db state.View, other ipam.Holder) bool {
 	return n != nil && other.Network != n.ID && other.Role != ipam.Node && model.Older(r.old, n) && model.Older(db.HolderObject(other), n)
 }
 
-// describe says what an address is that the interface cannot have. Only a VM that is no guest learns the
-// names of other namespaces' VMs, and only in its own network.
+// describe says what an address is that the interface cannot have. As under ONOS, a VM learns the names of
+// other namespaces' VMs in an ONOS-style network in which it is no guest.
 func (r *request) describe(db state.View, h ipam.Holder) string {
 	if h.Role != ipam.Port || h.Network != r.attachment.network {
 		return h.Describe(r.attachment.network)
 	}
 	p := db.PortByKey(h.Key)
-	if r.attachment.confined && p.Origin.Namespace != r.vm.Namespace {
+	if (r.attachment.confined || !r.attachment.legacy) && p.Origin.Namespace != r.vm.Namespace {
 		return "in use by a VM in another namespace"
 	}
 	return fmt.Sprintf("in use by VM %q", nameFor(r.vm, p))
@@ -91,7 +92,7 @@ func (r *request) checkReserved(db state.View, next *model.Port) error {
 		if !c.Stored {
 			return err
 		}
-		r.note("%w; give the VM another address", err)
+		r.warn(reservedAddress, "%v; give the VM another address", err)
 	}
 	return nil
 }
@@ -148,7 +149,7 @@ func (r *request) checkStoredAddress(db state.View, n *model.Network, next *mode
 		}
 	}
 	if older != nil {
-		r.note("%w, which is older; change one of the two addresses", older)
+		r.warn(addressInUse, "%v, which is older; change one of the two addresses", older)
 	}
 	return nil
 }
@@ -161,13 +162,9 @@ func (r *request) replacesUnusable(n *model.Network, next *model.Port, allocated
 	switch running := r.vm.IsStarted(); {
 	case !first.IsValid() || decide.Usable(n, next.IP):
 	case allocated && running && r.attachment.legacy:
-		r.note("its address %s is not usable in network %s (%s); it gets another one when the VM is stopped", next.IP, n.ID, n.Prefix())
+		r.warn(outsideCIDR, "its address %s is not usable in network %s (%s); it gets another one when the VM is stopped", next.IP, n.ID, n.Prefix())
 	case allocated:
 		return true
-	case !r.attachment.legacy && !n.Prefix().Contains(next.IP):
-		r.note("ipAddress %s is outside of network %s (%s): change or remove it", next.IP, n.ID, n.Prefix())
-	case !r.attachment.legacy && next.IP != n.GatewayIP:
-		r.note("ipAddress %s is not a host address of network %s (%s): change or remove it", next.IP, n.ID, n.Prefix())
 	}
 	return false
 }
@@ -182,19 +179,19 @@ func (r *request) addressesOf() source.Addressing {
 	allowed, refused := grantedAddresses(r.in, r.vm, r.attachment, asked.Allowed, current)
 	for _, p := range refused {
 		if r.attachment.legacy {
-			r.note("allowedAddresses: %s is refused: it is not within the %s of network %s, which belongs to another namespace", p, source.GrantKey, r.attachment.network)
+			r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: it is not within the %s of network %s, which belongs to another namespace", p, source.GrantKey, r.attachment.network)
 		} else {
-			r.note("allowedAddresses: %s is refused: network %s does not belong to this namespace", p, r.attachment.network)
+			r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: network %s does not belong to this namespace", p, r.attachment.network)
 		}
 	}
 	out := source.Addressing{IP: asked.IP, Allowed: r.availableAllowed(allowed), MACs: asked.MACs}
 	// A running guest keeps using its lease, and port security would drop its packets.
-	edited := vm.Running && asked.IP != vm.Started.For(r.Network, r.index).IP
+	edited := vm.Running && asked.IP != vm.Started.For(r.entry).IP
 	if ip, err := netip.ParseAddr(asked.IP); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {
 		out.IP = current.IP.String()
-		r.notes = append(r.notes, source.Postponed(fmt.Errorf("ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, current.IP)))
+		r.warn(diagnosis.NeedsRestart, "ipAddress %s takes effect at the VM's next start; the running instance keeps %s", ip, current.IP)
 		if r.in.DB.PortByAddress(current.NetworkID, ip) != nil {
-			r.note("ipAddress %s is in use by another VM: unless that changes, the interface has no port after the next start", ip)
+			r.warn(diagnosis.RequestRefused, "ipAddress %s is in use by another VM: unless that changes, the interface has no port after the next start", ip)
 		}
 	}
 	return out

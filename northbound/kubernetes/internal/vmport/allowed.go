@@ -8,6 +8,7 @@ import (
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/kubernetes/internal/legacy"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -74,7 +75,7 @@ func (r *request) availableAllowed(allowed []netip.Prefix) []netip.Prefix {
 		}
 		for _, other := range others {
 			if !r.owns(other) && (!stored[p] || r.lostTo(db, other)) {
-				r.note("allowedAddresses: %s is refused: it is %s", p.Addr(), r.describe(db, other))
+				r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: it is %s", p.Addr(), r.describe(db, other))
 				return true
 			}
 		}
@@ -90,7 +91,7 @@ func (r *request) allowedMACsOf(next *model.Port, asked []model.MAC) []model.MAC
 		stored = r.old.AllowedMACs
 	}
 	if err := source.OverLimit("allowedMacs", len(asked), model.MaxAllowedMACs); err != nil {
-		r.note("annotation %s: %w; the port gets no new entry", source.AddressesAnnotation, err)
+		r.warn(diagnosis.LimitExceeded, "annotation %s: %v; the port gets no new entry", source.AddressesAnnotation, err)
 		asked = intersection(asked, stored)
 	}
 	return slices.DeleteFunc(slices.Clone(asked), func(mac model.MAC) bool {
@@ -104,7 +105,7 @@ func (r *request) allowedMACsOf(next *model.Port, asked []model.MAC) []model.MAC
 			why = "is in use by another VM"
 		}
 		if why != "" {
-			r.note("allowedMacs: %s is refused: it %s", mac, why)
+			r.warn(diagnosis.RequestRefused, "allowedMacs: %s is refused: it %s", mac, why)
 		}
 		return why != ""
 	})

@@ -1,6 +1,9 @@
 package vmport
 
-import "kvnet/model"
+import (
+	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
+)
 
 // bandwidthOf returns the limits of an interface's port. A guest in a network may only lower the network's.
 func (r *request) bandwidthOf() model.Bandwidth {
@@ -16,7 +19,7 @@ func (r *request) bandwidthOf() model.Bandwidth {
 		if kbps == nil || limit == 0 || *kbps != 0 && model.Kbps(*kbps) <= limit {
 			return kbps
 		}
-		r.note("bandwidth.%s is refused: network %s does not belong to this namespace, and allows at most %s", direction, r.attachment.network, limit)
+		r.warn(diagnosis.RequestRefused, "bandwidth.%s is refused: network %s does not belong to this namespace, and allows at most %s", direction, r.attachment.network, limit)
 		return nil
 	}
 	limits := model.BandwidthOf(r.in.DB.Network(r.attachment.network)).Rates()

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/legacy"
 	"kvnet/northbound/kubernetes/internal/source"
 )
@@ -16,13 +17,13 @@ func (r *request) groupsOf() (out []string) {
 	asked := r.groups
 	if !r.attachment.legacy {
 		if len(asked) > 0 {
-			r.note("annotation %s has no effect in network %s: use the vmSelector of a SecurityGroup of kvnet.io", source.SecurityGroupsAnnotation, r.attachment.network)
+			r.warn(diagnosis.IdleField, "annotation %s has no effect in network %s: use the vmSelector of a SecurityGroup of kvnet.io", source.SecurityGroupsAnnotation, r.attachment.network)
 		}
 		return r.attachment.groups
 	}
 	for _, id := range asked {
 		if err := mayJoin(r.in, r.vm, r.attachment, id, r.current()); err != nil {
-			r.note("annotation %s: %s is refused: %w", source.SecurityGroupsAnnotation, model.Shown(id), err)
+			r.warn(diagnosis.RequestRefused, "annotation %s: %s is refused: %v", source.SecurityGroupsAnnotation, model.Shown(id), err)
 		} else {
 			out = append(out, id)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 
@@ -34,7 +35,7 @@ func (r *request) usableAddresses() (source.Addressing, error) {
 			stored.IP = current.IP.String()
 		}
 	}
-	if v.Unreadable(r.Network, r.index) {
+	if v.Unreadable(r.entry) {
 		if current == nil {
 			return stored, fmt.Errorf("annotation %s is invalid", source.AddressesAnnotation)
 		}
@@ -44,7 +45,7 @@ func (r *request) usableAddresses() (source.Addressing, error) {
 		if current == nil {
 			return stored, err
 		}
-		r.note("%w; the port keeps its address", err)
+		r.warn(diagnosis.InvalidValue, "%v; the port keeps its address", err)
 		asked.IP = stored.IP
 	}
 	err := source.OverLimit("allowedAddresses", len(asked.Allowed), model.MaxAllowedAddresses)
@@ -52,7 +53,7 @@ func (r *request) usableAddresses() (source.Addressing, error) {
 		err = source.OverLimit("allowedAddresses of all interfaces", v.AllowedTotal, source.MaxAllowedAddresses)
 	}
 	if err != nil && len(asked.Allowed) > len(stored.Allowed) {
-		r.note("annotation %s: %w; the port gets no new entry", source.AddressesAnnotation, err)
+		r.warn(diagnosis.LimitExceeded, "annotation %s: %v; the port gets no new entry", source.AddressesAnnotation, err)
 		asked.Allowed = intersection(asked.Allowed, stored.Allowed)
 	}
 	return asked, nil
@@ -80,7 +81,7 @@ func (r *request) usableGroups() ([]string, error) {
 	case v.GroupsInvalid:
 		return stored, nil
 	case err != nil && len(v.Groups) > len(stored):
-		r.note("%w; the port joins no new group", err)
+		r.warn(diagnosis.LimitExceeded, "%v; the port joins no new group", err)
 		return intersection(v.Groups, stored), nil
 	}
 	return v.Groups, nil
@@ -95,7 +96,7 @@ func (r *request) usableIDs(ids []string) []string {
 	}
 	limit := max(model.MaxInterfaceIDs, len(stored))
 	if err := source.OverLimit("the list of its pods' interfaces", len(ids), limit); err != nil {
-		r.note("%w; delete the finished pods of the VM", err)
+		r.warn(diagnosis.LimitExceeded, "%v; delete the finished pods of the VM", err)
 		return r.vm.VM.Likeliest(ids, limit)
 	}
 	return ids

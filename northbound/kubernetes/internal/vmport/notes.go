@@ -1,35 +1,40 @@
 package vmport
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/readiness"
 	"kvnet/northbound/kubernetes/internal/legacy"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // This file says what keeps a port from working.
+
+// A request knows more about these checks than the stored port shows.
+var (
+	addressInUse     = diagnosis.Checks.Named("AddressInUse")
+	missingReference = diagnosis.Checks.Named("MissingPortReference")
+	outsideCIDR      = diagnosis.Checks.Named("OutsideCIDR")
+	reservedAddress  = diagnosis.Checks.Named("ReservedAddress")
+	segmentInUse     = diagnosis.Checks.Named("SegmentInUse")
+)
 
 // noteObstacles notes what keeps a port from working.
 func (r *request) noteObstacles(p *model.Port) {
 	db := r.in.DB
 	if err := legacy.NetworkConflicts(r.in, p.NetworkID); err != nil {
-		r.note("network %s: %w", p.NetworkID, err)
+		r.warn(segmentInUse, "network %s: %v", p.NetworkID, err)
 	}
-	if why := effect.DeclinedAddress(db.View, cmp.Or(db.Port(p.MAC), p)); why != "" {
-		r.note("%s", why)
-	}
-	if w := team.DNSServerWarning(db.View, r.vm.Namespace, team.Claim{Network: p.NetworkID, Address: p.IP}); w != "" && r.attachment.confined {
-		r.note("%s", w)
+	if w := team.DNSServerWarning(db.View, r.vm.Namespace, team.Claim{Network: p.NetworkID, Address: p.IP}); w != nil && r.attachment.confined {
+		r.notes = append(r.notes, w[0])
 	}
 	for _, id := range readiness.MissingGroups(db, p) {
-		r.notes = append(r.notes, source.Transient(fmt.Errorf("security group %s does not exist, so what it would allow is dropped", model.Shown(id))))
+		r.notes = append(r.notes, source.Transient(warning.New(missingReference, "security group %s does not exist, so what it would allow is dropped", model.Shown(id))))
 	}
 }
 
@@ -40,10 +45,10 @@ func (r *request) noteHosts() {
 		n, o := db.Node(host), r.in.At(source.Nodes, host)
 		switch {
 		case n != nil && n.IsDedicatedGateway():
-			r.note("node %s is a gateway, where VMs get no DHCP, port security or security groups: "+
+			r.warn(diagnosis.UnfitNode, "node %s is a gateway, where VMs get no DHCP, port security or security groups: "+
 				"set runVMs for it in the chart's gateways or in its gateway-config annotation, or taint the node and move the VM", host)
 		case n == nil && o != nil && o.Wanted == nil && o.Err == nil:
-			r.note("node %s is reserved for the control plane, and kvnet does not serve it: move the VM", host)
+			r.warn(diagnosis.UnfitNode, "node %s is reserved for the control plane, and kvnet does not serve it: move the VM", host)
 		}
 	}
 }
@@ -69,11 +74,11 @@ func (r *request) noteReportedAddresses(p *model.Port) {
 		default:
 			remedy = fmt.Sprintf(`let it use DHCP, or give the VM's template the annotation %s: '[{"network":%q,"ipAddress":"%s"}]' and restart the VM`, source.AddressesAnnotation, r.Network, ip)
 		}
-		r.notes = append(r.notes, source.Transient(fmt.Errorf("the guest has the address %s, whose packets port security drops: %s", ip, remedy)))
+		r.notes = append(r.notes, source.Transient(warning.New(diagnosis.GuestAddressDropped, "the guest has the address %s, whose packets port security drops: %s", ip, remedy)))
 	}
 }
 
-var errMultusDefault = errors.New("multus.default is not supported, and the VM's pod cannot start: the plugin kvnet gives a pod no address. " +
+var errMultusDefault = warning.New(diagnosis.InvalidValue, "multus.default is not supported, and the VM's pod cannot start: the plugin kvnet gives a pod no address. "+
 	"Remove the field; a VM needs no pod network")
 
 // checkMultusDefault refuses an interface that is to replace the pod network, if kvnet's plugin attaches it.

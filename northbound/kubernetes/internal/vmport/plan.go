@@ -10,6 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // Task says which ports to decide about.
@@ -137,7 +138,7 @@ func (p *planner) add(why purpose, w Write) error {
 // report adds the findings about an interface. Some of them may be nil.
 func (p *planner) report(r *request, findings ...error) {
 	for _, err := range findings {
-		if err != nil && !errors.Is(err, errForeign) {
+		if err != nil && !errors.Is(err, errForeign) && !r.vm.Ignores(warning.CheckOf(err)) {
 			p.Findings = append(p.Findings, r.vm.Finding(fmt.Errorf("interface %q: %w", r.Name, err)))
 		}
 	}
@@ -160,7 +161,7 @@ func (p *planner) match(vms []*source.Object, ports []*model.Port) (requests []*
 			left = slices.DeleteFunc(left, func(port *model.Port) bool { return port.Origin.UID == string(o.UID) && !denied(p.in, o, port) })
 			continue
 		}
-		used := map[string]int{} // how many elements of the annotation, by network
+		entryOf := o.VM.Entries()
 		for _, i := range o.VM.Interfaces {
 			r, err := newRequest(p.in, p.claims, o, i, presentPort(p.in, left, o, i.Name))
 			if err == nil || r.keepsPort(err) {
@@ -170,8 +171,7 @@ func (p *planner) match(vms []*source.Object, ports []*model.Port) (requests []*
 				p.report(r, err)
 				continue
 			}
-			r.index = used[r.Network]
-			used[r.Network]++
+			r.entry = entryOf(r.Interface)
 			requests = append(requests, r)
 		}
 	}

@@ -11,8 +11,11 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // request is an interface of a VM that is to have a port.
@@ -23,8 +26,8 @@ type request struct {
 	vm *source.Object
 	source.Interface
 	attachment attachment
-	// index counts the VM's earlier interfaces in the same network.
-	index int
+	// entry is its element of the annotation interfaces.
+	entry source.Entry
 	// asked and groups are what the VM's annotations ask for.
 	asked  source.Addressing
 	groups []string
@@ -52,9 +55,8 @@ func newRequest(in source.Input, claims Claims, o *source.Object, i source.Inter
 	former := formerInterface(in, o, old)
 	if a, formerErr := attach(in, o, former, old); formerErr == nil && a.network == old.NetworkID {
 		r.Interface, r.attachment = former, a
-		r.notes = []error{err, source.Transient(source.Postponed(
-			fmt.Errorf("networkName %s takes effect when the VM migrates or restarts; until then it stays in network %s", i.Definition(), a.network),
-		))}
+		r.notes = []error{err, source.Transient(warning.New(diagnosis.NeedsRestart,
+			"networkName %s takes effect when the VM migrates or restarts; until then it stays in network %s", i.Definition(), a.network))}
 		return r, nil
 	}
 	return r, err
@@ -68,8 +70,8 @@ func (r *request) current() *model.Port {
 	return nil
 }
 
-func (r *request) note(format string, args ...any) {
-	r.notes = append(r.notes, fmt.Errorf(format, args...))
+func (r *request) warn(check *lint.Check, format string, args ...any) {
+	r.notes = append(r.notes, warning.New(check, format, args...))
 }
 
 // keepsPort reports whether the stored port stays although the interface cannot be resolved: its network
@@ -88,7 +90,7 @@ func (r *request) keepsPort(err error) bool {
 // decide returns the port that must replace r.old, or nil for none. It returns r.old itself to leave the interface alone.
 // The result holds in spite of an error.
 func (r *request) decide() (*model.Port, error) {
-	r.asked = r.vm.VM.Addresses.For(r.Network, r.index)
+	r.readEntry()
 	r.notes = append(r.notes, checkMultusDefault(r.in, r.Interface))
 	r.noteHosts()
 	if r.MAC.IsZero() {
@@ -139,7 +141,7 @@ func (r *request) settleAddress(next *model.Port) error {
 	if err == nil || current == nil || !current.IP.IsValid() || current.IP == next.IP || !r.vm.VM.Running {
 		return err
 	}
-	r.note("%w; the running instance keeps %s", err, current.IP)
+	r.warn(diagnosis.RequestRefused, "%v; the running instance keeps %s", err, current.IP)
 	next.IP = current.IP
 	next.IPGiven = current.IPGiven
 	return nil

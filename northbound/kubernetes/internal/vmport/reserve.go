@@ -2,6 +2,7 @@ package vmport
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/northbound/kubernetes/internal/source"
 )
@@ -37,7 +38,7 @@ func handsOver(in source.Input, o *source.Object) bool {
 func (r *request) runsWith(ip netip.Addr) bool {
 	text := ip.String()
 	for _, o := range r.in.By(source.Instances, source.ByNetwork, r.Network) {
-		for _, a := range o.VM.Addresses[r.Network] {
+		for _, a := range slices.Concat(o.VM.Addresses[r.Network], o.VM.Addresses[r.Definition()]) {
 			if a.IP == text && o.Path() != r.vm.Path() {
 				return true
 			}

@@ -1,0 +1,80 @@
+package source
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
+)
+
+// lastAppliedAnnotation has the manifest of kubectl apply. It is the only trace of a key without a value, which the API
+// server drops. A nullable field would keep it, but then server-side apply would no longer refuse it.
+const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
+
+// peerKeys restrict the peers of a security rule, in the teams' kinds and in ONOS's.
+var peerKeys = []string{"cidr", "network", "securityGroup", "cluster", "remoteIpPrefix", "remoteGroupId"}
+
+// blankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
+func blankValues(k *Kind, raw []byte, lastApplied string) warning.List {
+	var live, applied struct{ Spec any }
+	_ = json.Unmarshal(raw, &live)                    // the kind's reader reports that
+	_ = json.Unmarshal([]byte(lastApplied), &applied) // not every client writes it
+	b := blankFinder{hasRules: k.Makes == model.KindSecurityGroup || k == TeamKinds[team.KindSecurityGroup]}
+	b.walk("", live.Spec, applied.Spec, k == SecurityGroupRules)
+	return b.found
+}
+
+type blankFinder struct {
+	hasRules bool
+	found    warning.List
+}
+
+// walk compares a value with the same one in the manifest, which may be outdated or missing.
+func (b *blankFinder) walk(path string, live, applied any, isRule bool) {
+	switch live := live.(type) {
+	case []any:
+		written, _ := applied.([]any)
+		areRules := b.hasRules && slices.Contains([]string{"ingress", "egress", "rules"}, path)
+		for i, element := range live {
+			var same any
+			if len(written) == len(live) {
+				same = written[i]
+			}
+			b.walk(fmt.Sprintf("%s[%d]", path, i), element, same, areRules)
+		}
+	case map[string]any:
+		written, _ := applied.(map[string]any)
+		b.walkObject(path, live, written, isRule)
+	}
+}
+
+func (b *blankFinder) walkObject(path string, live, written map[string]any, isRule bool) {
+	all := maps.Clone(live)
+	for key, value := range written {
+		if value == nil && live[key] == nil {
+			all[key] = nil
+		}
+	}
+	hasPeer := slices.ContainsFunc(peerKeys, func(key string) bool { return filled(live[key]) && live[key] != false })
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		at := strings.TrimPrefix(path+"."+model.Shown(key), ".")
+		switch isPeer := isRule && slices.Contains(peerKeys, key); {
+		case len(b.found) > MaxReasons, isPeer && hasPeer:
+		case isPeer && all[key] == false:
+			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "false")))
+		case isPeer:
+			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "empty")))
+		case all[key] == nil:
+			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: give it one, or remove it", at)
+		default:
+			b.walk(at, live[key], written[key], false)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package vmport
+
+import (
+	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/kubernetes/internal/source"
+)
+
+// Releases up to v0.6.0 ignore an element of the annotation interfaces whose network has a namespace. An upgrade must
+// neither renumber a guest nor open its port, so such an element first applies to a new port, or when the VM starts.
+
+// readEntry sets what the interface asks for.
+func (r *request) readEntry() {
+	r.asked = r.vm.VM.Addresses.For(r.entry)
+	if !r.entry.IsQualified() {
+		return
+	}
+	current := r.current()
+	switch isInvalid := r.vm.VM.Unreadable(r.entry) || r.checkIPText(r.asked.IP) != nil; {
+	case isInvalid && current == nil: // it gets its port, as it always has
+	case r.qualifiedApplies(current):
+		return
+	case current == nil || r.wouldChange(current):
+		r.warn(diagnosis.NeedsRestart, "annotation %s: the entry for network %s takes effect at the VM's next start", source.AddressesAnnotation, r.entry.Network)
+	}
+	r.entry = source.Entry{}
+	r.asked = source.Addressing{}
+}
+
+// qualifiedApplies reports whether such an element is in effect, or may be now. current may be nil.
+func (r *request) qualifiedApplies(current *model.Port) bool {
+	switch {
+	case r.former.Qualified:
+		return true
+	case current == nil:
+		return r.former.Network != r.attachment.network // or else the interface gets back the port that it had
+	}
+	return r.asked.ShowsIn(current) || r.vm.IsStarted() && r.vm.VM.IsNewStart(current.InterfaceIDs)
+}
+
+func (r *request) wouldChange(p *model.Port) bool {
+	return r.asked.IP != "" && r.asked.IP != p.IP.String() || len(r.asked.Allowed)+len(r.asked.MACs) > 0 || r.asked.Bandwidth != (model.Bandwidth{})
+}

@@ -1,0 +1,292 @@
+# The examples of the checks, for kubectl. The objects of each are applied in order to an empty namespace, beside
+# ../nodes.yaml and deploy/examples/provider-network.yaml. The last one gets an event of the check that has the text "says".
+# "needs" is what no manifest can say. integration/kubernetes applies all others to a real API server.
+parts:
+- &app {apiVersion: kvnet.io/v1alpha1, kind: Network, metadata: {name: app}, spec: {cidr: 10.10.0.0/24}}
+- &provider {apiVersion: kvnet.io/v1alpha1, kind: ProviderNetwork}
+- &router {apiVersion: kvnet.io/v1alpha1, kind: Router, metadata: {name: edge}, spec: {networks: [app]}}
+- &group {apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: web}}
+- &definition {apiVersion: k8s.cni.cncf.io/v1, kind: NetworkAttachmentDefinition}
+- &balanced {type: LoadBalancer, loadBalancerClass: kvnet.io/lb, selector: {kubevirt.io: virt-launcher}, ports: [{port: 80}]}
+- &service {apiVersion: v1, kind: Service, metadata: {name: shop}, spec: *balanced}
+- &inApp {domain: {devices: {interfaces: [{name: net}]}}, networks: [{name: net, multus: {networkName: app}}]}
+- &vm {apiVersion: kubevirt.io/v1, kind: VirtualMachine, metadata: {name: web}, spec: {runStrategy: Halted, template: {spec: *inApp}}}
+- &instance {apiVersion: kubevirt.io/v1, kind: VirtualMachineInstance, metadata: {name: web}, spec: *inApp}
+
+examples:
+- check: OutsideCIDR
+  says: 'ipAddress 10.9.0.1 is outside of network'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","ipAddress":"10.9.0.1"}]'}}}}}
+- check: IdleDHCPOptions
+  says: 'dhcpOptions.bootFile has no bootServer'
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, dhcpOptions: {bootFile: pxelinux.0}}}]
+- check: UnsuitableDNSDomain
+  says: 'dnsDomain ends in local'
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, dnsDomain: local}}]
+- check: UnusableDNSServer
+  says: 'the DNS server 127.0.0.53 is no other machine'
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, dnsServers: [127.0.0.53]}}]
+- check: MisleadingEgressFilter
+  says: 'allowedPrefixes 172.16.0.0/24 has no effect'
+  objects:
+  - {<<: *provider, metadata: {name: filtered}, spec: {physicalNetwork: external, vlan: 12, cidr: 192.168.2.0/24, namespaceSelector: {}, external: true, blockedPrefixes: [10.0.0.0/8], allowedPrefixes: [172.16.0.0/24]}}
+- check: IdleSourceRange
+  says: 'loadBalancerSourceRanges 192.0.2.0/24 restricts nothing'
+  objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, loadBalancerSourceRanges: [0.0.0.0/0, 192.0.2.0/24]}}]
+- check: IdleSourceRange
+  says: 'loadBalancerSourceRanges 0.0.0.0/32 admits no client'
+  objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, loadBalancerSourceRanges: [0.0.0.0/32]}}]
+- check: RuleWithoutPeer
+  says: 'ingress[0].cluster is false'
+  objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: 22, cluster: false}]}}]
+- check: RuleWithoutPeer
+  says: 'egress[1].cidr is empty'
+  objects: [{<<: *group, spec: {vmSelector: {}, egress: [{protocol: ICMP}, {protocol: TCP, cidr: null}]}}]
+- check: EmptyValue
+  says: 'ingress[0].port has no value'
+  objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: null}]}}]
+- check: EmptyValue
+  says: 'vmSelector.matchLabels.app has no value'
+  objects: [{<<: *group, spec: {vmSelector: {matchLabels: {app: null}}}}]
+- check: UnusableAddress
+  says: 'ipAddress 10.10.0.255 is the broadcast address'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","ipAddress":"10.10.0.255"}]'}}}}}
+- check: IdleIPv6
+  says: 'the DNS server 2001:db8::53 has no effect without cidr6'
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, dnsServers: ['2001:db8::53']}}]
+- check: IdleIPv6
+  says: 'allowedAddresses[0] has no effect'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","allowedAddresses":["2001:db8::1"]}]'}}}}}
+- check: EmptyPrefix
+  says: 'egress[1].cidr 0.0.0.0/32 matches no host'
+  objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{}, {}], egress: [{cidr: '2001:db8::/64'}, {cidr: 0.0.0.0/32}]}}]
+- check: EmptyPrefix
+  says: 'routes[1].destination 0.0.0.0/32 matches no host'
+  objects: [*app, {<<: *router, spec: {networks: [app], routes: [{destination: 10.7.0.0/16, nextHop: 10.9.0.9}, {destination: 0.0.0.0/32, nextHop: 10.10.0.9}]}}]
+- check: EmptyPrefix
+  says: 'allowedAddresses[1] 0.0.0.0/32 matches no host'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","allowedAddresses":["typo","0.0.0.0/32"]}]'}}}}}
+- check: SegmentInUse
+  says: 'vlan 7 is the VLAN id of the older'
+  objects:
+  - {<<: *provider, metadata: {name: first}, spec: {physicalNetwork: external, vlan: 7, cidr: 192.168.3.0/24, namespaceSelector: {}}}
+  - {<<: *provider, metadata: {name: second}, spec: {physicalNetwork: external, vlan: 7, cidr: 192.168.4.0/24, namespaceSelector: {}}}
+- check: NoUplink
+  says: 'no node has wan in its uplinks'
+  objects: [{<<: *provider, metadata: {name: wan}, spec: {physicalNetwork: wan, vlan: 15, cidr: 192.168.5.0/24, namespaceSelector: {}}}]
+- check: FloatingPoolOverlap
+  says: 'floatingPool overlaps the cidr'
+  objects:
+  - {<<: *provider, metadata: {name: overlapped}, spec: {physicalNetwork: external, vlan: 16, cidr: 198.18.0.0/24, namespaceSelector: {}}}
+  - {<<: *provider, metadata: {name: pooled}, spec: {physicalNetwork: external, vlan: 17, cidr: 192.168.7.0/24, namespaceSelector: {}, external: true, floatingPool: {start: 198.18.0.1, end: 198.18.0.9}}}
+- check: RouterAsServer
+  says: 'which resolves no names'
+  objects: [*router, {<<: *app, spec: {cidr: 10.10.0.0/24, dnsDomain: '', dnsServers: [10.10.0.1]}}]
+- check: OnlyLocalNames
+  says: 'which resolves only local names'
+  objects: [*router, {<<: *app, spec: {cidr: 10.10.0.0/24, dnsServers: [10.10.0.1]}}]
+- check: MTUExceedsUnderlay
+  says: 'mtu 9000 is more than the 1450'
+  needs: an underlay
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, mtu: 9000}}]
+- check: SecurityGroupsOff
+  says: 'the security group has no effect'
+  needs: groups off
+  objects: [{<<: *group, spec: {vmSelector: {}, ingress: []}}]
+- check: NeedsSecurityGroups
+  says: 'clusterIngress has no effect'
+  needs: groups off
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, clusterIngress: true}}]
+- check: IdleIPv6Rule
+  says: 'the IPv6 rules have no effect yet'
+  objects: [*app, *vm, {<<: *group, spec: {vmSelector: {}, ipFamilies: [IPv6], ingress: [{}]}}]
+- check: ClosedPort
+  says: 'the port has no security group'
+  objects:
+  - {<<: *definition, spec: {config: '{"type":"kvnet","mtu":1450}'}, metadata: {name: closed, annotations: {network-config:
+      '{"type":"VXLAN","segmentId":101,"mtu":1450,"cidr":"10.1.0.0/24","gatewayIp":"10.1.0.1","ipPool":{"start":"10.1.0.2","end":"10.1.0.9"}}'}}}
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {<<: *inApp, networks: [{name: net, multus: {networkName: closed}}]}, metadata: {annotations: {interfaces: '[{"network":"closed","ipAddress":"10.1.0.2"}]'}}}}}
+- check: MACsWithoutAddresses
+  says: 'have no address to send from'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","allowedMacs":["52:54:00:00:00:01"]}]'}}}}}
+- check: DeclinedAddress
+  says: 'DHCPDECLINE'
+  needs: a guest
+  objects: [*app, *vm]
+- check: NeedsClusterIngress
+  says: 'needs clusterIngress'
+  objects: [*app, {<<: *group, spec: {vmSelector: {}, ingress: [{cluster: true}]}}, *vm]
+- check: ClusterIngressInactive
+  says: 'restart or migrate it'
+  needs: a guest
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, clusterIngress: true}}, {<<: *group, spec: {vmSelector: {}, ingress: [{cluster: true}]}}, *vm]
+- check: ClosedToIPv6
+  says: 'add rules with ipFamilies IPv6'
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, cidr6: auto}}, {<<: *group, spec: {vmSelector: {}, ingress: [{}], egress: [{}]}}, *vm]
+- check: IdleRoute # a team's Router refuses such a route
+  says: 'routes[0] has no effect yet'
+  objects:
+  - {apiVersion: kubevirt.io/v1, kind: VirtualRouter, metadata: {name: idle},
+      spec: {name: idle, mac: 'fe:00:00:00:00:09', internal: [missing], routes: [{destination: 10.7.0.0/16, nexthop: 10.1.0.9}]}}
+- check: NotRouted
+  says: 'routeExternal6 has no effect'
+  objects: [*app, {<<: *router, spec: {networks: [app], external: outside, routeExternal6: true}}]
+- check: NoWayOut
+  says: 'VMs have no way out through gateway gw1'
+  needs: a broken host
+  objects:
+  - {<<: *provider, metadata: {name: egress}, spec: {physicalNetwork: kvnet-egress, cidr: 169.254.192.0/18, namespaceSelector: {}, external: true}}
+  - *app
+  - {<<: *router, spec: {networks: [app], external: egress}}
+- check: GatewayDisconnected
+  says: 'which is not connected'
+  needs: a lost gateway
+  objects: [*app, {<<: *router, spec: {networks: [app], external: outside}}]
+- check: ClosedTargetPort
+  says: 'allows the target port, TCP 80'
+  objects: [*app, *router, *vm, {<<: *group, spec: {vmSelector: {}, ingress: []}}, {<<: *service, spec: {<<: *balanced, publishNotReadyAddresses: true}}]
+- check: IdleFloatingIP
+  says: 'has no effect until a load balancer has the VIP'
+  objects:
+  - {apiVersion: kubevirt.io/v1, kind: FloatingIP, metadata: {name: idle}, spec: {id: idle, routerName: r, networkName: x, floatingIp: 192.0.2.9, fixedIp: 10.1.0.99}}
+- check: SharedDNSName
+  says: 'the DNS name db.internal is also that of'
+  objects: [*app, {<<: *vm, metadata: {name: db.prod}}, {<<: *vm, metadata: {name: db.test}}]
+- check: SharedDNSName
+  says: 'the DNS name shop.internal leads to'
+  objects: [*app, *vm, {<<: *vm, metadata: {name: shop}}, {<<: *service, spec: {<<: *balanced, publishNotReadyAddresses: true}}]
+- check: UnreadAnnotation
+  says: '[0].bandwith is not read; did you mean bandwidth'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","ipAddress":"10.10.0.9","bandwith":{}}]'}}}}}
+- check: UnreadAnnotation
+  says: '[0].ipAddress is written twice'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","ipAddress":"10.10.0.9","ipAddress":"10.10.0.8"}]'}}}}}
+- check: UnreadAnnotation
+  says: 'the JSON ends before it'
+  objects: [*app, {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[],[{"network":"app"}]'}}}}}]
+- check: UnreadAnnotation
+  says: 'each interface takes one'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","ipAddress":"10.10.0.9"},{"network":"app","allowedMacs":[]}]'}}}}}
+- check: UnreadAnnotation
+  says: 'move it to spec.template.metadata.annotations'
+  objects: [*app, {<<: *vm, metadata: {name: web, annotations: {interfaces: '[]'}}}]
+- check: UnreadAnnotation
+  says: 'did you mean kvnet.io/internal'
+  objects: [{<<: *service, metadata: {name: shop, annotations: {kvnet.io/internl: 'true'}}}]
+- check: UnreadAnnotation
+  says: 'it belongs on a Service'
+  objects: [{<<: *app, metadata: {name: app, annotations: {kvnet.io/internal: 'true'}}}]
+- check: UnreadAnnotation
+  says: 'NoUplink cannot be ignored'
+  objects: [{<<: *app, metadata: {name: app, annotations: {kvnet.io/ignore-warnings: NoUplink}}}]
+- check: UnreadAnnotation
+  says: 'dnsServers is not read; did you mean dnses'
+  objects:
+  - {<<: *definition, spec: {config: '{"type":"kvnet","mtu":1450}'}, metadata: {name: misspelt, annotations: {network-config:
+      '{"type":"VXLAN","segmentId":102,"mtu":1450,"cidr":"10.1.0.0/24","gatewayIp":"10.1.0.1","ipPool":{"start":"10.1.0.2","end":"10.1.0.9"},"dnsServers":[]}'}}}
+- check: UnreadAnnotation
+  says: 'runVM is not read'
+  objects:
+  - {apiVersion: v1, kind: Node, status: {addresses: [{type: InternalIP, address: 192.0.2.9}]},
+      metadata: {name: gw2, annotations: {sonaproject.github.io/gateway-config: '{"gatewayBridgeName":"external","runVM":true}'}}}
+- check: InvalidValue
+  says: '[0].allowedMacs[0]'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","allowedMacs":["typo"]}]'}}}}}
+- check: LimitExceeded
+  says: 'session affinity lasts 65535 seconds'
+  objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}}}]
+- check: IdleField
+  says: 'routerBandwidth has no effect'
+  objects:
+  - {<<: *provider, metadata: {name: limited}, spec: {physicalNetwork: external, vlan: 18, cidr: 192.168.8.0/24, namespaceSelector: {}, routerBandwidth: {egress: 1M}}}
+- check: PluginMismatch
+  says: 'spec.config gives pods the mtu 1400'
+  objects:
+  - {<<: *definition, spec: {config: '{"type":"kvnet","mtu":1400}'}, metadata: {name: narrow, annotations: {network-config:
+      '{"type":"VXLAN","segmentId":103,"mtu":1450,"cidr":"10.1.0.0/24","gatewayIp":"10.1.0.1","ipPool":{"start":"10.1.0.2","end":"10.1.0.9"}}'}}}
+- check: SharedExternalMode
+  says: 'selects several namespaces'
+  objects:
+  - {<<: *provider, metadata: {name: static}, spec: {physicalNetwork: external, vlan: 19, cidr: 192.168.9.0/24, namespaceSelector: {}, ipv4Mode: External}}
+- check: AddressOfDNSServer
+  says: '192.168.53.53 is a DNS server'
+  objects:
+  - {<<: *provider, metadata: {name: office}, spec: {physicalNetwork: external, vlan: 20, cidr: 192.168.53.0/24, namespaceSelector: {}, dnsServers: [192.168.53.53]}}
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {<<: *inApp, networks: [{name: net, multus: {networkName: office}}]}, metadata: {annotations: {interfaces: '[{"network":"office","ipAddress":"192.168.53.53"}]'}}}}}
+- check: SelectsNoVM
+  says: 'vmSelector selects no VM'
+  objects: [{<<: *group, spec: {vmSelector: {}, ingress: []}}]
+- check: UnmatchedPeer
+  says: 'ingress[0] allows nothing'
+  objects: [*app, {<<: *group, spec: {vmSelector: {}, ipFamilies: [IPv6], ingress: [{network: app}]}}]
+- check: UncoveredInterface
+  says: 'does not cover interface'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {domain: {devices: {interfaces: [{name: pod}, {name: net}]}}, networks: [{name: pod, pod: {}}, {name: net, multus: {networkName: app}}]}}}}
+  - {<<: *group, spec: {vmSelector: {}, ingress: []}}
+- check: NotServed
+  says: 'port 9 is not served'
+  objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, ports: [{name: a, port: 80}, {name: b, port: 9, protocol: SCTP}]}}]
+- check: NodeOnlyAddress
+  says: 'nobody outside can reach'
+  objects:
+  - {<<: *provider, metadata: {name: egress}, spec: {physicalNetwork: kvnet-egress, cidr: 169.254.192.0/18, namespaceSelector: {}, external: true}}
+  - *app
+  - {<<: *router, spec: {networks: [app], external: egress}}
+  - *service
+- check: VMInOtherNetwork
+  says: 'VM web is selected, but is not in'
+  objects: [*app, {<<: *app, metadata: {name: db}, spec: {cidr: 10.20.0.0/24}}, *vm, {<<: *service, metadata: {name: shop, annotations: {kvnet.io/network: db}}}]
+- check: UnreachableVM
+  says: 'the Service does not reach VM web'
+  objects: [*app, *vm, {<<: *service, spec: {selector: {kubevirt.io: virt-launcher}, ports: [{port: 80}]}}]
+- check: RequestRefused
+  says: 'it is not a unicast address'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","allowedMacs":["01:00:5e:00:00:01"]}]'}}}}}
+- check: NeedsRestart
+  says: 'ipAddress 10.10.0.9 takes effect'
+  objects:
+  - *app
+  - *vm
+  - *instance
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interfaces: '[{"network":"app","ipAddress":"10.10.0.9"}]'}}}}}
+- check: UnfitNode
+  says: 'node gw1 is a gateway'
+  objects: [*app, {<<: *instance, status: {nodeName: gw1}}]
+- check: GuestAddressDropped
+  says: 'the guest has the address 10.9.0.9'
+  objects: [*app, {<<: *instance, status: {interfaces: [{name: net, ipAddresses: [10.9.0.9]}]}}]
+- check: AsymmetricRouting
+  says: 'the VM is on the pod network too'
+  objects:
+  - *app
+  - {<<: *router, spec: {networks: [app], external: outside}}
+  - {<<: *app, kind: FloatingIP, spec: {vm: web}}
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {domain: {devices: {interfaces: [{name: pod}, {name: net}]}}, networks: [{name: pod, pod: {}}, {name: net, multus: {networkName: app}}]}}}}
+- check: SeveralDefaultRoutes
+  says: 'each get a default route'
+  objects:
+  - *app
+  - {<<: *app, metadata: {name: db}, spec: {cidr: 10.20.0.0/24}}
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {domain: {devices: {interfaces: [{name: a}, {name: b}]}}, networks: [{name: a, multus: {networkName: app}}, {name: b, multus: {networkName: db}}]}}}}
