@@ -7,6 +7,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 )
 
 // target is what a floating IP leads to.
@@ -60,8 +61,8 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 
 // portsOf returns the ports of a VM that have an address in a Network of its own namespace.
 func (t Translator) portsOf(namespace, vm string) (out []*model.Port) {
-	for p := range t.DB.PortsByVM(vm) {
-		if p.Origin.Namespace != namespace || !p.IP.IsValid() {
+	for p := range t.DB.PortsByQualifiedVM(namespace + "/" + vm) {
+		if !p.IP.IsValid() {
 			continue
 		}
 		if n := stored[*model.Network](t.DB, p.NetworkID); n != nil && n.Origin.Namespace == namespace {
@@ -109,7 +110,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 				"nobody outside can reach ProviderNetwork %s, so it has no FloatingIPs: see docs/tasks/ssh.md", nameOf(next.NetworkName))}
 			return
 		}
-		r.warn("only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
+		r.Warnings.Add(diagnosis.NodeOnlyAddress, "only the Router's node reaches the external address: nobody outside can reach ProviderNetwork %s", nameOf(next.NetworkName))
 	}
 	// Without a router nobody knows whose address it will share, and the pool may have no other.
 	if next.NetworkName == "" || next.RouterName == "" && next.ShareAddress && (shareKey == shareWithRouter || old.ID == "") {
@@ -139,7 +140,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 	switch shared := t.sharedAddress(old, next); {
 	case shared.IsValid():
 		if next.FloatingIP = shared; requested.IsValid() && requested != shared {
-			r.warn("loadBalancerIP %s has no effect: the annotation %s gives the Service the address %s", requested, shareAnnotation, shared)
+			r.Warnings.Add(diagnosis.IdleField, "loadBalancerIP %s has no effect: the annotation %s gives the Service the address %s", requested, shareAnnotation, shared)
 		}
 	case requested.IsValid():
 		next.FloatingIP = requested
@@ -177,8 +178,8 @@ func (t Translator) otherFloatingIP(id string, router *model.Router, address net
 	if router == nil {
 		return nil
 	}
-	for f := range t.DB.FloatingIPsByFixed(address.String()) {
-		if f.ID != id && f.RouterName == router.Name {
+	for f := range t.DB.FloatingIPsByTarget(router.Name, address) {
+		if f.ID != id {
 			return f
 		}
 	}
