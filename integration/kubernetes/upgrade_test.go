@@ -38,7 +38,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 	for n, entry := range []string{
 		`"network":"default/app","ipAddress":"10.10.0.9","allowedAddresses":["10.10.0.8"]`, // that release ignores it
 		`"network":"default/app","ipAddress":"10.10.0.7"`,
-		`"network":"app","ipAddress":"10.10.0.6","bandwith":{"egress":"1M"}`,
+		`"network":"app","ipAddress":"10.10.0.6","bandwidths":{"egress":"1M"}`,
 		`"network":"app","allowedMacs":["52:54:00:00:00:01"],"allowedAddresses":["2001:db8::1"]`,
 	} {
 		machine, instance := machineAndInstance(n, "default/app", "interfaces: '[{"+entry+"}]'")
@@ -69,7 +69,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 	if err = errors.Join(err, w.kvnet.Stop(), w.kvnet.Start(w.ctx)); err != nil {
 		t.Fatal(err)
 	}
-	w.prints("kubectl get events", "takes effect at the VM's next start", "bandwith is not read", "RuleWithoutPeer", "IdleIPv6")
+	w.prints("kubectl get events", "takes effect at the VM's next start", "bandwidths is not read", "RuleWithoutPeer", "IdleIPv6")
 	if after := stored(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}

@@ -101,7 +101,7 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 	}
 }
 
-// followReserved reads the holders of a requested address that is reserved, so that the refusal changes when they are back.
+// followReserved reads the holders of a requested address that is reserved, so that the refusal ends when they are back or gone.
 // It reads those of no other, because addressWaiters decides whose turn it is.
 func (t *teamReconciler) followReserved(in source.Input, o *source.Object, r team.Result) {
 	unrecorded := t.writer.ledger.At(t.writer.inputs.Latest())
@@ -109,6 +109,7 @@ func (t *teamReconciler) followReserved(in source.Input, o *source.Object, r tea
 		c := team.ClaimOf(next)
 		if c.Address.IsValid() && c != team.ClaimOf(in.DB.Get(key.Kind, key.ID)) && unrecorded.CheckRequest(o, c) != nil {
 			_ = slices.Collect(in.DB.AddressHolders(c.Network, c.Address))
+			_ = t.writer.ledger.At(in).Claimants(c)
 		}
 	}
 }

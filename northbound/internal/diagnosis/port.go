@@ -123,7 +123,7 @@ func clusterIngressWarnings(db state.Snapshot, p *model.Port) lint.Findings {
 	if p.Addressless() {
 		return lint.Found("its rules with cluster have no effect: kvnet does not know the VM's address")
 	}
-	for other := range db.PortsByVM(p.VMName) { // one interface of a VM is enough
+	for other := range db.PortsByQualifiedVM(p.QualifiedVMName()) { // one interface of a VM is enough
 		if st := db.PortStatus(other); VMName(other) == VMName(p) && st != nil && st.ClusterIngress != "" {
 			return nil
 		}

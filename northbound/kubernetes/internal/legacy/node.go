@@ -23,7 +23,7 @@ func checkRunVMs(in source.Input, o *source.Object, old, next *model.Node) error
 		return refuseWhileVMsRun(in, next.Hostname, "runVMs is no longer set, but kvnet keeps the node unchanged while VMs run on it: move them, or set runVMs again")
 	case !was && next.IsCombined() && in.ServersBefore != nil:
 		if older := in.ServersBefore(handlers.CombinedNodesSince); len(older) > 0 {
-			return &source.Finding{o, fmt.Errorf("runVMs takes effect when these servers are upgraded: %s", strings.Join(older, ", "))}
+			return &source.Finding{Object: o, Err: fmt.Errorf("runVMs takes effect when these servers are upgraded: %s", strings.Join(older, ", "))}
 		}
 	}
 	return nil
@@ -41,7 +41,7 @@ func refuseWhileVMsRun(in source.Input, hostname, reason string) error {
 	for _, i := range in.By(source.Instances, source.ByNode, hostname) {
 		for p := range in.DB.PortsByVM(i.Name) {
 			if p.Origin.Namespace == i.Namespace || p.Origin.Namespace == "" {
-				return &source.Finding{o, errors.New(reason)}
+				return &source.Finding{Object: o, Err: errors.New(reason)}
 			}
 		}
 	}
