@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"net/netip"
 	"slices"
 
 	"kvnet/model"
@@ -76,19 +75,14 @@ func unreachableMembers(db state.Snapshot, lb *model.LoadBalancer) lint.Findings
 // networkName, and an address of no known network may be on the upstream router's link.
 func misplacedFloatingIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	r := db.Router(f.RouterName)
-	if r == nil || r.External == nil || offers(db.Network(r.External.NetworkID), f.FloatingIP) {
+	if r == nil || r.External == nil || db.Network(r.External.NetworkID).InPrefixOrFloatingPool(f.FloatingIP) {
 		return nil
 	}
 	for _, id := range append([]string{f.NetworkName}, r.Internal...) {
-		if offers(db.Network(id), f.FloatingIP) {
+		if db.Network(id).InPrefixOrFloatingPool(f.FloatingIP) {
 			return lint.Found("{floatingIp} %s belongs to network %s, but router %s serves it in its external network %s: take an address of that one",
 				f.FloatingIP, model.Shown(id), model.Shown(r.Name), model.Shown(r.External.NetworkID))
 		}
 	}
 	return nil
-}
-
-// offers reports whether an address is in a network's prefix or floating pool. n may be nil.
-func offers(n *model.Network, ip netip.Addr) bool {
-	return n != nil && (n.Prefix().Contains(ip) || n.FloatingPool.Contains(ip))
 }

@@ -74,7 +74,7 @@ func strandedFloatingIPs(db state.Snapshot, old *model.Router) lint.Findings {
 	}
 	var users []lint.Mention
 	for f := range db.FloatingIPsByRouter(r.Name) {
-		if r.External == nil || offers(db.Network(old.External.NetworkID), f.FloatingIP) && !offers(db.Network(r.External.NetworkID), f.FloatingIP) {
+		if r.External == nil || db.Network(old.External.NetworkID).InPrefixOrFloatingPool(f.FloatingIP) && !db.Network(r.External.NetworkID).InPrefixOrFloatingPool(f.FloatingIP) {
 			users = append(users, mention(f, "%s", model.Shown(f.ID)))
 		}
 	}

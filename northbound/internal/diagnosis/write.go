@@ -73,7 +73,7 @@ func leftOutside(db state.Snapshot, old, n *model.Network) lint.Findings {
 	}
 	// An external address may be outside on purpose, so it counts only if this write has put it there.
 	addExternal := func(o model.Object, ip netip.Addr) {
-		if old != nil && old.Prefix().Contains(ip) && !offers(n, ip) {
+		if old != nil && old.Prefix().Contains(ip) && !n.InPrefixOrFloatingPool(ip) {
 			outside = append(outside, mention(o, "%s (%s)", model.RefOf(o), ip))
 		}
 	}
