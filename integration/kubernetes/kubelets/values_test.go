@@ -26,7 +26,7 @@ func TestBadBGPValuesAreRefused(t *testing.T) {
 		{withBGPPeer(bgpPeer + `,"source":"999.1.1.1"`), "bgp.peers[0].source"},
 		{withBGPPeer(bgpPeer + `,"source":"10.0.0/8"`), "/bgp/peers/0/source"},
 		{withBGPPeer(bgpPeer + `},{"address":"203.0.113.1","asn":1,"network":"b"`), "bgp.peers[1].address"},
-		{withBGPPeer(`"address":"fe80::1","asn":64500,"network":"outside"`), "/bgp/peers/0/address"},
+		{withBGPPeer(`"address":"fe80::1","asn":64500,"network":"outside"`), "fe80::1 is link-local"},
 		{withBGPPeer(bgpPeer) + " --set servers.settings.bgp=x", "servers.settings.bgp"},
 		{withBGPPeer(bgpPeer + `,"password":"x"`), "password"},
 		{withBGPPeer(bgpPeer + `,"passwordSecret":{"name":"bgp"}`), "key"},
