@@ -41,6 +41,8 @@ type Sources struct {
 	BGPPeerings []model.BGPPeering
 	// AwaitsVM reports whether the VM of a port is known to be stopped or starting. It may be nil.
 	AwaitsVM func(*model.Port) bool
+	// Ignores reports whether a Kubernetes object silences a check. It may be nil.
+	Ignores func(origin model.Origin, check string) bool
 }
 
 const (

@@ -37,6 +37,7 @@ func (c *checker) warnings(o model.Object) {
 	var general lint.Findings
 	for _, found := range diagnosis.Findings(c.DB, o, lint.Advisory) {
 		switch name := found.Check.Name; {
+		case c.Ignores != nil && c.Ignores(c.originOf(found.Object), name):
 		case found.Check.Code != "": // many ports share it, so it is summarised
 		case name == diagnosis.NoWayOut, name == diagnosis.MTUExceedsUnderlay: // the node has the finding
 		case name == diagnosis.ClosedTargetPort:

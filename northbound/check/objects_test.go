@@ -28,4 +28,8 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	c := &checker{Sources: Sources{DB: db.Snapshot()}}
 	c.warnings(lb)
 	expect(t, c.rootCauses(), "warning member: no IPv6 client to TCP 80 | VM red/vm")
+
+	c = &checker{Sources: Sources{DB: db.Snapshot(), Ignores: func(_ model.Origin, check string) bool { return check == "ClosedTargetPort" }}}
+	c.warnings(lb)
+	expect(t, c.rootCauses())
 }

@@ -156,6 +156,12 @@ func tryExample(t *testing.T, e checkExample) {
 	if isTold() == (severity == lint.Advisory) {
 		t.Errorf("the check is %s, and after %s the events are:\n%s", severity, warning.IgnoreAnnotation, l.told())
 	}
+	objects := l.latest().Snapshot
+	if o := objects.At(sourcetest.KindOf(t, last.Object), "blue/"+last.GetName()); o != nil {
+		if got := ignores(objects, o.Origin(), e.Check); got != (severity == lint.Advisory) {
+			t.Errorf("the check is %s, and kvnet check leaves it out: %t", severity, got)
+		}
+	}
 }
 
 func TestWhatTheTableCallsRefusedIsNotStoredForATeam(t *testing.T) {

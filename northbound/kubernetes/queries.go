@@ -3,8 +3,10 @@ package kubernetes
 import (
 	"errors"
 	"net/netip"
+	"slices"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/record"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/vmport"
@@ -41,6 +43,19 @@ func (w *Watcher) AwaitsVM(p *model.Port) bool {
 func awaitsVM(in source.Input, p *model.Port) bool {
 	o := in.VMOf(p)
 	return o != nil && o.Err == nil && o.VM != nil && in.Listed(source.Instances) && o.VM.Phase != source.PhaseRunning
+}
+
+// Ignores reports whether the origin of a stored object names an advisory check in kvnet.io/ignore-warnings.
+func (w *Watcher) Ignores(origin model.Origin, check string) bool {
+	a := w.now.Load()
+	return a != nil && a.session != nil && ignores(a.session.inputs.Cache.Snapshot(), origin, check)
+}
+
+func ignores(objects source.Snapshot, origin model.Origin, check string) bool {
+	return slices.ContainsFunc(source.Kinds, func(k *source.Kind) bool {
+		o := objects.ByUID(k, origin.UID)
+		return o != nil && o.Ignores(diagnosis.Checks.Named(check))
+	})
 }
 
 // RouteReserved reports whether a router must not begin to route a prefix, because it may be another's.

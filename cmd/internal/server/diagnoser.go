@@ -85,7 +85,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: remedy})
 	}
 	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
-		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM}
+		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores}
 	if probe {
 		sources.Taps = d.s.taps
 	}
