@@ -36,6 +36,7 @@ func TestAWarningNamesWhatIsIgnoredOrCannotWork(t *testing.T) {
 		{"/network", network("i", `"name":"i"`, `"name":1.10`), `name 1.10 is read as \"1.1\"`},
 		{"/port", `{"vmName":"a","networkId":"n","macAddress":"02:00:00:00:00:01","ipAddress":"10.0.0.255"}`, "ipAddress 10.0.0.255 is the broadcast address of 10.0.0.0/24"},
 		{"/security-group", `{"id":"g","name":"g",` + rule + `"remoteIpPrefix":"10.1.2.3/0"}]}`, "rules[0].remoteIpPrefix 10.1.2.3/0 has host bits and is read as 0.0.0.0/0"},
+		{"/security-group", `{"id":"e","name":"e",` + rule + `"remoteGroupId":""}]}`, "rules[0].remoteGroupId is empty, and the rule names no other peer"},
 		{"/security-group", `{"id":"h","name":"h",` + rule + `"description":"ssh"}]}`, "rules[0].description is not a field"},
 		{"/loadbalancer", `{"name":"a","networkId":"n","vip":"10.0.0.8","sessionAffinity":true}`, "sessionAffinity true is read as 1"},
 		{"/loadbalancer", `{"name":"b","networkId":"m","vip":"10.0.0.7"}`, "networkId: there is no network m yet"},

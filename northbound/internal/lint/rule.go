@@ -97,6 +97,6 @@ func valueOf(port *int32) int32 {
 
 // OpenRule returns the finding of the check RuleWithoutPeer. The field at path has a value, such as "false" or "empty", that names no peer.
 func OpenRule(path, value string) Finding {
-	text := fieldtext.New("{%s} is %s, and the rule names no other peer, so it admits every address: remove the rule to admit nobody, or else this field", path, value)
+	text := fieldtext.New("{%s} is %s, and the rule names no other peer, so it admits every address: name a peer, or remove the rule; if all are meant, remove only this field", path, value)
 	return Finding{Text: text, Check: Checks.Named("RuleWithoutPeer")}
 }

@@ -186,7 +186,7 @@ func idleMembers(db state.Snapshot, b *model.LoadBalancer) []*model.Problem {
 	for _, ip := range b.Members {
 		if db.LoadBalancerStatus(b.Name).HealthOf(ip).State != model.MemberDown && loadbalancer.AwaitsCheck(db.View, b.Name, ip) {
 			out = append(out, &model.Problem{Code: model.CodeWaiting, Object: model.RefOf(b), Part: ip.String(),
-				Message: fmt.Sprintf("member %s to pass its first health check, on TCP port %d", ip, *b.Checks().Port)})
+				Message: fmt.Sprintf("its first successful health check, on TCP port %d", *b.Checks().Port)})
 		}
 	}
 	return out

@@ -26,7 +26,7 @@ func unknownAnnotations(annotations map[string]string, known []string) (out warn
 	known = append([]string{team.AllocatedAnnotation, warning.IgnoreAnnotation}, known...)
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		switch name, isKvnets := strings.CutPrefix(key, team.Group+"/"); {
-		case !isKvnets || slices.Contains(known, key) || len(out) > MaxReasons:
+		case !isKvnets && !hasMistypedPrefix(key, known) || slices.Contains(known, key) || len(out) > MaxReasons:
 		case slices.Contains(team.ServiceAnnotations, key):
 			out.Add(diagnosis.UnreadAnnotation, "annotation %s is not read: it belongs on a Service with loadBalancerClass %s", key, team.LoadBalancerClass)
 		case name == AddressesAnnotation || name == SecurityGroupsAnnotation || name == NetworkAnnotation:
@@ -38,11 +38,20 @@ func unknownAnnotations(annotations map[string]string, known []string) (out warn
 	return out
 }
 
-// misplacedAnnotations names those that a VirtualMachine has, and that count only on its template.
+// hasMistypedPrefix reports whether a key has the name of a known one, and nearly its prefix.
+func hasMistypedPrefix(key string, known []string) bool {
+	prefix, name, _ := strings.Cut(key, "/")
+	return slices.Contains(known, team.Group+"/"+name) && spelling.Hint(prefix, slices.Values([]string{team.Group, "kvnet"})) != ""
+}
+
+// misplacedAnnotations names those that a VirtualMachine has and that count only on its template, and their singulars there.
 func misplacedAnnotations(own, template map[string]string) (out warning.List) {
 	for _, key := range []string{AddressesAnnotation, SecurityGroupsAnnotation} {
 		if own[key] != "" && own[key] != template[key] {
 			out.Add(diagnosis.UnreadAnnotation, "annotation %s is not read in the VirtualMachine's own metadata: move it to spec.template.metadata.annotations", key)
+		}
+		if singular := strings.TrimSuffix(key, "s"); template[singular] != "" && template[key] == "" {
+			out.Add(diagnosis.UnreadAnnotation, "annotation %s is not read; did you mean %s?", singular, key)
 		}
 	}
 	return out

@@ -190,6 +190,12 @@ examples:
   says: 'did you mean kvnet.io/internal'
   objects: [{<<: *service, metadata: {name: shop, annotations: {kvnet.io/internl: 'true'}}}]
 - check: UnreadAnnotation
+  says: 'kvent.io/internal is not read; did you mean kvnet.io/internal'
+  objects: [{<<: *service, metadata: {name: shop, annotations: {kvent.io/internal: 'true'}}}]
+- check: UnreadAnnotation
+  says: 'interface is not read; did you mean interfaces'
+  objects: [*app, {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {annotations: {interface: '[]'}}}}}]
+- check: UnreadAnnotation
   says: 'it belongs on a Service'
   objects: [{<<: *app, metadata: {name: app, annotations: {kvnet.io/internal: 'true'}}}]
 - check: UnreadAnnotation
