@@ -43,6 +43,8 @@ type Sources struct {
 	AwaitsVM func(*model.Port) bool
 	// Ignores reports whether a Kubernetes object silences a check. It may be nil.
 	Ignores func(origin model.Origin, check string) bool
+	// FieldName returns the path at which a Kubernetes object has a field of what is stored for it. It may be nil.
+	FieldName func(stored model.Object, path string) string
 }
 
 const (

@@ -34,8 +34,12 @@ func (c *checker) objects() {
 
 // warnings reports the findings of the table of checks.
 func (c *checker) warnings(o model.Object) {
+	all := diagnosis.Findings(c.DB, o, lint.Advisory)
+	if c.FieldName != nil {
+		all = all.Renamed(func(path string) string { return c.FieldName(o, path) })
+	}
 	var general lint.Findings
-	for _, found := range diagnosis.Findings(c.DB, o, lint.Advisory) {
+	for _, found := range all {
 		switch name := found.Check.Name; {
 		case c.Ignores != nil && c.Ignores(c.originOf(found.Object), name):
 		case found.Check.Code != "": // many ports share it, so it is summarised

@@ -1,9 +1,9 @@
 package kubernetes
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
-	"slices"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/diagnosis"
@@ -52,10 +52,40 @@ func (w *Watcher) Ignores(origin model.Origin, check string) bool {
 }
 
 func ignores(objects source.Snapshot, origin model.Origin, check string) bool {
-	return slices.ContainsFunc(source.Kinds, func(k *source.Kind) bool {
-		o := objects.ByUID(k, origin.UID)
-		return o != nil && o.Ignores(diagnosis.Checks.Named(check))
-	})
+	o := objectOf(objects, origin)
+	return o != nil && o.Ignores(diagnosis.Checks.Named(check))
+}
+
+// FieldName returns the path at which the origin of a stored object has one of its fields.
+func (w *Watcher) FieldName(stored model.Object, path string) string {
+	if a := w.now.Load(); a != nil && a.session != nil {
+		return a.session.fieldName(stored, path)
+	}
+	return path
+}
+
+func (s *session) fieldName(stored model.Object, path string) string {
+	o := objectOf(s.inputs.Cache.Snapshot(), source.OriginOf(stored))
+	if o == nil {
+		return path
+	}
+	if p, ok := stored.(*model.Port); ok && o.VM != nil {
+		return vmFieldName(o.VM, p, path)
+	}
+	if o.Spec != nil {
+		return o.Spec.FieldName(cmp.Or(s.teams.outcomeOf(o.Spec), &outcome{}).paths, path)
+	}
+	return path
+}
+
+// objectOf returns the object that an origin names, or nil.
+func objectOf(objects source.Snapshot, origin model.Origin) *source.Object {
+	for _, k := range source.Kinds {
+		if o := objects.ByUID(k, origin.UID); o != nil {
+			return o
+		}
+	}
+	return nil
 }
 
 // RouteReserved reports whether a router must not begin to route a prefix, because it may be another's.

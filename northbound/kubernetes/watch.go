@@ -113,7 +113,8 @@ func (w *Watcher) report() Report {
 	case a.problem != nil:
 		return Report{Reason: a.problem.Error()}
 	}
-	out := Report{Server: a.server, Refused: a.session.journal.refused(a.session.inputs.Cache.Snapshot())}
+	objects := a.session.inputs.Cache.Snapshot()
+	out := Report{Server: a.server, Refused: append(a.session.teams.missing(objects), a.session.journal.refused(objects)...)}
 	out.Connected, out.Reason = a.session.informers.Status()
 	return out
 }

@@ -12,6 +12,7 @@ import (
 	"kvnet/northbound/check"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/explain"
+	"kvnet/northbound/kubernetes"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/hosts"
 	"kvnet/southbound/ovsdb"
@@ -22,13 +23,15 @@ import (
 // diagnoser implements rest.Diagnoser.
 type diagnoser struct{ s *server }
 
+var errPlanning = errors.New("the leader is still computing the rules")
+
 // leader returns the work of this server as the leader, once it knows all rules.
 func (d diagnoser) leader() (*leading, error) {
 	switch l := d.s.leading.Load(); {
 	case l == nil:
 		return nil, d.s.node.NotLeading()
 	case !l.engine.Planned():
-		return nil, errors.New("the leader is still computing the rules")
+		return nil, errPlanning
 	default:
 		return l, nil
 	}
@@ -66,12 +69,30 @@ func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, erro
 
 func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Finding {
 	out := d.s.checkServers(ctx)
-	l, err := d.leader()
-	if err != nil {
-		return append(out, api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.Name,
-			Found: "nodes and objects are not checked: " + err.Error(), Cure: "start a majority of the servers and let them reach each other: kvnet cluster members"})
+	unchecked := func(why error, remedy string) api.Finding {
+		return api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.Name,
+			Found: "nodes and objects are not checked: " + why.Error(), Cure: remedy}
 	}
-	k := l.kubernetes.Report()
+	l := d.s.leading.Load()
+	if l == nil {
+		return append(out, unchecked(d.s.node.NotLeading(), "start a majority of the servers and let them reach each other: kvnet cluster members"))
+	}
+	out = append(out, d.checkKubernetes(l.kubernetes.Report())...)
+	if !l.engine.Planned() {
+		return append(out, unchecked(errPlanning, "check again in a minute; after a restore, the leader first reads Kubernetes and the hosts"))
+	}
+	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
+		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores, FieldName: l.kubernetes.FieldName}
+	if probe {
+		sources.Taps = d.s.taps
+	}
+	if askHosts || d.s.c.ManageBridges {
+		sources.Inventory = d.inventory
+	}
+	return append(out, check.Network(ctx, sources)...)
+}
+
+func (d diagnoser) checkKubernetes(k kubernetes.Report) (out []api.Finding) {
 	if !k.Connected && (k.Server != "" || d.s.c.Kubeconfig != "") {
 		out = append(out, api.Finding{Severity: api.SeverityProblem, Check: "kubernetes", Subject: "the API server", Found: k.Reason,
 			Affects: "changes to Kubernetes objects", Action: "it keeps all objects and retries",
@@ -84,15 +105,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 		}
 		out = append(out, api.Finding{Severity: api.SeverityWarning, Check: "kubernetes", Subject: r.Object, Found: r.Reason, Cure: remedy})
 	}
-	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
-		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores}
-	if probe {
-		sources.Taps = d.s.taps
-	}
-	if askHosts || d.s.c.ManageBridges {
-		sources.Inventory = d.inventory
-	}
-	return append(out, check.Network(ctx, sources)...)
+	return out
 }
 
 func (d diagnoser) inventory(ctx context.Context, n *model.Node) (vswitch.Inventory, error) {

@@ -74,8 +74,9 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 				rule.RemoteGroupID, rule6.RemoteGroupID = new(peer.ID()), new(peer.ID())
 			}
 			if !found {
-				r.Problems = append(r.Problems,
-					&model.Problem{Code: model.CodeWaiting, Part: path, Message: peer.String()})
+				wait := waitFor(peer)
+				wait.Part = path
+				r.Problems = append(r.Problems, wait)
 				continue
 			}
 			if spec.appliesTo(w, model.IPv4) {

@@ -66,7 +66,7 @@ func (t Translator) claimPrefix(r *Result, o *Object, spec *NetworkSpec, n, old 
 	case n.CIDR6From == old.CIDR6From:
 		n.CIDR6 = old.CIDR6
 	case t.Provider(spec.CIDR6From) == nil:
-		p = problem(model.CodeWaiting, "%s", spec.provider6())
+		p = waitFor(spec.provider6())
 	default:
 		p = t.access(spec.provider6(), o.Namespace, forRouters, false)
 		r.fallBackTo(&asBefore)

@@ -185,7 +185,7 @@ func (t Translator) access(network Ref, namespace string, u use, inUse bool) *mo
 	case unknown && inUse:
 		return nil
 	case unknown:
-		return problem(model.CodeWaiting, "%s", network)
+		return waitFor(network)
 	case !selector.Matches(labels):
 		return problem(model.CodeNotAllowed, "the namespaceSelector of %s does not select namespace %s", network, namespace)
 	}

@@ -64,7 +64,7 @@ func (t Translator) externalNetwork(r *Result, o *Object, spec *RouterSpec, old 
 	provider := Ref{Kind: KindProviderNetwork, Name: spec.External}
 	n := stored[*model.Network](t.DB, provider.ID())
 	if n == nil {
-		r.fail(model.CodeWaiting, "%s", provider)
+		r.Problems = append(r.Problems, waitFor(provider))
 		return nil, ceiling
 	}
 	ceiling, unreadable := t.ceiling(provider, old)
@@ -101,7 +101,7 @@ func (t Translator) internalNetworks(r *Result, o *Object, spec *RouterSpec, old
 			}
 			n := stored[*model.Network](t.DB, network.ID())
 			if n == nil {
-				r.fail(model.CodeWaiting, "%s", network)
+				r.Problems = append(r.Problems, waitFor(network))
 			} else if other := olderRouter[name]; other != "" {
 				r.fail(model.CodeConflict, "%s is not attached: it belongs to the older Router %s", network, other)
 			} else if i := slices.IndexFunc(attached, func(a *model.Network) bool { return a.Prefix().Overlaps(n.Prefix()) }); i >= 0 {

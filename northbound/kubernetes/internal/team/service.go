@@ -122,7 +122,7 @@ func (t Translator) serviceNetwork(r *Result, o *Object, name, current string, b
 		ref := Ref{KindNetwork, o.Namespace, name}
 		n := stored[*model.Network](t.DB, ref.ID())
 		if n == nil {
-			r.fail(model.CodeWaiting, "%s", ref)
+			r.Problems = append(r.Problems, waitFor(ref))
 		}
 		return n
 	}

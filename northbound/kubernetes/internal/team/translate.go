@@ -23,6 +23,11 @@ func problem(code model.ProblemCode, format string, args ...any) *model.Problem 
 	return model.Problemf(code, model.Ref{}, format, args...)
 }
 
+// waitFor says that an object needs another one, which is missing or not stored yet.
+func waitFor(other Ref) *model.Problem {
+	return &model.Problem{Code: model.CodeWaiting, Cause: model.Ref{Kind: model.Kind(other.Kind), Key: other.Path()}, Message: other.String()}
+}
+
 // Result is the translation of an object.
 type Result struct {
 	// Keep says that what is stored stays as it is.
