@@ -60,7 +60,8 @@ func changeNames(t *rapid.T, l *handlertest.Lab) {
 		if rapid.Bool().Draw(t, "dual stack") {
 			n.CIDR6 = netip.MustParsePrefix("2001:db8::/64")
 		}
-		l.Put(n)
+		n.DNSes = parseAddresses(rapid.SampledFrom([]string{"", "192.0.2.53", "10.30.0.1", "10.30.0.80"}).Draw(t, "servers"))
+		putWithStatus(l, n)
 	case 2, 3:
 		p := handlertest.Port(number, id, fmt.Sprint("10.30.0.", number), rapid.SampledFrom([]string{"c1", "c2"}).Draw(t, "worker"))
 		p.VMName = rapid.SampledFrom([]string{"web", "db"}).Draw(t, "name")

@@ -17,16 +17,22 @@ func zoneOf(db state.View, network string) *localdns.Zone {
 	if n == nil || n.DNSDomain == "" {
 		return nil
 	}
-	z := &localdns.Zone{Domain: strings.ToLower(n.DNSDomain), Namespace: n.Origin.Namespace}
+	z := domainOf(n)
 	for _, p := range []netip.Prefix{n.Prefix(), n.CIDR6} {
 		if p.IsValid() && n.Type.IsTunnel() { // a LAN has other hosts
 			z.Prefixes = append(z.Prefixes, p)
 		}
 	}
+	z.Servers = classifiedServers.Of(db, network)
 	for _, id := range neighboursOf(db, network) {
 		z.Neighbours = append(z.Neighbours, localdns.ZoneOf(id))
 	}
 	return z
+}
+
+// domainOf returns as much of a zone as its names depend on.
+func domainOf(n *model.Network) *localdns.Zone {
+	return &localdns.Zone{Domain: strings.ToLower(n.DNSDomain), Namespace: n.Origin.Namespace}
 }
 
 // neighboursOf returns the other networks of a network's routers that have local names.
@@ -79,10 +85,10 @@ func recordOf(db state.View, o model.Object) *localdns.Record {
 
 // NameOf returns the DNS name of a port or load balancer, or "".
 func NameOf(db state.View, o model.Object) string {
-	z := zoneOf(db, networkOf(o))
+	n := db.Network(networkOf(o))
 	r := recordOf(db, o)
-	if z == nil || r == nil {
+	if n == nil || n.DNSDomain == "" || r == nil {
 		return ""
 	}
-	return z.Name(r)
+	return domainOf(n).Name(r)
 }

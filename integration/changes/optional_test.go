@@ -118,12 +118,13 @@ func (s *site) checkNames(patience time.Duration) error {
 			if t.back.domain == "" || n.domain != t.back.domain {
 				continue // the query would be forwarded
 			}
-			want := dnstest.NXDomain
-			if !v.deleted && (n == t.back || n == t.front && t.front.attached && t.back.attached) {
-				want = v.address(model.IPv4).String()
-			}
+			name := v.name + "." + n.domain
 			ctx, cancel := context.WithTimeout(s.ctx, patience)
-			errs = append(errs, dnstest.Expect(ctx, t.neighbour.ns, nameServers[0], v.name+"."+n.domain, dns.TypeA, want))
+			if !v.deleted && (n == t.back || n == t.front && t.front.attached && t.back.attached) {
+				errs = append(errs, dnstest.Expect(ctx, t.neighbour.ns, nameServers[0], name, dns.TypeA, v.address(model.IPv4).String()))
+			} else {
+				errs = append(errs, dnstest.ExpectUnknown(ctx, t.neighbour.ns, nameServers[0], name, t.neighbour.name+"."+n.domain))
+			}
 			cancel()
 		}
 	}

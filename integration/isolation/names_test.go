@@ -17,7 +17,8 @@ import (
 const (
 	domain  = "internal"
 	queries = 60
-	noName  = "NXDOMAIN"
+	// noName is the result of a query that is forwarded, because nameServer does not respond.
+	noName = ""
 )
 
 var nameServer = netip.MustParseAddr("203.0.113.53")
@@ -52,7 +53,9 @@ func (w *world) checkNames(d dice, t *topology) {
 		if asker.network.names {
 			result := t.resolves(asker, named)
 			results[result == noName]++
-			want = []string{asker.name + ": " + result}
+			if result != noName {
+				want = []string{asker.name + ": " + result}
+			}
 		}
 		w.Eventually("a response", func() error {
 			ids = append(ids, w.send(query))

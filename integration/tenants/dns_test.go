@@ -113,10 +113,39 @@ func localNames(s *site, l layout) {
 	s.expectName(blue.web, "web.internal", dns.TypeA, dnstest.NXDomain)
 }
 
+// namesOfNamedServers has a server of the site and a domain controller, which both have names in the local domain.
+func namesOfNamedServers(s *site, l layout) {
+	red := s.addNamedTenant("red", l, 12)
+	dc := s.addVM("dc1", red.first, w2, 53, named("dc1"))
+	listener := red.first.address(99)
+	zone := []string{
+		"corp.internal A " + dc.ip.String(), "registry.internal A 192.0.2.81", "db.internal A 192.0.2.82",
+		"corp.internal SOA dc1.corp.internal. . 1 1 1 1 1", reverse(dc.ip) + " SOA dc1.corp.internal. . 1 1 1 1 1",
+		reverse(dc.ip) + " PTR dc1.corp.internal.", reverse(listener) + " PTR listener.corp.internal.",
+	}
+	dnstest.Serve(s.t, s.ext.NS, upstreamDNS, zone...)
+	dnstest.Serve(s.t, dc.NS, dc.ip, zone...)
+	for _, n := range []*network{red.first, red.second} {
+		s.updateNetwork(n, object{"dnses": []netip.Addr{dc.ip, upstreamDNS}})
+	}
+	for _, vm := range []*host{red.web, red.db} {
+		for at, pointer := range map[netip.Addr]string{upstreamDNS: "dc1.internal.", dc.ip: "dc1.corp.internal."} {
+			s.expectNameAt(vm, at, "db.internal", dns.TypeA, red.db.ip.String()) // so kvnet sees the queries that follow
+			s.expectNameAt(vm, at, "corp.internal", dns.TypeA, dc.ip.String())
+			s.expectNameAt(vm, at, "corp.internal", dns.TypeSOA, "dc1.corp.internal.")
+			s.expectNameAt(vm, at, "registry.internal", dns.TypeA, "192.0.2.81")
+			s.expectNameAt(vm, at, reverse(dc.ip), dns.TypePTR, pointer)
+			s.expectNameAt(vm, at, reverse(dc.ip), dns.TypeSOA, "dc1.corp.internal.")
+			s.expectNameAt(vm, at, reverse(listener), dns.TypePTR, "listener.corp.internal.")
+		}
+	}
+}
+
 func localNamesWithoutRouter(s *site, l layout) {
 	n := s.addNetwork("red", l, firstSubnet, withNames())
 	web, db := s.addVM("web", n, w1, 11, named("web")), s.addVM("db", n, w2, 12, named("db"))
 	s.expectName(web, "db.internal", dns.TypeA, db.ip.String())
+	s.expectName(web, "mail.internal", dns.TypeA, dnstest.NXDomain)
 	s.expectName(web, reverse(n.address(99)), dns.TypePTR, dnstest.NXDomain)
 
 	// The MAC with which the switch answers for the gateway gives its owner nothing.
@@ -139,7 +168,7 @@ func localNamesOverIPv6(s *site, l layout) {
 	web6, db6 := prefix.Addr().Next().Next(), prefix.Addr().Next().Next().Next()
 	with6 := func(ip netip.Addr) vmOption { return func(v *vmSpec) { v.port["ipAddress6"] = ip } }
 	web := s.addVM("web", n, w1, 11, named("web"), with6(web6))
-	s.addVM("db", n, w2, 12, named("db"), with6(db6))
+	db := s.addVM("db", n, w2, 12, named("db"), with6(db6))
 	s.setIPv6Option(web, "conf/eth0/disable_ipv6", "0")
 	s.ip(web, "address", "add", web6.String()+"/64", "dev", "eth0", "nodad")
 	s.ip(web, "-6", "route", "replace", server6.String(), "via", prefix.Addr().Next().String())
@@ -147,6 +176,20 @@ func localNamesOverIPv6(s *site, l layout) {
 		s.expectNameAt(web, at, "db.internal", dns.TypeAAAA, db6.String())
 		s.expectNameAt(web, at, reverse(db6), dns.TypePTR, "db.internal.")
 	}
+
+	s.setIPv6Option(db, "conf/eth0/disable_ipv6", "0")
+	s.ip(db, "address", "add", db6.String()+"/64", "dev", "eth0", "nodad")
+	group := s.newName("ipv6")
+	s.create("security-group", group, testbed.GroupBody(group,
+		object{"direction": "ingress", "etherType": "IPv6"}, object{"direction": "egress", "etherType": "IPv6"}))
+	for _, vm := range []*host{web, db} {
+		s.updatePort(vm, object{"securityGroups": []string{group}})
+	}
+	dnstest.Serve(s.t, db.NS, db6, "corp.internal AAAA "+db6.String(), reverse(web6)+" PTR web.corp.internal.")
+	s.updateNetwork(n, object{"dnses": []netip.Addr{db6}})
+	s.expectNameAt(web, db6, "db.internal", dns.TypeAAAA, db6.String())
+	s.expectNameAt(web, db6, "corp.internal", dns.TypeAAAA, db6.String())
+	s.expectNameAt(web, db6, reverse(web6), dns.TypePTR, "web.corp.internal.")
 }
 
 // expectOutput waits until a command prints a text in a guest with a resolv.conf.
@@ -181,6 +224,8 @@ func realResolvers(s *site, l layout) {
 			s.expectOutput(t.web, config, dnstest.OutsideAddress, append(client, dnstest.OutsideName)...)
 		}
 		s.expectOutput(t.web, config, "db.internal", "getent", "hosts", t.db.ip.String())
+		s.expectOutput(t.web, config, "flags: do;", "dig", "+dnssec", "db.internal")
+		s.expectOutput(t.web, config, "status: BADVERS", "dig", "+edns=1", "+noednsnegotiation", "db.internal")
 	}
 }
 

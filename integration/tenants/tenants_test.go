@@ -55,6 +55,7 @@ func TestTenants(t *testing.T) {
 		{"TFTP works for a port without an address", tftpWithoutAddress, short, []layout{vxlanOnBrInt, vlan}},
 
 		{"names resolve within a router, and follow changes", localNames, short, []layout{vxlanOnBrInt, vlan, vxlan}},
+		{"names resolve at the site's server and at a guest", namesOfNamedServers, short, []layout{vxlanOnBrInt, vlan}},
 		{"names resolve without a router", localNamesWithoutRouter, short, []layout{vxlanOnBrInt, vxlan}},
 		{"names resolve over IPv6", localNamesOverIPv6, short, []layout{vxlanOnBrInt, vlan}},
 		{"names resolve with dig, glibc and busybox", realResolvers, short, []layout{vxlanOnBrInt}},

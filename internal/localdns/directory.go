@@ -42,6 +42,18 @@ type Zone struct {
 	Prefixes []netip.Prefix `json:"prefixes,omitempty"`
 	// Neighbours are the other zones that its VMs see.
 	Neighbours []ZoneID `json:"neighbours,omitempty"`
+	// Servers is unknown to servers and agents up to v0.6.0, so with one of those all unknown local names are denied.
+	Servers Servers `json:"servers,omitzero"`
+}
+
+// Servers are the DNS servers of a network that are treated unlike the built-in ones.
+type Servers struct {
+	// Named were chosen by a user and can be reached. They get the queries for local names without a record.
+	Named []netip.Addr `json:"named,omitempty"`
+	// Guests are VMs behind the same router. They get all reverse queries.
+	Guests []netip.Addr `json:"guests,omitempty"`
+	// Gateways are kvnet's own addresses. No server is there, so queries are refused instead of forwarded.
+	Gateways []netip.Addr `json:"gateways,omitempty"`
 }
 
 // Record is a port or a load balancer. It is immutable, and its names are in lower case.

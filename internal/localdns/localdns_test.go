@@ -12,6 +12,14 @@ import (
 
 var app, data, other = ZoneOf("blue/app"), ZoneOf("blue/data"), ZoneOf("green/app")
 
+var (
+	builtIn = netip.MustParseAddr("192.0.2.8")
+	site    = netip.MustParseAddr("192.0.2.53")
+	guest   = netip.MustParseAddr("10.10.0.53")
+	gateway = netip.MustParseAddr("10.10.0.1")
+	servers = Servers{Named: []netip.Addr{site, guest}, Guests: []netip.Addr{guest}, Gateways: []netip.Addr{gateway}}
+)
+
 func record(label, namespace string, addresses ...string) *Record {
 	r := &Record{Label: label, Namespace: namespace}
 	for _, text := range addresses {
@@ -30,7 +38,7 @@ func balancer(label, address string) *Record {
 func example(t testing.TB) *Directory {
 	var u Update
 	prefixes := []netip.Prefix{netip.MustParsePrefix("10.10.0.0/24")}
-	u.SetZone(app, &Zone{Domain: "internal", Namespace: "blue", Prefixes: prefixes, Neighbours: []ZoneID{data}})
+	u.SetZone(app, &Zone{Domain: "internal", Namespace: "blue", Prefixes: prefixes, Neighbours: []ZoneID{data}, Servers: servers})
 	u.SetZone(data, &Zone{Domain: "internal", Namespace: "blue", Neighbours: []ZoneID{app}})
 	u.SetZone(other, &Zone{Domain: "internal", Namespace: "green", Prefixes: prefixes})
 	for id, records := range map[ZoneID][]*Record{
@@ -60,16 +68,21 @@ const forwarded = "forwarded"
 
 func ask(t *testing.T, d *Directory, from ZoneID, name string, kind uint16) string {
 	t.Helper()
+	return askAt(t, d, from, builtIn, name, kind)
+}
+
+func askAt(t *testing.T, d *Directory, from ZoneID, server netip.Addr, name string, kind uint16) string {
+	t.Helper()
 	query, err := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind).Pack()
 	if err != nil {
 		t.Fatal(err)
 	}
-	packed := d.Respond(from, query)
+	packed := d.Respond(from, server, query)
 	if packed == nil {
 		return forwarded
 	}
 	var response dns.Msg
-	if err := response.Unpack(packed); err != nil || len(packed) > dns.MinMsgSize || len(response.Answer) == 0 && len(response.Ns) != 1 {
+	if err := response.Unpack(packed); err != nil || len(packed) > dns.MinMsgSize || response.Authoritative && len(response.Answer) == 0 && len(response.Ns) != 1 {
 		t.Fatalf("%d bytes, %v: %v", len(packed), err, response)
 	}
 	values := []string{dns.RcodeToString[response.Rcode]}
@@ -118,6 +131,62 @@ func TestAVMSeesTheNamesBehindItsRouter(t *testing.T) {
 	}
 }
 
+func TestNamedServersGetWhatHasNoRecord(t *testing.T) {
+	d := example(t)
+	const web, shop, pointer = "NOERROR 10.10.0.11", "NOERROR 10.10.0.251", "NOERROR web.internal."
+	for _, c := range []struct {
+		name                       string
+		kind                       uint16
+		atSite, atGuest, atGateway string
+	}{
+		{"web.internal", dns.TypeA, web, web, web},
+		{"shop.internal", dns.TypeA, shop, shop, shop},
+		{"db.internal", dns.TypeAAAA, "NOERROR", "NOERROR", "NOERROR"},
+		{"web.red.internal", dns.TypeSOA, forwarded, forwarded, "NOERROR"},
+		{"corp.internal", dns.TypeA, forwarded, forwarded, "NXDOMAIN"},
+		{"red.internal", dns.TypeA, forwarded, forwarded, "NOERROR"},
+		{"mail.red.internal", dns.TypeA, forwarded, forwarded, "NXDOMAIN"},
+		{"11.0.10.10.in-addr.arpa", dns.TypePTR, pointer, forwarded, pointer},
+		{"11.0.10.10.in-addr.arpa", dns.TypeSOA, forwarded, forwarded, "NOERROR"},
+		{"99.0.10.10.in-addr.arpa", dns.TypePTR, forwarded, forwarded, "NXDOMAIN"},
+		{"example.org", dns.TypeA, forwarded, forwarded, "REFUSED"},
+	} {
+		for server, want := range map[netip.Addr]string{site: c.atSite, guest: c.atGuest, gateway: c.atGateway} {
+			if got := askAt(t, d, app, server, c.name, c.kind); got != want {
+				t.Errorf("%s %s at %s is %q, want %q", dns.TypeToString[c.kind], c.name, server, got, want)
+			}
+		}
+	}
+}
+
+func TestEDNSFollowsItsRFCs(t *testing.T) {
+	d := example(t)
+	for why, c := range map[string]struct {
+		edit  func(*dns.Msg)
+		rcode int
+	}{
+		"the DO bit":        {func(m *dns.Msg) { m.IsEdns0().SetDo() }, dns.RcodeSuccess},
+		"an unknown flag":   {func(m *dns.Msg) { m.IsEdns0().SetZ(0x80) }, dns.RcodeSuccess},
+		"an unknown option": {func(m *dns.Msg) { m.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_LOCAL{Code: 100}} }, dns.RcodeSuccess},
+		"a later version":   {func(m *dns.Msg) { m.IsEdns0().SetVersion(1) }, dns.RcodeBadVers},
+		"two records":       {func(m *dns.Msg) { m.SetEdns0(512, false) }, dns.RcodeFormatError},
+		"a name":            {func(m *dns.Msg) { m.IsEdns0().Hdr.Name = "a." }, dns.RcodeFormatError},
+	} {
+		query := new(dns.Msg).SetQuestion("web.internal.", dns.TypeA).SetEdns0(4096, false)
+		c.edit(query)
+		packed, err := query.Pack()
+		var response dns.Msg
+		if err != nil || response.Unpack(d.Respond(app, builtIn, packed)) != nil || len(response.Extra) != 1 {
+			t.Fatalf("%s: %v: %v", why, err, &response)
+		}
+		opt := response.IsEdns0()
+		if response.Rcode != c.rcode || (len(response.Answer) > 0) != (c.rcode == dns.RcodeSuccess) ||
+			opt.Do() != query.IsEdns0().Do() || opt.Version() != 0 || opt.Z() != 0 || len(opt.Option) > 0 {
+			t.Errorf("%s: %v", why, &response)
+		}
+	}
+}
+
 func TestRemovedRecordsLeaveNothing(t *testing.T) {
 	d := example(t)
 	var u Update
@@ -155,7 +224,7 @@ func FuzzRespond(f *testing.F) {
 	}
 	d := example(f)
 	f.Fuzz(func(t *testing.T, query []byte) {
-		packed := d.Respond(app, query)
+		packed := d.Respond(app, gateway, query)
 		var response dns.Msg
 		if packed != nil && (response.Unpack(packed) != nil || !response.Response || len(packed) > dns.MinMsgSize) {
 			t.Errorf("the response is %x", packed)

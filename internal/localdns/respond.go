@@ -17,31 +17,26 @@ const (
 	maxQuery = 1232
 )
 
-// Respond returns the response to a query from a VM of a zone. It returns nil if the query is not for a local name or
-// is malformed, and so is for the network's DNS servers.
-func (d *Directory) Respond(from ZoneID, message []byte) []byte {
+// Respond returns the response to a query that a VM of a zone has sent to a server. It returns nil if that server is
+// to get the query, as it does all malformed and signed ones.
+func (d *Directory) Respond(from ZoneID, server netip.Addr, message []byte) []byte {
 	var query dns.Msg
 	if len(message) > maxQuery || query.Unpack(message) != nil || query.Response || query.Opcode != dns.OpcodeQuery ||
-		len(query.Question) != 1 || query.Question[0].Qclass != dns.ClassINET {
+		len(query.Question) != 1 || query.Question[0].Qclass != dns.ClassINET || query.IsTsig() != nil {
 		return nil
 	}
-	a, local := d.lookUp(from, query.Question[0])
+	a, local := d.lookUp(from, server, query.Question[0])
 	if !local {
 		return nil
 	}
 	response := new(dns.Msg).SetReply(&query)
-	response.Authoritative = true
 	response.RecursionAvailable = true
 	response.Compress = true
-	response.Answer = a.records
-	if !a.exists {
-		response.Rcode = dns.RcodeNameError
+	if response.Rcode = checkEDNS(&query); response.Rcode == dns.RcodeSuccess {
+		a.fill(response)
 	}
-	if len(a.records) == 0 {
-		response.Ns = []dns.RR{&dns.SOA{Hdr: header(a.origin, dns.TypeSOA), Ns: a.origin, Mbox: ".", Serial: 1, Minttl: ttl}}
-	}
-	if query.IsEdns0() != nil { // without it, systemd-resolved would take the server for an old one
-		response.SetEdns0(maxQuery, false)
+	if opt := query.IsEdns0(); opt != nil { // without it, systemd-resolved would take the server for an old one
+		response.SetEdns0(maxQuery, opt.Do()) // RFC 3225, section 3
 	}
 	packed, err := response.Pack()
 	if err != nil {
@@ -50,18 +45,57 @@ func (d *Directory) Respond(from ZoneID, message []byte) []byte {
 	return packed
 }
 
+// checkEDNS returns the response code that RFC 6891, section 6.1, demands for a query's OPT records.
+func checkEDNS(query *dns.Msg) int {
+	opt := query.IsEdns0()
+	isOther := func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeOPT && rr != opt }
+	switch {
+	case opt == nil:
+	case opt.Hdr.Name != "." || slices.ContainsFunc(query.Extra, isOther):
+		return dns.RcodeFormatError
+	case opt.Version() != 0:
+		return dns.RcodeBadVers
+	}
+	return dns.RcodeSuccess
+}
+
+// status is what kvnet knows of a name.
+type status int
+
+const (
+	unknown  status = iota
+	isParent        // a namespace, for which NXDOMAIN would deny the names below it
+	isHost
+	refused
+)
+
 type answer struct {
 	// origin is the domain that the name is in.
 	origin  string
-	exists  bool
+	status  status
 	records []dns.RR
+}
+
+func (a answer) fill(response *dns.Msg) {
+	if a.status == refused {
+		response.Rcode = dns.RcodeRefused
+		return
+	}
+	response.Authoritative = true
+	response.Answer = a.records
+	if a.status == unknown {
+		response.Rcode = dns.RcodeNameError
+	}
+	if len(a.records) == 0 {
+		response.Ns = []dns.RR{&dns.SOA{Hdr: header(a.origin, dns.TypeSOA), Ns: a.origin, Mbox: ".", Serial: 1, Minttl: ttl}}
+	}
 }
 
 func header(name string, kind uint16) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
 }
 
-func (d *Directory) lookUp(from ZoneID, q dns.Question) (a answer, local bool) {
+func (d *Directory) lookUp(from ZoneID, server netip.Addr, q dns.Question) (a answer, local bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	own := d.zones[from]
@@ -75,10 +109,19 @@ func (d *Directory) lookUp(from ZoneID, q dns.Question) (a answer, local bool) {
 		}
 	}
 	name := strings.ToLower(q.Name)
-	if ip := reverseAddress(name); ip.IsValid() {
-		return lookUpAddress(visible, ip, q)
+	if ip := reverseAddress(name); !ip.IsValid() {
+		a, local = lookUpName(visible, name, q)
+	} else if !slices.Contains(own.Servers.Guests, server) {
+		a, local = lookUpAddress(visible, ip, q)
 	}
-	return lookUpName(visible, name, q)
+	// A dynamic update begins with a query for the SOA of the host's own name, which must lead to a real server.
+	if slices.Contains(own.Servers.Named, server) && (a.status != isHost || q.Qtype == dns.TypeSOA) {
+		local = false
+	}
+	if !local && slices.Contains(own.Servers.Gateways, server) {
+		return answer{status: refused}, true
+	}
+	return a, local
 }
 
 // lookUpName prefers a VM to a load balancer of the same name, and then the first zone.
@@ -94,15 +137,19 @@ func lookUpName(visible []*zone, name string, q dns.Question) (a answer, local b
 		found := z.byHost[h]
 		vms := slices.DeleteFunc(slices.Clone(found), func(r *Record) bool { return r.LoadBalancer })
 		if len(vms) > 0 {
-			return answer{a.origin, true, addresses(vms, q)}, true
+			return answer{a.origin, isHost, addresses(vms, q)}, true
 		}
 		if balancers == nil {
 			balancers = found
 		}
-		// NXDOMAIN for a namespace would deny the names below it.
-		a.exists = a.exists || len(found) > 0 || h.namespace == z.Namespace && z.namespaces[h.label] > 0
+		if h.namespace == z.Namespace && z.namespaces[h.label] > 0 {
+			a.status = isParent
+		}
 	}
-	a.records = addresses(balancers, q)
+	if len(balancers) > 0 {
+		a.status = isHost
+		a.records = addresses(balancers, q)
+	}
 	return a, local
 }
 
@@ -150,7 +197,7 @@ func lookUpAddress(visible []*zone, ip netip.Addr, q dns.Question) (a answer, lo
 			}
 		}
 		if len(names) > 0 {
-			a.exists = true
+			a.status = isHost
 			if q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY {
 				a.records = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: dns.Fqdn(slices.Min(names))}}
 			}
