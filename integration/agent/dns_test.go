@@ -1,16 +1,20 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"kvnet/integration/internal/dnstest"
 	"kvnet/integration/internal/testbed"
@@ -18,6 +22,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
+	"kvnet/northbound/api"
 )
 
 // newNamedSite has a tenant with local names and a router, and an agent on w1.
@@ -155,6 +160,42 @@ func TestDNSFloodCostsANeighbourNoQuery(t *testing.T) {
 	t.Logf("the flood had %d queries", sent)
 	if sent < 10*queries {
 		t.Errorf("%d queries are no flood", sent)
+	}
+	if dropped := s.droppedQueries(c.MAC); dropped == 0 || dropped > uint64(sent) || s.droppedQueries(red.mac(1)) > 0 {
+		t.Errorf("%d drops are counted for the flood, and %d for its neighbour", dropped, s.droppedQueries(red.mac(1)))
+	}
+}
+
+func (s *site) droppedQueries(mac string) uint64 {
+	s.t.Helper()
+	var traffic api.Traffic
+	s.must(s.Read(s.ctx, "/kvnet/v1/traffic/port/"+mac, &traffic))
+	i := slices.IndexFunc(traffic.Drops, func(d api.Drops) bool { return d.Reason == "dnsLimit" })
+	if i < 0 {
+		s.t.Fatalf("port %s has the drops %v", mac, traffic.Drops)
+	}
+	return traffic.Drops[i].Packets
+}
+
+func TestDNSAnswersAThousandOutsideQueriesASecond(t *testing.T) {
+	testenv.Alone(t)
+	s, red := newNamedSite(t)
+	for holder, vm := range map[string]*lab.Host{"agent": red.vm1, "leader": red.vm2} {
+		s.waitName(vm, "vm1-2.internal", vm2IP.String())
+		s.waitName(vm, dnstest.OutsideName, dnstest.OutsideAddress)
+		// Like a resolver, the VM bounds its open queries. So a stall of the lab's switches overflows no socket.
+		const queries, open = 3000, 50
+		pace := rate.NewLimiter(1000, open)
+		g, ctx := errgroup.WithContext(s.within(timeout))
+		g.SetLimit(open)
+		started := time.Now()
+		for i := 0; i < queries && pace.Wait(ctx) == nil; i++ {
+			g.Go(func() error {
+				return dnstest.Expect(s.within(ovs.Patience(5*time.Second)), vm.NS, internet, dnstest.OutsideName, dns.TypeA, dnstest.OutsideAddress)
+			})
+		}
+		s.must(cmp.Or(context.Cause(ctx), g.Wait()))
+		t.Logf("%d queries through the %s took %v", queries, holder, time.Since(started))
 	}
 }
 

@@ -15,6 +15,7 @@ func (f *fabric) noteLocalNames(request leg) {
 	}
 	if slices.Contains(dns.ServersOf(f.DB.View, n.ID), p.Dst) {
 		f.note("kvnet itself answers for the VMs and load balancers in the domain %s, whatever this trace shows. It is about queries for other names.", n.DNSDomain)
+		f.note("A VM can send %d queries a second to its network's DNS servers. kvnet describe port shows how many were dropped.", flow.DNSRate)
 	} else {
 		f.note("%s is not a DNS server of network %s, so kvnet does not answer this query for names in the domain %s.", p.Dst, n.ID, n.DNSDomain)
 	}

@@ -24,8 +24,26 @@ const (
 	MeterIDDNSAnywhere = MeterIDMin + 3<<21
 )
 
-// DNSRate is how many queries a second one port may send. Each costs its switch up to a millisecond.
-const DNSRate uint32 = 200
+// DNSRate is how many queries a second one port may send. The switch cannot tell local names from others,
+// so it must suffice for a busy resolver.
+const DNSRate uint32 = 1500
+
+// dnsBurst is how many queries pass at once. Those of a whole second would overflow the switch's queue to the agent,
+// which all ports of a bridge share.
+const dnsBurst = 200
+
+// BurstOf returns how many packets a meter lets pass at once; 0: the switch decides.
+func BurstOf(meter uint32) uint32 {
+	if limitsDNS(meter) {
+		return dnsBurst
+	}
+	return 0
+}
+
+func limitsDNS(meter uint32) bool {
+	first := MeterIDMin + (meter-MeterIDMin)&^(1<<21-1)
+	return first == MeterIDDNS || first == MeterIDDNSAnywhere
+}
 
 // minBurst is the smallest burst in kbit. The kernel meters a TCP segment of 64 KiB before it is split, and
 // never passes one that exceeds the burst.
@@ -42,7 +60,7 @@ func RateOf(meter uint32) uint32 {
 	if meter >= MeterIDPorts && meter < MeterIDFragments {
 		return portMeterRate
 	}
-	if first := MeterIDMin + (meter-MeterIDMin)&^(1<<21-1); first == MeterIDDNS || first == MeterIDDNSAnywhere {
+	if limitsDNS(meter) {
 		return DNSRate
 	}
 	return MeterRate

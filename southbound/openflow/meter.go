@@ -20,7 +20,11 @@ const (
 // ConfigOf returns the meter that a rule needs.
 func ConfigOf(m flow.Meter) MeterConfig {
 	if m.Kbps == 0 {
-		return packetMeter(m.ID, flow.RateOf(m.ID))
+		c := packetMeter(m.ID, flow.RateOf(m.ID))
+		if c.Burst = flow.BurstOf(m.ID); c.Burst != 0 {
+			c.Flags |= wire.MeterBurst | wire.MeterStats
+		}
+		return c
 	}
 	return MeterConfig{ID: m.ID, Flags: wire.MeterKbps | wire.MeterBurst | wire.MeterStats, Rate: m.Kbps, Burst: m.Burst()}
 }

@@ -23,6 +23,7 @@ var (
 	blockedPrefix    = api.Drops{Reason: "blockedPrefix", Description: "blocked destination"}
 	bandwidthEgress  = api.Drops{Reason: "bandwidthEgress", Description: "bandwidth limit, egress"}
 	bandwidthIngress = api.Drops{Reason: "bandwidthIngress", Description: "bandwidth limit, ingress"}
+	dnsLimit         = api.Drops{Reason: "dnsLimit", Description: "limit of DNS queries"}
 )
 
 // plan says which counters of the switches add up to the traffic of one object.
@@ -99,9 +100,14 @@ func (p *plan) countLimits(o model.Object) {
 		if r.Table == flow.TableIngressLimit {
 			reason = bandwidthIngress
 		}
-		if m, ok := r.Actions[0].(flow.Meter); ok {
-			p.countDrops(reason, r.Switch, counter{query: query{kind: meterStats, id: uint64(m.ID)}})
-		}
+		p.countMeter(reason, r)
+	}
+}
+
+// countMeter counts the drops of a rule's meter, if it has one.
+func (p *plan) countMeter(reason api.Drops, r reconcile.OwnedRule) {
+	if m, ok := r.Actions[0].(flow.Meter); ok {
+		p.countDrops(reason, r.Switch, counter{query: query{kind: meterStats, id: uint64(m.ID)}})
 	}
 }
 

@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/all"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -18,6 +19,7 @@ var reasons = map[uint32]api.Drops{
 func (p *plan) port(port *model.Port) {
 	p.out.Name = effect.VMName(port)
 	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress, otherProtocol}
+	p.countDNSLimit(port)
 	rules := p.rules(port, port.Key())
 	for _, r := range rules[counted.Interface] {
 		p.learnedDrops(port, r.Switch)
@@ -42,6 +44,17 @@ func (p *plan) port(port *model.Port) {
 	p.countLimits(port)
 	for r := range p.db.RoutersByInternal(port.NetworkID) {
 		p.unrouted(port, handlers.SiteOf(p.db, r.Name))
+	}
+}
+
+// countDNSLimit counts the queries over a port's limit. It adds a reason, and so must run before a term points into the list.
+func (p *plan) countDNSLimit(port *model.Port) {
+	if n := p.db.Network(port.NetworkID); n == nil || n.DNSDomain == "" {
+		return
+	}
+	p.out.Drops = append(p.out.Drops, dnsLimit)
+	for _, r := range p.engine.RulesIn(port.Key(), all.OwnersOf(port.Kind(), port.Key()), flow.TableDNSMeter) {
+		p.countMeter(dnsLimit, r)
 	}
 }
 
