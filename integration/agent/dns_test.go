@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/internal/dnstest"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
@@ -101,6 +102,12 @@ func TestDNSOutlivesTheAgentOrTheServers(t *testing.T) {
 	s.waitName(red.vm2, dnstest.OutsideName, dnstest.OutsideAddress)
 	resolves()
 
+	s.waitLog(s.agents[w1].path("agent/names.json"), "vm1-2")
+	s.agents[w1].kill()
+	s.agents[w1].start()
+	s.waitAgentAnswers(red)
+	resolves()
+
 	// A flow that the switch has cached without a lease must not outlast that time.
 	agent := s.agents[w1].cmd.Process
 	s.must(agent.Signal(syscall.SIGSTOP))
@@ -110,6 +117,49 @@ func TestDNSOutlivesTheAgentOrTheServers(t *testing.T) {
 	resolves()
 	s.must(s.Servers[0].Start(s.ctx))
 	s.waitName(red.vm2, "vm1-1.internal", vm1IP.String())
+}
+
+func TestDNSNamesOutliveTheStore(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s, red := newNamedSite(t)
+	s.loseStore()
+	s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
+	s.agents[w1].setToken(s.token(w1))
+	s.waitLog(s.agents[w1].path("agent/settings.json"), `"provisional":true`)
+	s.waitLog(s.agents[w1].path("agent/names.json"), "vm1-2")
+	s.agents[w1].kill()
+	s.agents[w1].start() // it asks for names at once
+	s.waitAgentAnswers(red)
+}
+
+func TestAnAgentTakesNothingFromAServerWithoutQuorum(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 3, agentListen)
+	all := s.Servers
+	s.Servers = all[2:] // the agent knows only the server that is cut off
+	s.startAgents([]string{w1})
+	s.Servers = all
+	s.waitTLSOnly(w1)
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+	s.addNames(red, internet)
+	s.waitAgentAnswers(red)
+
+	blackhole := func(verb string) {
+		for _, other := range all[:2] {
+			s.must(all[2].NS.IP(s.ctx, "route", verb, "blackhole", other.Host))
+		}
+	}
+	blackhole("add")
+	s.agents[w1].waitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 1`)
+	s.Create(s.ctx, "port", testbed.PortBody("latecomer", "net1", red.mac(3), "10.10.0.13", ""))
+	s.waitName(red.vm1, "latecomer.internal", "10.10.0.13") // the agent has yielded to the leader
+
+	blackhole("del")
+	s.agents[w1].waitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 0`)
+	s.waitLog(s.agents[w1].path("agent/names.json"), "latecomer")
 }
 
 func TestDNSOfTheSiteWaitsForNobodyMoreThanThreeSeconds(t *testing.T) {
@@ -179,6 +229,7 @@ func (s *site) droppedQueries(mac string) uint64 {
 
 func TestDNSAnswersAThousandOutsideQueriesASecond(t *testing.T) {
 	testenv.Alone(t)
+	harness.Long(t)
 	s, red := newNamedSite(t)
 	for holder, vm := range map[string]*lab.Host{"agent": red.vm1, "leader": red.vm2} {
 		s.waitName(vm, "vm1-2.internal", vm2IP.String())

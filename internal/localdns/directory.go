@@ -72,7 +72,7 @@ func (z *Zone) Name(r *Record) string {
 	return r.Label + "." + r.Namespace + "." + z.Domain
 }
 
-// Update changes a Directory. It travels from servers to agents, so fields may be added, and none may change.
+// Update changes a Directory. It travels from servers to agents, which store it, so fields may be added, and none may change.
 type Update struct {
 	// Zones are added without records, replacing any with their id. Nil removes one.
 	Zones map[ZoneID]*Zone `json:"zones,omitempty"`
@@ -163,6 +163,20 @@ func (d *Directory) Record(id ZoneID, key string) *Record {
 func (d *Directory) Copy(to *Update, id ZoneID) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
+	d.copyZone(to, id)
+}
+
+// All returns the update that fills an empty Directory with the same names.
+func (d *Directory) All() (u Update) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for id := range d.zones {
+		d.copyZone(&u, id)
+	}
+	return u
+}
+
+func (d *Directory) copyZone(to *Update, id ZoneID) {
 	z := d.zones[id]
 	if z == nil {
 		to.SetZone(id, nil)

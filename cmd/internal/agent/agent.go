@@ -72,6 +72,8 @@ type agent struct {
 	guard   *conntrack.Guard
 
 	resolver *resolver.Resolver
+	// namesChanged is signalled when the resolver has names that are not stored.
+	namesChanged chan struct{}
 
 	// The goroutine that talks to the servers writes these, and then signals changed.
 	credentials atomic.Pointer[credentials]
@@ -113,6 +115,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		c: c, log: log, state: stateDir(c.StateDir), metrics: newMetrics(),
 		changed: make(chan struct{}, 1), uplinksChanged: make(chan struct{}, 1), database: database{runDir: c.OVSRunDir},
 		guard: &conntrack.Guard{Switch: conntrack.Switch{RunDir: c.OVSRunDir}}, captureChanged: make(chan struct{}, 1),
+		namesChanged: make(chan struct{}, 1),
 	}
 	a.status = newStatus(log, a.metrics.failing)
 	a.resolver = resolver.New(resolver.Config{
@@ -129,6 +132,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	}
 	defer unlock()
 	a.loadState()
+	a.loadNames()
 	if !c.Capture && !c.NodeEgress {
 		if err := dropNetRaw(); err != nil {
 			log.Warn("cannot drop the capability NET_RAW, which these settings do not need", "error", err)
@@ -151,6 +155,10 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	})
 	g.Go(func() error {
 		a.followNames(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		a.storeNames(ctx)
 		return nil
 	})
 	g.Go(func() error {

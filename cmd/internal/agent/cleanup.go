@@ -67,7 +67,7 @@ func Cleanup(ctx context.Context, p Paths, out io.Writer) error {
 			return err
 		}
 	}
-	for _, name := range []string{keyPairFile, serverCAFile, settingsFile, zonesFile, localswitch.OtherSwitchFile} {
+	for _, name := range []string{keyPairFile, serverCAFile, settingsFile, zonesFile, namesFile, localswitch.OtherSwitchFile} {
 		if err := c.removeFile(c.state.path(name)); err != nil {
 			return err
 		}

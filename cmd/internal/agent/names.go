@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
@@ -18,7 +19,43 @@ const (
 	maxNames = 64 << 20
 	// namesTimeout ends a stream whose server has gone silent.
 	namesTimeout = 2 * protocol.NamesKeepalive
+	// storeNamesInterval is the shortest time between two writes of all names.
+	storeNamesInterval = 2 * time.Second
 )
+
+// loadNames restores the names of the last run. Without them, the network's DNS servers would deny local names until a
+// server runs, and guests would cache that.
+func (a *agent) loadNames() {
+	var names protocol.Names
+	if err := a.state.readJSON(namesFile, &names); err != nil {
+		a.log.Warn("the stored DNS names are unusable", "error", err)
+		return
+	}
+	a.resolver.Update(names, true)
+	a.resolver.SetStale()
+}
+
+// storeNames writes the names after each change, until ctx ends.
+func (a *agent) storeNames(ctx context.Context) {
+	store := func() {
+		err := a.state.writeJSON(namesFile, a.resolver.Names())
+		a.status.record(taskNames, err)
+		if err != nil {
+			pause.Wake(a.namesChanged)
+		}
+	}
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-a.namesChanged:
+			store()
+			pause.For(ctx, storeNamesInterval)
+		}
+	}
+	if len(a.namesChanged) > 0 {
+		store()
+	}
+}
 
 // followNames keeps the local names current until ctx ends. It reports no failure: the leader answers meanwhile, and
 // the request for the settings fails for the same reasons.
@@ -65,9 +102,14 @@ func (a *agent) readNames(ctx context.Context, address string, creds *credential
 		return resp.Body, nil
 	}}
 	first := true
+	var bridges []string
 	return jsonl.Follow(ctx, stream, func(names protocol.Names) (bool, error) {
 		a.resolver.Update(names, first)
+		if first || len(names.Zones)+len(names.Records) > 0 || !slices.Equal(names.Bridges, bridges) {
+			pause.Wake(a.namesChanged)
+		}
 		first = false
+		bridges = names.Bridges
 		return false, nil
 	})
 }

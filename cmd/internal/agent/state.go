@@ -25,6 +25,8 @@ const (
 	settingsFile = "settings.json"
 	// zonesFile lists the conntrack zones that may have a limit from the agent.
 	zonesFile = "zones.json"
+	// namesFile has all local names as one protocol.Names.
+	namesFile = "names.json"
 )
 
 // credentials are a node's key and certificate, and the CA of the servers.

@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/resolver"
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/localdns"
 	"kvnet/internal/pki"
 	"kvnet/internal/testsample"
 )
@@ -76,4 +78,25 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 	want.Provisional = true
 	expect("testdata/format-1-v0.7.0")
 	testsample.RequireAllFields(t, want)
+}
+
+func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
+	only := func(ip string) []netip.Addr { return []netip.Addr{netip.MustParseAddr(ip)} }
+	app := localdns.ZoneOf("blue/app")
+	want := protocol.Names{Bridges: []string{"br-int"}}
+	want.SetZone(app, &localdns.Zone{
+		Domain: "internal", Namespace: "blue", Prefixes: []netip.Prefix{netip.MustParsePrefix("10.10.0.0/24")},
+		Neighbours: []localdns.ZoneID{localdns.ZoneOf("blue/data")},
+		Servers:    localdns.Servers{Named: only("10.10.0.53"), Guests: only("10.10.0.53"), Gateways: only("10.10.0.1")},
+	})
+	want.SetRecord(app, "loadbalancer/red/shop", &localdns.Record{Label: "shop", Namespace: "red", LoadBalancer: true, Addresses: only("10.10.0.250")})
+	testsample.RequireAllFields(t, want)
+
+	for dir, want := range map[stateDir]protocol.Names{"testdata/format-1-v0.6.0": {}, "testdata/format-1-v0.7.0": want} {
+		a := &agent{state: dir, log: slog.New(slog.NewTextHandler(t.Output(), nil)), resolver: resolver.New(resolver.Config{})}
+		a.loadNames()
+		if got := a.resolver.Names(); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: names %+v, want %+v", dir, got, want)
+		}
+	}
 }

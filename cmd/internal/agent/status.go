@@ -31,6 +31,7 @@ const (
 	taskEgressProbe task = "egress-probe"
 	taskMegaflows   task = "megaflows"
 	taskDNS         task = "dns"
+	taskNames       task = "names"
 	taskCapture     task = "capture"
 	taskReport      task = "report"
 )
@@ -50,6 +51,7 @@ var goals = map[task]string{
 	taskEgressProbe: "test the node egress",
 	taskMegaflows:   "purge outdated megaflows",
 	taskDNS:         "answer local DNS names",
+	taskNames:       "store the local DNS names",
 	taskCapture:     "listen for captures",
 	taskReport:      "inspect the host",
 }

@@ -49,6 +49,9 @@ func (a *routeAuthority) confirm(ctx context.Context) error {
 
 // catchUp waits until the snapshot has all that a quorum has stored.
 func (s *server) catchUp(ctx context.Context) error {
+	if s.node.Store() == nil {
+		return errors.New("its store is not open yet")
+	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout+s.node.Grace())
 	defer cancel()
 	revision, err := s.node.Store().Linearizable(ctx)

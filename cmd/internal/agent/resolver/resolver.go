@@ -69,6 +69,14 @@ func (r *Resolver) Update(n protocol.Names, first bool) {
 	pause.Wake(r.changed)
 }
 
+// Names returns the sum of all updates, of which there must have been one.
+func (r *Resolver) Names() protocol.Names {
+	all := r.names.Load().All()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return protocol.Names{Update: all, Bridges: slices.Sorted(maps.Keys(r.bridges))}
+}
+
 // SetStale says that the stream has ended. The names are still used where no leader answers.
 func (r *Resolver) SetStale() { r.stale.Store(true) }
 

@@ -14,11 +14,18 @@ import (
 // namesDelay combines a burst of changes into one line.
 const namesDelay = 50 * time.Millisecond
 
-// serveNames streams until the agent hangs up, or its certificate no longer counts.
+// errProvisional keeps an empty or partly rebuilt store from erasing the names of VMs that still run.
+var errProvisional = &statusError{http.StatusServiceUnavailable, errors.New("no switch has accepted the server's store yet")}
+
+// serveNames streams until the agent hangs up, its certificate no longer counts, or the server loses its quorum.
 func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 	node, refusal := s.verifyNode(r)
 	if refusal != nil {
 		refusal.write(w)
+		return
+	}
+	if s.shared.Load().Provisional {
+		errProvisional.write(w)
 		return
 	}
 	sub := s.names.Subscribe(node)
@@ -31,6 +38,8 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", jsonl.ContentType)
 	stream := http.NewResponseController(w)
 	verified := time.Now()
+	keepalive := time.NewTicker(protocol.NamesKeepalive)
+	defer keepalive.Stop()
 	for {
 		// The server's timeouts are for whole requests.
 		deadline := time.Now().Add(3 * protocol.NamesKeepalive)
@@ -40,7 +49,10 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 		}
 		select {
 		case <-sub.Changed():
-		case <-time.After(protocol.NamesKeepalive):
+		case <-keepalive.C:
+			if s.checkCurrent(r.Context()) != nil {
+				return
+			}
 		case <-r.Context().Done():
 		}
 		if !pause.For(r.Context(), namesDelay) {
@@ -56,15 +68,14 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// verifyNode returns the node that a request's certificate stands for.
+// verifyNode returns the node that a request's certificate stands for in the current state.
 func (s *Service) verifyNode(r *http.Request) (string, *statusError) {
 	id, refusal := s.verifyClient(r)
 	if refusal != nil {
 		return "", refusal
 	}
-	snap := s.c.DB.Snapshot()
-	if !snap.Complete() {
-		return "", errNotLoaded
+	if refusal := s.checkCurrent(r.Context()); refusal != nil {
+		return "", refusal
 	}
-	return id.Node, checkNodeObject(snap, id)
+	return id.Node, checkNodeObject(s.c.DB.Snapshot(), id)
 }

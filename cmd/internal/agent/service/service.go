@@ -36,6 +36,8 @@ type Config struct {
 	CertLifetime time.Duration
 	// StoreCreated returns when the store was first created.
 	StoreCreated func(context.Context) (time.Time, error)
+	// CatchUp waits until DB has all that a quorum has stored, or says within a few seconds why it cannot.
+	CatchUp func(context.Context) error
 	// Settings holds the ports that flags set. The service adds what comes from DB.
 	Settings protocol.Settings
 	// TunnelPorts are those that flags set.
@@ -156,6 +158,17 @@ func (e *statusError) write(w http.ResponseWriter) { http.Error(w, e.Error(), e.
 func forbidden(err error) *statusError { return &statusError{http.StatusForbidden, err} }
 
 var errNotLoaded = &statusError{http.StatusServiceUnavailable, errors.New("the server has not loaded its state yet")}
+
+// checkCurrent refuses to serve a state that may be outdated. The agent then asks another server, or keeps what it has.
+func (s *Service) checkCurrent(ctx context.Context) *statusError {
+	if s.shared.Load() == nil {
+		return errNotLoaded
+	}
+	if err := s.c.CatchUp(ctx); err != nil {
+		return &statusError{http.StatusServiceUnavailable, fmt.Errorf("the server's state may be outdated: %w", err)}
+	}
+	return nil
+}
 
 // verifyClient returns the identity in a request's certificate, which must not have expired.
 func (s *Service) verifyClient(r *http.Request) (pki.Identity, *statusError) {

@@ -134,6 +134,9 @@ func egressOf(n *model.Network, nodes []netip.Addr) *filter.Egress {
 
 func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 	id, refusal := s.verifyClient(r)
+	if refusal == nil {
+		refusal = s.checkCurrent(r.Context())
+	}
 	if refusal != nil {
 		refusal.write(w)
 		return
@@ -141,10 +144,6 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 	timeout := time.After(protocol.MaxWait)
 	for {
 		shared, snap := s.shared.Load(), s.c.DB.Snapshot()
-		if shared == nil {
-			errNotLoaded.write(w)
-			return
-		}
 		if refusal := checkNodeObject(snap, id); refusal != nil {
 			refusal.write(w)
 			return
