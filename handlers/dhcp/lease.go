@@ -10,6 +10,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -39,12 +40,36 @@ func leaseOf(db state.View, mac model.MAC) (l lease, ok bool) {
 	if n == nil || !n.ServesDHCP() || !n.GatewayIP.Is4() || !n.Prefix().Addr().Is4() {
 		return lease{}, false
 	}
-	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: n.DNSServers4(), defaultRoute: n.DefaultRoute}
+	l = lease{ip: p.IP, prefix: n.Prefix(), server: n.GatewayIP, mtu: n.MTU, dnses: dnsServers(db, n, p), defaultRoute: n.DefaultRoute}
 	l.routes = append(serviceRoutes(db, n, p), n.HostRoutes...)
 	if l.options = n.DHCPOptionsOf(p); l.options.HostName {
 		l.hostName = p.HostName()
 	}
 	return l, true
+}
+
+// dnsServers returns the network's servers, and the gateway address for a guest that may reach none of them.
+func dnsServers(db state.View, n *model.Network, p *model.Port) []netip.Addr {
+	servers := n.DNSServers4()
+	if !decide.GatewayServesNames(db, n) || getsDefaultRoute(db, p) {
+		return servers
+	}
+	// It is the last resort, but many resolvers read only three servers.
+	return slices.Insert(servers, min(len(servers), 2), n.GatewayIP)
+}
+
+// getsDefaultRoute reports whether any interface of a port's VM gets one. Another network's gateway would deny the
+// names behind that route.
+func getsDefaultRoute(db state.View, p *model.Port) bool {
+	if p.VMName == "" {
+		return false
+	}
+	for other := range db.PortsByQualifiedVM(p.QualifiedVMName()) {
+		if n := db.Network(other.NetworkID); n != nil && n.DefaultRoute {
+			return true
+		}
+	}
+	return false
 }
 
 // serviceRoutes are the routes that the guest needs for what kvnet offers in its network.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
@@ -160,6 +161,30 @@ func localNamesWithoutRouter(s *site, l layout) {
 	s.expectName(web, "db.internal", dns.TypeA, db.ip.String())
 }
 
+func localNamesWithoutDefaultRoute(s *site, l layout) {
+	testenv.NeedPrograms(s.t, "getent", "busybox")
+	n := s.addNetwork("red", l, firstSubnet, withNames(), object{"defaultRoute": false})
+	if !l.isTunnel() {
+		s.addRouter("red", s.newMAC(), n)
+	}
+	name := s.newName("web")
+	web := s.addVM("web", n, w1, 11, named(name))
+	db := s.addVM("db", n, w2, 12, named("db"))
+	s.settle()
+	s.expectOutput(web, s.resolvConf(web), db.ip.String(), "getent", "ahostsv4", "db")
+	if _, err := dnstest.Query(s.within(time.Minute), web.NS, upstreamDNS, "db.internal", dns.TypeA); !errors.Is(err, syscall.ENETUNREACH) {
+		s.t.Errorf("the guest has a route to its server: %v", err)
+	}
+	s.expectNameAt(web, n.address(1), "mail.internal", dns.TypeA, dnstest.NXDomain)
+	s.expectNameAt(web, n.address(1), dnstest.OutsideName, dns.TypeA, "REFUSED")
+
+	s.addVM("uplink", s.addNetwork("red", l, secondSubnet, withNames()), w1, 11, named(name))
+	s.settle()
+	if got := s.udhcpcLease(web)["dns"]; got != upstreamDNS.String() {
+		s.t.Errorf("a VM with a default route on another interface gets the servers %s", got)
+	}
+}
+
 func localNamesOverIPv6(s *site, l layout) {
 	server6 := netip.MustParseAddr("2001:db8:53::53")
 	prefix := netip.PrefixFrom(ipv6Of(netip.MustParseAddr(firstSubnet+".0")), 64).Masked()
@@ -211,7 +236,7 @@ func (s *site) expectOutput(vm *host, resolvConf, want string, command ...string
 func (s *site) resolvConf(vm *host) string {
 	s.t.Helper()
 	lease := s.udhcpcLease(vm)
-	return fmt.Sprintf("nameserver %s\nsearch %s\n", lease["dns"], lease["search"])
+	return fmt.Sprintf("nameserver %s\nsearch %s\n", strings.ReplaceAll(lease["dns"], " ", "\nnameserver "), lease["search"])
 }
 
 func realResolvers(s *site, l layout) {

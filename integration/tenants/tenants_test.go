@@ -57,6 +57,7 @@ func TestTenants(t *testing.T) {
 		{"names resolve within a router, and follow changes", localNames, short, []layout{vxlanOnBrInt, vlan, vxlan}},
 		{"names resolve at the site's server and at a guest", namesOfNamedServers, short, []layout{vxlanOnBrInt, vlan}},
 		{"names resolve without a router", localNamesWithoutRouter, short, []layout{vxlanOnBrInt, vxlan}},
+		{"names resolve without a default route", localNamesWithoutDefaultRoute, short, []layout{vxlanOnBrInt, vlan}},
 		{"names resolve over IPv6", localNamesOverIPv6, short, []layout{vxlanOnBrInt, vlan}},
 		{"names resolve with dig, glibc and busybox", realResolvers, short, []layout{vxlanOnBrInt}},
 		{"names resolve with systemd-resolved", systemdResolved, long, []layout{vxlanOnBrInt}},

@@ -93,9 +93,29 @@ func DNS(db state.View, n *model.Network) *model.DNSStatus {
 		return nil
 	}
 	servers := dedup.List(slices.Concat(n.DNSServers4(), n.DNSServers6()))
+	if GatewayServesNames(db, n) {
+		servers = append(servers, n.GatewayIP)
+	}
 	limit := len(servers) + formerDNSServers
 	if old := db.NetworkStatus(n.ID); old != nil && old.DNS != nil {
 		servers = dedup.List(append(servers, old.DNS.Servers...))
 	}
 	return &model.DNSStatus{Servers: servers[:min(len(servers), limit)]}
+}
+
+// GatewayServesNames reports whether kvnet also answers local names at a network's gateway address, because a lease has
+// no route to any of its DNS servers. Adding such a route would divert the queries of a guest with another way out.
+func GatewayServesNames(db state.View, n *model.Network) bool {
+	hasRoute := func(ip netip.Addr) bool {
+		return n.Prefix().Contains(ip) || n.CIDR6.Contains(ip) ||
+			slices.ContainsFunc(n.HostRoutes, func(r model.HostRoute) bool { return r.Destination.Contains(ip) })
+	}
+	if n.DNSDomain == "" || n.DefaultRoute || !n.ServesDHCP() || n.ExternalIPv4 || !n.Prefix().Contains(n.GatewayIP) ||
+		slices.ContainsFunc(slices.Concat(n.DNSServers4(), n.DNSServers6()), hasRoute) {
+		return false
+	}
+	for range db.RoutersByInternal(n.ID) {
+		return true
+	}
+	return n.Type.IsTunnel() // the gateway of a LAN is somebody else's
 }
