@@ -1,23 +1,29 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/internal/dnstest"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
+	"kvnet/northbound/api"
 )
 
 // newNamedSite has a tenant with local names and a router, and an agent on w1.
@@ -96,6 +102,12 @@ func TestDNSOutlivesTheAgentOrTheServers(t *testing.T) {
 	s.waitName(red.vm2, dnstest.OutsideName, dnstest.OutsideAddress)
 	resolves()
 
+	s.waitLog(s.agents[w1].path("agent/names.json"), "vm1-2")
+	s.agents[w1].kill()
+	s.agents[w1].start()
+	s.waitAgentAnswers(red)
+	resolves()
+
 	// A flow that the switch has cached without a lease must not outlast that time.
 	agent := s.agents[w1].cmd.Process
 	s.must(agent.Signal(syscall.SIGSTOP))
@@ -105,6 +117,49 @@ func TestDNSOutlivesTheAgentOrTheServers(t *testing.T) {
 	resolves()
 	s.must(s.Servers[0].Start(s.ctx))
 	s.waitName(red.vm2, "vm1-1.internal", vm1IP.String())
+}
+
+func TestDNSNamesOutliveTheStore(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s, red := newNamedSite(t)
+	s.loseStore()
+	s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
+	s.agents[w1].setToken(s.token(w1))
+	s.waitLog(s.agents[w1].path("agent/settings.json"), `"provisional":true`)
+	s.waitLog(s.agents[w1].path("agent/names.json"), "vm1-2")
+	s.agents[w1].kill()
+	s.agents[w1].start() // it asks for names at once
+	s.waitAgentAnswers(red)
+}
+
+func TestAnAgentTakesNothingFromAServerWithoutQuorum(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 3, agentListen)
+	all := s.Servers
+	s.Servers = all[2:] // the agent knows only the server that is cut off
+	s.startAgents([]string{w1})
+	s.Servers = all
+	s.waitTLSOnly(w1)
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+	s.addNames(red, internet)
+	s.waitAgentAnswers(red)
+
+	blackhole := func(verb string) {
+		for _, other := range all[:2] {
+			s.must(all[2].NS.IP(s.ctx, "route", verb, "blackhole", other.Host))
+		}
+	}
+	blackhole("add")
+	s.agents[w1].waitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 1`)
+	s.Create(s.ctx, "port", testbed.PortBody("latecomer", "net1", red.mac(3), "10.10.0.13", ""))
+	s.waitName(red.vm1, "latecomer.internal", "10.10.0.13") // the agent has yielded to the leader
+
+	blackhole("del")
+	s.agents[w1].waitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 0`)
+	s.waitLog(s.agents[w1].path("agent/names.json"), "latecomer")
 }
 
 func TestDNSOfTheSiteWaitsForNobodyMoreThanThreeSeconds(t *testing.T) {
@@ -155,6 +210,43 @@ func TestDNSFloodCostsANeighbourNoQuery(t *testing.T) {
 	t.Logf("the flood had %d queries", sent)
 	if sent < 10*queries {
 		t.Errorf("%d queries are no flood", sent)
+	}
+	if dropped := s.droppedQueries(c.MAC); dropped == 0 || dropped > uint64(sent) || s.droppedQueries(red.mac(1)) > 0 {
+		t.Errorf("%d drops are counted for the flood, and %d for its neighbour", dropped, s.droppedQueries(red.mac(1)))
+	}
+}
+
+func (s *site) droppedQueries(mac string) uint64 {
+	s.t.Helper()
+	var traffic api.Traffic
+	s.must(s.Read(s.ctx, "/kvnet/v1/traffic/port/"+mac, &traffic))
+	i := slices.IndexFunc(traffic.Drops, func(d api.Drops) bool { return d.Reason == "dnsLimit" })
+	if i < 0 {
+		s.t.Fatalf("port %s has the drops %v", mac, traffic.Drops)
+	}
+	return traffic.Drops[i].Packets
+}
+
+func TestDNSAnswersAThousandOutsideQueriesASecond(t *testing.T) {
+	testenv.Alone(t)
+	harness.Long(t)
+	s, red := newNamedSite(t)
+	for holder, vm := range map[string]*lab.Host{"agent": red.vm1, "leader": red.vm2} {
+		s.waitName(vm, "vm1-2.internal", vm2IP.String())
+		s.waitName(vm, dnstest.OutsideName, dnstest.OutsideAddress)
+		// Like a resolver, the VM bounds its open queries. So a stall of the lab's switches overflows no socket.
+		const queries, open = 3000, 50
+		pace := rate.NewLimiter(1000, open)
+		g, ctx := errgroup.WithContext(s.within(timeout))
+		g.SetLimit(open)
+		started := time.Now()
+		for i := 0; i < queries && pace.Wait(ctx) == nil; i++ {
+			g.Go(func() error {
+				return dnstest.Expect(s.within(ovs.Patience(5*time.Second)), vm.NS, internet, dnstest.OutsideName, dns.TypeA, dnstest.OutsideAddress)
+			})
+		}
+		s.must(cmp.Or(context.Cause(ctx), g.Wait()))
+		t.Logf("%d queries through the %s took %v", queries, holder, time.Since(started))
 	}
 }
 

@@ -42,6 +42,18 @@ type Zone struct {
 	Prefixes []netip.Prefix `json:"prefixes,omitempty"`
 	// Neighbours are the other zones that its VMs see.
 	Neighbours []ZoneID `json:"neighbours,omitempty"`
+	// Servers is unknown to servers and agents up to v0.6.0, so with one of those all unknown local names are denied.
+	Servers Servers `json:"servers,omitzero"`
+}
+
+// Servers are the DNS servers of a network that are treated unlike the built-in ones.
+type Servers struct {
+	// Named were chosen by a user and can be reached. They get the queries for local names without a record.
+	Named []netip.Addr `json:"named,omitempty"`
+	// Guests are VMs behind the same router. They get all reverse queries.
+	Guests []netip.Addr `json:"guests,omitempty"`
+	// Gateways are kvnet's own addresses. No server is there, so queries are refused instead of forwarded.
+	Gateways []netip.Addr `json:"gateways,omitempty"`
 }
 
 // Record is a port or a load balancer. It is immutable, and its names are in lower case.
@@ -60,7 +72,7 @@ func (z *Zone) Name(r *Record) string {
 	return r.Label + "." + r.Namespace + "." + z.Domain
 }
 
-// Update changes a Directory. It travels from servers to agents, so fields may be added, and none may change.
+// Update changes a Directory. It travels from servers to agents, which store it, so fields may be added, and none may change.
 type Update struct {
 	// Zones are added without records, replacing any with their id. Nil removes one.
 	Zones map[ZoneID]*Zone `json:"zones,omitempty"`
@@ -151,6 +163,20 @@ func (d *Directory) Record(id ZoneID, key string) *Record {
 func (d *Directory) Copy(to *Update, id ZoneID) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
+	d.copyZone(to, id)
+}
+
+// All returns the update that fills an empty Directory with the same names.
+func (d *Directory) All() (u Update) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for id := range d.zones {
+		d.copyZone(&u, id)
+	}
+	return u
+}
+
+func (d *Directory) copyZone(to *Update, id ZoneID) {
 	z := d.zones[id]
 	if z == nil {
 		to.SetZone(id, nil)
