@@ -80,7 +80,8 @@ func (s *site) addLauncher(pod *lab.Host, n *network, worker string, last int, g
 	l.pod, l.client = s.newHost(pod, mac.String(), launcherIP.String()), s.newHost(client, mac.String(), clientIP.String())
 	s.output(l.pod, "sysctl", "-w", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0")
 
-	call := lab.CNICall{Binary: s.Binary, Container: pod.NS, IfName: "pod1", Args: "MAC=" + mac.String(), Config: object{"mtu": 1400, "clusterIngress": true}}
+	config := object{"mtu": n.body["mtu"], "clusterIngress": n.body["clusterIngress"]}
+	call := lab.CNICall{Binary: s.Binary, Container: pod.NS, IfName: "pod1", Args: "MAC=" + mac.String(), Config: config}
 	_, err := s.Node(worker).CNI(s.ctx, "ADD", call)
 	s.must(err)
 	s.t.Cleanup(func() {

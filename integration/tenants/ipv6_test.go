@@ -42,6 +42,7 @@ func TestIPv6(t *testing.T) {
 		{"security groups", securityGroups6, short, all},
 		{"routing", routing6, short, all},
 		{"external routing", externalRouting6, short, common},
+		{"guests that ignore the MTU", func(s *site, l layoutPair) { ignoredMTU(s, l.second) }, short, []layoutPair{mixed, vlans}},
 		{"static routes", staticRoutes6, long, common},
 		{"load balancer", balancer6, short, common},
 		{"virtual address", virtualAddress6, long, common},

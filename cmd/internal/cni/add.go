@@ -61,7 +61,7 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 	if err != nil {
 		return err
 	}
-	ingress, err := s.prepareLauncher(r, userspace)
+	ingress, err := s.prepareLauncher(r, container, userspace)
 	if err != nil {
 		return err
 	}

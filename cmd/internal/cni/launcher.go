@@ -94,9 +94,13 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 }
 
 // prepareLauncher does what a VM's pod needs besides its interface, and reports whether it has added the cluster ingress.
-func (s *sandbox) prepareLauncher(r *request, userspace bool) (ingress bool, err error) {
+func (s *sandbox) prepareLauncher(r *request, link netlink.Link, userspace bool) (ingress bool, err error) {
 	if r.pod != (pod{}) && !r.pod.isLauncher() || r.ifName == podLink {
 		return false, nil
+	}
+	// Most guests work without this, so they must start on a node that lacks nftables for bridges.
+	if err := s.do(func() error { return filter.ClampBridgedMSS(r.ifName, link.Attrs().Index, r.mtu) }); err != nil {
+		fmt.Fprintf(os.Stderr, "kvnet: TCP may hang if the guest ignores the MTU: %v\n", err)
 	}
 	if !r.clusterIngress {
 		// A node without nftables must go on starting VMs.

@@ -1,9 +1,12 @@
 package cni
 
 import (
+	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
@@ -71,4 +74,23 @@ func TestTheFirstInterfaceWithClusterIngressHasIt(t *testing.T) {
 	plain.IfName = "net1"
 	plain.Config["clusterIngress"] = true
 	w.expectPorts("a pod that is no launcher", w.add(plain))
+}
+
+// The kernel refuses to replace a table that another process owns. That stands in for a missing module.
+func TestAVMStartsIfTheKernelRefusesAnOptionalTable(t *testing.T) {
+	w := newWorker(t)
+	c, _ := w.newLauncher("vm")
+	c.Config["clusterIngress"] = true
+	owner := c.Container.Command(w.ctx, "nft", "--interactive")
+	commands, err := owner.StdinPipe()
+	w.must(err)
+	w.must(owner.Start())
+	defer func() { w.must(errors.Join(commands.Close(), owner.Wait())) }()
+	for _, table := range []string{"bridge kvnet-pod1", "netdev kvnet-ingress"} {
+		_, err := fmt.Fprintf(commands, "add table %s { flags owner; }\n", table)
+		w.must(err)
+		harness.Eventually(t, time.Minute, "nft adds "+table, func() error { return c.Container.Command(w.ctx, "nft", "list table "+table).Run() })
+	}
+	w.add(c)
+	w.run("CHECK", c)
 }

@@ -94,18 +94,11 @@ func masqueradeToPorts() ([]byte, error) {
 
 // addMSSClamp lowers the MSS to what the host's routes carry, because many servers get no ICMP errors.
 func (w *writer) addMSSClamp(forward *nftables.Chain, directions ...[]expr.Any) {
-	const (
-		syn       = 0x02
-		optionMSS = 2
-	)
 	for _, direction := range directions {
-		w.add(forward, direction, protocol(unix.IPPROTO_TCP), []expr.Any{
-			transportHeader(tcpFlags, 1),
-			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
-			differs(0),
+		w.add(forward, direction, isSYN, []expr.Any{
 			&expr.Rt{Register: 1, Key: expr.RtTCPMSS},
 			&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 2, Size: 2},
-			&expr.Exthdr{SourceRegister: 1, Op: expr.ExthdrOpTcpopt, Type: optionMSS, Offset: 2, Len: 2},
+			lowerMSS,
 		})
 	}
 }

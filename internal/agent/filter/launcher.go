@@ -4,7 +4,6 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
@@ -91,12 +90,11 @@ func AllowFragmentation(link string) error {
 		Table: w.table, Name: "ingress", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: link,
 	})
-	w.add(ingress, clearDontFragment)
+	w.add(ingress, etherType(unix.ETH_P_IP), clearDontFragment)
 	return writeError(w.table, w.Flush())
 }
 
 var clearDontFragment = []expr.Any{
-	&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1}, equals(binaryutil.BigEndian.PutUint16(unix.ETH_P_IP)...),
 	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2},
 	&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xbf, 0xff}, Xor: []byte{0, 0}},
 	&expr.Payload{
