@@ -219,6 +219,8 @@ func clusterIngressInUserNamespace(s *site, l layout) {
 	s.must(err)
 	defer open.Close()
 	s.must(open.Echo(strings.Repeat("x", 30000), timeout))
+	s.ip(a.pod, "link", "set", "lo", "up")
+	s.expectPortForward(a)
 	s.expectNoWayOut(a)
 }
 
@@ -259,7 +261,7 @@ func (s *site) expectNoWayOut(l launcher) {
 	defer socket.Close()
 	for _, mac := range []net.HardwareAddr{l.bridgeMAC, model.ResponderMAC[:]} {
 		for _, source := range []netip.Addr{l.guest.ip, masqueradeIP, model.ClusterIngressTarget, clientIP.Next().Next()} {
-			for _, destination := range []netip.Addr{clientIP, launcherIP, model.ClusterIngressSource} {
+			for _, destination := range []netip.Addr{clientIP, launcherIP, model.ClusterIngressSource, localhost} {
 				from, to := endpoint{l.guest.mac, source}, endpoint{mac, destination}
 				s.expectDrop(fmt.Sprintf("from %s to %s at %s", source, destination, mac), func(payload []byte) error {
 					return l.guest.sendUDP(from, to, udpPort, udpPort, payload)

@@ -62,6 +62,8 @@ func TestTenants(t *testing.T) {
 		{"names resolve after malformed queries", malformedQueries, long, []layout{vxlanOnBrInt}},
 		{"only rules with cluster let a pod reach its VM", clusterIngress, short, []layout{vxlanOnBrInt, vlan}},
 		{"TCP works for guests that ignore the MTU", ignoredMTU, short, []layout{vxlanOnBrInt, vlan}},
+		{"a pod keeps the ports of a sidecar", sidecarPorts, short, []layout{vxlanOnBrInt}},
+		{"a pod forwards its unused loopback ports to its VM", portForward, short, []layout{vxlanOnBrInt, vlan}},
 		{"a pod in a user namespace reaches its VM", clusterIngressInUserNamespace, short, []layout{vxlanOnBrInt}},
 
 		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},

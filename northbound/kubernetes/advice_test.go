@@ -109,3 +109,43 @@ func TestTeamsHearOfValuesThatCannotWork(t *testing.T) {
 		}
 	}
 }
+
+func TestAVMHearsOfACardMeshOrBindingThatDoesNotFitItsNetwork(t *testing.T) {
+	const (
+		ingress  = "clusterIngress: true"
+		injected = "istio-injection: enabled"
+		ambient  = "istio.io/dataplane-mode: ambient"
+		instance = `{kind: VirtualMachineInstance, metadata: {name: vm, %s}, spec: {
+  domain: {devices: {interfaces: [{name: a, %s}, %s]}}, networks: [{name: a, multus: {networkName: app}}, %s]}}`
+	)
+	l := newTeamLab(t)
+	for _, c := range []struct{ network, namespace, meta, card, binding, want string }{
+		{network: "mtu: 1400", card: "model: rtl8139", want: "the MTU of 1400"},
+		{network: "mtu: 1400", card: "model: virtio"},
+		{network: "mtu: 1500", card: "model: e1000e"},
+		{network: ingress},
+		{namespace: injected},
+		{network: ingress, namespace: injected, want: "Istio's sidecar"},
+		{network: ingress, namespace: "istio.io/rev: stable", want: "Istio's sidecar"},
+		{network: ingress, namespace: injected, meta: "annotations: {sidecar.istio.io/inject: 'false'}"},
+		{network: ingress, namespace: injected, binding: "masquerade: {}"},
+		{network: ingress, namespace: ambient, want: "ambient mode"},
+		{network: ingress, namespace: ambient, meta: "labels: {istio.io/dataplane-mode: none}"},
+		{network: ingress, meta: "annotations: {linkerd.io/inject: enabled}", want: "Linkerd"},
+		{network: ingress, binding: "binding: {name: passt}", want: "the binding passt"},
+		{network: ingress, binding: "passtBinding: {}", want: "the binding passt"},
+		{binding: "passtBinding: {}"},
+	} {
+		var podInterface, podNetwork string
+		if c.binding != "" {
+			podInterface = "{name: pod, " + c.binding + "}"
+			podNetwork = "{name: pod, pod: {}}"
+		}
+		l.apply("", "{apiVersion: v1, kind: Namespace, metadata: {name: blue, labels: {"+c.namespace+"}}}")
+		l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, "+c.network+"}"), fmt.Sprintf(instance, c.meta, c.card, podInterface, podNetwork))
+		events := vmAdvice(l.latest(), l.latest().VM("blue/vm"))
+		if (len(events) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(events), c.want) {
+			t.Errorf("%+v: %v", c, events)
+		}
+	}
+}

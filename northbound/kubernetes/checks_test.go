@@ -37,7 +37,7 @@ func (l *teamLab) lastingEvents() (events []kubeevent.Event) {
 					events = append(events, eventAbout(o, r.reason, r.text))
 				}
 			}
-			events = append(events, routeAdvice(l.latest(), o)...)
+			events = append(events, vmAdvice(l.latest(), o)...)
 		}
 	}
 	for _, err := range l.errs {

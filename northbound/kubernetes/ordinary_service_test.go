@@ -82,6 +82,10 @@ func TestAnOrdinaryServiceSaysWhyItDoesNotReachItsVMs(t *testing.T) {
 	l.storeDecision(new(bound))
 	l.wantUnreachable("in a new pod", "")
 
+	l.apply("blue", instanceYAML("web-1", "app", macOf(1), true, "labels: {app: web, istio.io/dataplane-mode: ambient}"))
+	l.wantUnreachable("in a mesh", "Istio's ambient mode intercepts")
+	l.apply("blue", ordinaryYAML("ports: [{port: 80, targetPort: 15021}]"))
+	l.wantUnreachable("with a port of the sidecar", "choose another targetPort")
 	l.apply("blue", ordinaryYAML("ports: [{port: 8080, protocol: SCTP}]"))
 	l.wantUnreachable("with SCTP", "only TCP and UDP")
 	l.apply("blue", ordinaryYAML("ports: [{port: 8080}], ipFamilies: [IPv6]"))

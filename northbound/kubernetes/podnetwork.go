@@ -34,23 +34,6 @@ func warnPlainPod(db state.View, events *kubeevent.Writer, i *model.Interface) {
 		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network"})
 }
 
-// routeAdvice returns the events for a VM, which may be nil, that may send by the wrong interface. Each is written once,
-// because kvnet cannot see whether the guest's routes are right.
-func routeAdvice(in source.Input, o *source.Object) (events []kubeevent.Event) {
-	if o == nil || o.VM == nil {
-		return nil
-	}
-	ports := in.PortsOf(o)
-	if len(o.VM.PodInterfaces) > 0 && !o.Ignores(diagnosis.AsymmetricRouting) &&
-		slices.ContainsFunc(ports, func(p *model.Port) bool { return remoteClients.Of(in.DB.View, p.MAC) }) {
-		events = append(events, eventAbout(o, diagnosis.AsymmetricRouting.Name, podNetworkAdvice))
-	}
-	if text := defaultRouteAdvice(in.DB.View, ports); text != "" && !o.Ignores(diagnosis.SeveralDefaultRoutes) {
-		events = append(events, eventAbout(o, diagnosis.SeveralDefaultRoutes.Name, text))
-	}
-	return events
-}
-
 // adviser gives each VM an event of one reason only once.
 type adviser struct {
 	events *kubeevent.Writer
@@ -100,7 +83,7 @@ func defaultRouteAdvice(db state.View, ports []*model.Port) string {
 	slices.Sort(names)
 	return "the interfaces " + strings.Join(names, " and ") + " each get a default route, and the guest may use one that leads nowhere. " +
 		"Set defaultRoute: false in all of their networks but one. If the guest chooses its routes itself, " +
-		"give the VM's template the annotation " + warning.IgnoreAnnotation + ": " + diagnosis.SeveralDefaultRoutes.Name
+		howToIgnore(diagnosis.SeveralDefaultRoutes)
 }
 
 // remoteClients is a fact, so that a Service's new member queues none of the others.

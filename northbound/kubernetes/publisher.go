@@ -42,7 +42,7 @@ func (p *publisher) reconcilePorts(ctx context.Context, x subject) error {
 		if !in.Known(source.Machines, source.Instances, source.TeamKinds[team.KindService]) {
 			return true
 		}
-		advice = routeAdvice(in, in.VM(x.key))
+		advice = vmAdvice(in, in.VM(x.key))
 		writes, exists = portViews(in, x.key)
 		return exists
 	})

@@ -38,6 +38,9 @@ func unreachableVMs(in source.Input, service *source.Object) string {
 		if why := service.Service.Unreachable(db, ports, !o.IsStopped()); why != "" {
 			return why
 		}
+		if why := ingressConflict(in, o, ports); why != "" && service.Service.HasTCP() && !o.Ignores(diagnosis.ClusterIngressConflict) {
+			return "the Service does not reach VM " + o.Name + ": " + why
+		}
 	}
 	return ""
 }

@@ -11,6 +11,7 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/istio"
 	"kvnet/model"
 )
 
@@ -59,7 +60,7 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 		return false, err
 	}
 	err := s.do(func() error {
-		rules := filter.Ingress{From: podLink, To: ingressLink, Target: model.ClusterIngressTarget, PodBridge: guestBridge(podLink)}
+		rules := filter.Ingress{From: podLink, To: ingressLink, Target: model.ClusterIngressTarget, PodBridge: guestBridge(podLink), PodPorts: istio.SidecarPorts}
 		if err := filter.ApplyIngress(rules); err != nil {
 			return err
 		}
@@ -67,6 +68,9 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 		// TCP and small datagrams work without this, so the VM must start anyway.
 		if err := filter.AllowFragmentation(ingressLink); err != nil {
 			fmt.Fprintf(os.Stderr, "kvnet: UDP responses above the pod network's MTU may be lost: %v\n", err)
+		}
+		if err := errors.Join(enableIPv4Setting(ingressLink, "route_localnet"), filter.ForwardLoopback(rules)); err != nil {
+			fmt.Fprintf(os.Stderr, "kvnet: kubectl port-forward does not reach the VM: %v\n", err)
 		}
 		return errors.Join(disableIPv6(ingressLink), enableIPv4Setting(podLink, "forwarding"), enableIPv4Setting(ingressLink, "forwarding"))
 	})

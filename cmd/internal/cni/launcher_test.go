@@ -86,7 +86,7 @@ func TestAVMStartsIfTheKernelRefusesAnOptionalTable(t *testing.T) {
 	w.must(err)
 	w.must(owner.Start())
 	defer func() { w.must(errors.Join(commands.Close(), owner.Wait())) }()
-	for _, table := range []string{"bridge kvnet-pod1", "netdev kvnet-ingress"} {
+	for _, table := range []string{"bridge kvnet-pod1", "netdev kvnet-ingress", "inet kvnet-loopback"} {
 		_, err := fmt.Fprintf(commands, "add table %s { flags owner; }\n", table)
 		w.must(err)
 		harness.Eventually(t, time.Minute, "nft adds "+table, func() error { return c.Container.Command(w.ctx, "nft", "list table "+table).Run() })

@@ -30,6 +30,8 @@ type Ingress struct {
 	Target   netip.Addr
 	// PodBridge is KubeVirt's bridge for From, whose connections need tracking.
 	PodBridge string
+	// PodPorts are the TCP ports that are not forwarded.
+	PodPorts []uint16
 }
 
 const (
@@ -50,18 +52,21 @@ func ApplyIngress(i Ingress) error {
 	fromGuest := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(guestBridges)...)}
 	w.add(raw, fromGuest, notFrom(i.PodBridge), []expr.Any{&expr.Notrack{}})
 	w.add(raw, notFrom(i.To), ipv4.is(ipv4.source, i.Target), drop)
+	// With route_localnet, which a pod can also inherit from its host, the kernel would accept these.
+	for _, link := range []string{i.From, i.To} {
+		w.add(raw, from(link), ipv4.prefix(ipv4.destination, expr.CmpOpEq, loopbackPrefix), drop)
+	}
 
 	dnat := w.natHook("prerouting", nftables.ChainHookPrerouting, afterKubeVirt)
+	w.keepPodPorts(dnat, i)
 	for _, number := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
-		w.add(dnat, from(i.From), protocol(number), []expr.Any{
-			&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol),
-			&expr.Immediate{Register: 1, Data: i.Target.AsSlice()},
-			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
-		})
+		w.add(dnat, from(i.From), protocol(number), translateTo(i.Target))
 	}
 	w.add(w.natHook("postrouting", nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource), to(i.To), []expr.Any{&expr.Masq{}})
 
-	w.add(w.hook("input", nftables.ChainHookInput, afterDNAT), from(i.To), drop)
+	input := w.hook("input", nftables.ChainHookInput, afterDNAT)
+	w.add(input, from(i.To), protocol(unix.IPPROTO_TCP), isReply, openedTo(localhost), accept) // see ForwardLoopback
+	w.add(input, from(i.To), drop)
 	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
 	w.addMSSClamp(forward, from(i.To), to(i.To))
 	w.add(forward, from(i.To), to(i.From), isReply, accept)
@@ -69,6 +74,21 @@ func ApplyIngress(i Ingress) error {
 	w.add(forward, to(i.To), notFrom(i.From), drop)
 	w.add(forward, notTo(i.To), ipv4.is(ipv4.destination, i.Target), drop) // after the interface was unplugged
 	return writeError(w.table, w.Flush())
+}
+
+func (w *writer) keepPodPorts(dnat *nftables.Chain, i Ingress) {
+	for _, number := range i.PodPorts {
+		w.add(dnat, port{unix.IPPROTO_TCP, number}.destination(), accept)
+	}
+}
+
+// translateTo is DNAT for IPv4.
+func translateTo(target netip.Addr) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol),
+		&expr.Immediate{Register: 1, Data: target.AsSlice()},
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
+	}
 }
 
 func (w *writer) natHook(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {

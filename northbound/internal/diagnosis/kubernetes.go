@@ -81,6 +81,14 @@ var (
 		Name: "GuestAddressDropped", Severity: lint.Advisory, Field: "ipAddress",
 		Summary: "The guest has an address whose packets port security drops.",
 	}
+	CardIgnoresMTU = &lint.Check{
+		Name: "CardIgnoresMTU", Severity: lint.Advisory, Field: "model",
+		Summary: "An interface is not virtio, so its card cannot tell the guest of an MTU below 1500.",
+	}
+	ClusterIngressConflict = &lint.Check{
+		Name: "ClusterIngressConflict", Severity: lint.Advisory, Field: "networks",
+		Summary: "A service mesh or a binding competes with `clusterIngress` for the connections to a VM's pod.",
+	}
 	AsymmetricRouting = &lint.Check{
 		Name: "AsymmetricRouting", Severity: lint.Advisory, Field: "networks",
 		Summary: "A VM may send the responses of a floating IP or a Service through the pod network.",
@@ -94,5 +102,5 @@ var (
 var kubernetesChecks = lint.Table{
 	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
-	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes,
+	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
 }

@@ -50,6 +50,10 @@ type VM struct {
 	Grace MigrationGrace
 	// PodInterfaces names the VM's interface in the pod network, if it has one.
 	PodInterfaces []string
+	// SocketBinding names a binding of the VM that listens on the pod's ports, if it has one.
+	SocketBinding string
+	// Linkerd says that the VM asks for that mesh's proxy.
+	Linkerd bool
 	// Receiver says that the VM waits for a guest to migrate into it.
 	Receiver bool
 	Handover Handover
@@ -128,6 +132,8 @@ func (v *VM) Likeliest(ids []string, n int) []string {
 // Interface is an interface of a VM in a network of Multus'.
 type Interface struct {
 	Name string
+	// Model is that of the card; empty: virtio. Only an instance shows the one that a preference has chosen.
+	Model string
 	// MAC is empty as long as nobody has chosen one.
 	MAC model.MAC
 	// MACRequested says that mac is from the spec.
@@ -166,6 +172,8 @@ type vmSpec struct {
 				Name       string `json:"name"`
 				MACAddress string `json:"macAddress"`
 				State      string `json:"state"`
+				Model      string `json:"model"`
+				vmBinding
 			} `json:"interfaces"`
 		} `json:"devices"`
 	} `json:"domain"`
@@ -264,6 +272,7 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*VM, error) {
 		out.readReadiness(&o.Status, spec.ReadinessProbe, m.DeletionTimestamp != nil)
 	}
 	out.readInterfaces(&spec, m.Namespace, &o.Status)
+	out.Linkerd = annotations[LinkerdAnnotation] == "enabled"
 	out.readAddresses(annotations[AddressesAnnotation])
 	if o.Spec.Template != nil { // an instance keeps the annotation of an unplugged interface
 		out.warnOfUnusedEntries()
@@ -332,12 +341,13 @@ func (v *VM) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 		}
 	}
 	for _, i := range s.Domain.Devices.Interfaces {
+		v.SocketBinding = cmp.Or(v.SocketBinding, i.bySockets())
 		at, network := networkOfInterface(definitions, namespace, i.Name)
 		shown, present := seen[i.Name]
 		if network == "" || i.State == "absent" && !present {
 			continue
 		}
-		x := Interface{Name: i.Name, Namespace: at, Network: network, MultusDefault: defaults[i.Name]}
+		x := Interface{Name: i.Name, Model: i.Model, Namespace: at, Network: network, MultusDefault: defaults[i.Name]}
 		x.MACRequested = i.MACAddress != ""
 		x.Reported = shown.addresses()
 		awaitsHotplug := !present && len(seen) > 0

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"kvnet/internal/istio"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -33,6 +34,16 @@ func (t Translator) claims(o *Object, spec *ServiceSpec) bool {
 // SelectsPodOf reports whether Kubernetes makes a VM's pod an endpoint of the Service, and forwards a port there.
 func (s *ServiceSpec) SelectsPodOf(vm Labels) bool {
 	return len(s.Selector) > 0 && len(s.Ports) > 0 && s.Type != "ExternalName" && labels.ValidatedSetSelector(s.Selector).Matches(labels.Set(vm.Pod))
+}
+
+// HasTCP reports whether one of the Service's ports is TCP.
+func (s *ServiceSpec) HasTCP() bool {
+	for _, port := range s.Ports {
+		if cmp.Or(port.Protocol, model.ProtocolTCP) == model.ProtocolTCP {
+			return true
+		}
+	}
+	return false
 }
 
 // Unreachable says why the Service does not reach a VM that has no interface in the pod network, or returns "". ports are
@@ -84,6 +95,8 @@ func (s *ServiceSpec) whyNotForwarded(db state.View, ports []*model.Port, runnin
 		case !model.HasPorts(protocol):
 			return fmt.Sprintf("clusterIngress forwards only TCP and UDP, and port %d is %s", port.Port, protocol)
 		case port.TargetPort.Type == intstr.String: // KubeVirt resolves it
+		case protocol == model.ProtocolTCP && istio.IsSidecarPort(uint16(target)):
+			return fmt.Sprintf("clusterIngress leaves TCP port %d to Istio's sidecar, so choose another targetPort", target)
 		case !slices.ContainsFunc(p.SecurityGroups, admits):
 			return fmt.Sprintf("none of its SecurityGroups has the ingress rule {protocol: %s, port: %d, cluster: true}", protocol, target)
 		}

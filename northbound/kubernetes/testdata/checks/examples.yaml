@@ -277,6 +277,14 @@ examples:
 - check: GuestAddressDropped
   says: 'the guest has the address 10.9.0.9'
   objects: [*app, {<<: *instance, status: {interfaces: [{name: net, ipAddresses: [10.9.0.9]}]}}]
+- check: CardIgnoresMTU
+  says: 'has the model e1000e, which cannot learn the MTU'
+  objects: [*app, {<<: *vm, spec: {runStrategy: Halted, template: {spec: {<<: *inApp, domain: {devices: {interfaces: [{name: net, model: e1000e}]}}}}}}]
+- check: ClusterIngressConflict
+  says: 'sidecar intercepts TCP connections'
+  objects:
+  - {<<: *app, spec: {cidr: 10.10.0.0/24, clusterIngress: true}}
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {labels: {sidecar.istio.io/inject: 'true'}}}}}
 - check: AsymmetricRouting
   says: 'the VM is on the pod network too'
   objects:
