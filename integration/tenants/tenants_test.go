@@ -64,6 +64,7 @@ func TestTenants(t *testing.T) {
 		{"TCP works for guests that ignore the MTU", ignoredMTU, short, []layout{vxlanOnBrInt, vlan}},
 		{"a pod keeps the ports of a sidecar", sidecarPorts, short, []layout{vxlanOnBrInt}},
 		{"a pod forwards its unused loopback ports to its VM", portForward, short, []layout{vxlanOnBrInt, vlan}},
+		{"a pod forwards the fragments of a response", fragmentedResponses, short, []layout{vxlanOnBrInt, vlan}},
 		{"a pod in a user namespace reaches its VM", clusterIngressInUserNamespace, short, []layout{vxlanOnBrInt}},
 
 		{"a tunnel network needs no bridge", networkWithoutBridge, long, []layout{vxlanOnBrInt, geneveBrInt}},

@@ -66,7 +66,7 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 		}
 		// The switch does not translate the packet inside an ICMP error, so the guest cannot learn of a smaller MTU.
 		// TCP and small datagrams work without this, so the VM must start anyway.
-		if err := filter.AllowFragmentation(ingressLink); err != nil {
+		if err := filter.AllowFragmentation(rules); err != nil {
 			fmt.Fprintf(os.Stderr, "kvnet: UDP responses above the pod network's MTU may be lost: %v\n", err)
 		}
 		if err := errors.Join(enableIPv4Setting(ingressLink, "route_localnet"), filter.ForwardLoopback(rules)); err != nil {

@@ -108,5 +108,15 @@ func responses(a handlers.Attachment, mac model.MAC, ip netip.Addr, zone uint16)
 				flow.Output{Port: flow.NamedPort(a.ClusterIngress)},
 			},
 		},
+		// The userspace datapath corrupts a later fragment when a rule changes its address, so the pod does that.
+		// The kernel has reassembled the datagram by now.
+		{
+			Table: flow.TableForward, Priority: flow.PriorityException + 1,
+			Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{EthType: flow.EthTypeIPv4, Fragment: flow.FragmentLater}),
+			Actions: []flow.Action{
+				flow.SetMAC{Field: flow.FieldEthDst, MAC: model.ResponderMAC},
+				flow.Output{Port: flow.NamedPort(a.ClusterIngress)},
+			},
+		},
 	}
 }

@@ -101,16 +101,24 @@ const (
 	checksumField = 10
 )
 
-// AllowFragmentation clears the flag "don't fragment" of the IPv4 packets that arrive on an interface, which must exist.
+// AllowFragmentation clears the flag "don't fragment" of the IPv4 packets that arrive on i.To, which must exist.
+// It also gives later fragments the source i.Target, which a userspace switch cannot do without corrupting them.
 // It has a transaction of its own, because Linux 7.2 refuses it in a user namespace.
-func AllowFragmentation(link string) error {
+func AllowFragmentation(i Ingress) error {
 	w := replace(&nftables.Table{Family: nftables.TableFamilyNetdev, Name: "kvnet-ingress"})
 	// In any other hook, Linux 7.2 accepts the rule and skips the write.
 	ingress := w.AddChain(&nftables.Chain{
 		Table: w.table, Name: "ingress", Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: link,
+		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: i.To,
 	})
 	w.add(ingress, etherType(unix.ETH_P_IP), clearDontFragment)
+	w.add(ingress, etherType(unix.ETH_P_IP), isLaterFragment, []expr.Any{
+		&expr.Immediate{Register: 1, Data: i.Target.AsSlice()},
+		&expr.Payload{
+			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: ipv4.source, Len: 4,
+			CsumType: expr.CsumTypeInet, CsumOffset: checksumField,
+		},
+	})
 	return writeError(w.table, w.Flush())
 }
 
@@ -121,4 +129,10 @@ var clearDontFragment = []expr.Any{
 		OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2,
 		CsumType: expr.CsumTypeInet, CsumOffset: checksumField,
 	},
+}
+
+var isLaterFragment = []expr.Any{
+	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2},
+	&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x1f, 0xff}, Xor: []byte{0, 0}},
+	differs(0, 0),
 }
