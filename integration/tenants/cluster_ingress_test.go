@@ -80,7 +80,8 @@ func (s *site) addLauncher(pod *lab.Host, n *network, worker string, last int, g
 	l.pod, l.client = s.newHost(pod, mac.String(), launcherIP.String()), s.newHost(client, mac.String(), clientIP.String())
 	s.output(l.pod, "sysctl", "-w", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0")
 
-	call := lab.CNICall{Binary: s.Binary, Container: pod.NS, IfName: "pod1", Args: "MAC=" + mac.String(), Config: object{"mtu": 1400, "clusterIngress": true}}
+	config := object{"mtu": n.body["mtu"], "clusterIngress": n.body["clusterIngress"]}
+	call := lab.CNICall{Binary: s.Binary, Container: pod.NS, IfName: "pod1", Args: "MAC=" + mac.String(), Config: config}
 	_, err := s.Node(worker).CNI(s.ctx, "ADD", call)
 	s.must(err)
 	s.t.Cleanup(func() {
@@ -218,6 +219,8 @@ func clusterIngressInUserNamespace(s *site, l layout) {
 	s.must(err)
 	defer open.Close()
 	s.must(open.Echo(strings.Repeat("x", 30000), timeout))
+	s.ip(a.pod, "link", "set", "lo", "up")
+	s.expectPortForward(a)
 	s.expectNoWayOut(a)
 }
 
@@ -258,7 +261,7 @@ func (s *site) expectNoWayOut(l launcher) {
 	defer socket.Close()
 	for _, mac := range []net.HardwareAddr{l.bridgeMAC, model.ResponderMAC[:]} {
 		for _, source := range []netip.Addr{l.guest.ip, masqueradeIP, model.ClusterIngressTarget, clientIP.Next().Next()} {
-			for _, destination := range []netip.Addr{clientIP, launcherIP, model.ClusterIngressSource} {
+			for _, destination := range []netip.Addr{clientIP, launcherIP, model.ClusterIngressSource, localhost} {
 				from, to := endpoint{l.guest.mac, source}, endpoint{mac, destination}
 				s.expectDrop(fmt.Sprintf("from %s to %s at %s", source, destination, mac), func(payload []byte) error {
 					return l.guest.sendUDP(from, to, udpPort, udpPort, payload)

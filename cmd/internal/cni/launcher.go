@@ -11,6 +11,7 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/istio"
 	"kvnet/model"
 )
 
@@ -59,14 +60,17 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 		return false, err
 	}
 	err := s.do(func() error {
-		rules := filter.Ingress{From: podLink, To: ingressLink, Target: model.ClusterIngressTarget, PodBridge: guestBridge(podLink)}
+		rules := filter.Ingress{From: podLink, To: ingressLink, Target: model.ClusterIngressTarget, PodBridge: guestBridge(podLink), PodPorts: istio.SidecarPorts}
 		if err := filter.ApplyIngress(rules); err != nil {
 			return err
 		}
 		// The switch does not translate the packet inside an ICMP error, so the guest cannot learn of a smaller MTU.
 		// TCP and small datagrams work without this, so the VM must start anyway.
-		if err := filter.AllowFragmentation(ingressLink); err != nil {
+		if err := filter.AllowFragmentation(rules); err != nil {
 			fmt.Fprintf(os.Stderr, "kvnet: UDP responses above the pod network's MTU may be lost: %v\n", err)
+		}
+		if err := errors.Join(enableIPv4Setting(ingressLink, "route_localnet"), filter.ForwardLoopback(rules)); err != nil {
+			fmt.Fprintf(os.Stderr, "kvnet: kubectl port-forward does not reach the VM: %v\n", err)
 		}
 		return errors.Join(disableIPv6(ingressLink), enableIPv4Setting(podLink, "forwarding"), enableIPv4Setting(ingressLink, "forwarding"))
 	})
@@ -94,9 +98,13 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 }
 
 // prepareLauncher does what a VM's pod needs besides its interface, and reports whether it has added the cluster ingress.
-func (s *sandbox) prepareLauncher(r *request, userspace bool) (ingress bool, err error) {
+func (s *sandbox) prepareLauncher(r *request, link netlink.Link, userspace bool) (ingress bool, err error) {
 	if r.pod != (pod{}) && !r.pod.isLauncher() || r.ifName == podLink {
 		return false, nil
+	}
+	// Most guests work without this, so they must start on a node that lacks nftables for bridges.
+	if err := s.do(func() error { return filter.ClampBridgedMSS(r.ifName, link.Attrs().Index, r.mtu) }); err != nil {
+		fmt.Fprintf(os.Stderr, "kvnet: TCP may hang if the guest ignores the MTU: %v\n", err)
 	}
 	if !r.clusterIngress {
 		// A node without nftables must go on starting VMs.

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
@@ -31,6 +30,8 @@ type Ingress struct {
 	Target   netip.Addr
 	// PodBridge is KubeVirt's bridge for From, whose connections need tracking.
 	PodBridge string
+	// PodPorts are the TCP ports that are not forwarded.
+	PodPorts []uint16
 }
 
 const (
@@ -51,18 +52,21 @@ func ApplyIngress(i Ingress) error {
 	fromGuest := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(guestBridges)...)}
 	w.add(raw, fromGuest, notFrom(i.PodBridge), []expr.Any{&expr.Notrack{}})
 	w.add(raw, notFrom(i.To), ipv4.is(ipv4.source, i.Target), drop)
+	// With route_localnet, which a pod can also inherit from its host, the kernel would accept these.
+	for _, link := range []string{i.From, i.To} {
+		w.add(raw, from(link), ipv4.prefix(ipv4.destination, expr.CmpOpEq, loopbackPrefix), drop)
+	}
 
 	dnat := w.natHook("prerouting", nftables.ChainHookPrerouting, afterKubeVirt)
+	w.keepPodPorts(dnat, i)
 	for _, number := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
-		w.add(dnat, from(i.From), protocol(number), []expr.Any{
-			&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol),
-			&expr.Immediate{Register: 1, Data: i.Target.AsSlice()},
-			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
-		})
+		w.add(dnat, from(i.From), protocol(number), translateTo(i.Target))
 	}
 	w.add(w.natHook("postrouting", nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource), to(i.To), []expr.Any{&expr.Masq{}})
 
-	w.add(w.hook("input", nftables.ChainHookInput, afterDNAT), from(i.To), drop)
+	input := w.hook("input", nftables.ChainHookInput, afterDNAT)
+	w.add(input, from(i.To), protocol(unix.IPPROTO_TCP), isReply, openedTo(localhost), accept) // see ForwardLoopback
+	w.add(input, from(i.To), drop)
 	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
 	w.addMSSClamp(forward, from(i.To), to(i.To))
 	w.add(forward, from(i.To), to(i.From), isReply, accept)
@@ -70,6 +74,21 @@ func ApplyIngress(i Ingress) error {
 	w.add(forward, to(i.To), notFrom(i.From), drop)
 	w.add(forward, notTo(i.To), ipv4.is(ipv4.destination, i.Target), drop) // after the interface was unplugged
 	return writeError(w.table, w.Flush())
+}
+
+func (w *writer) keepPodPorts(dnat *nftables.Chain, i Ingress) {
+	for _, number := range i.PodPorts {
+		w.add(dnat, port{unix.IPPROTO_TCP, number}.destination(), accept)
+	}
+}
+
+// translateTo is DNAT for IPv4.
+func translateTo(target netip.Addr) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol),
+		&expr.Immediate{Register: 1, Data: target.AsSlice()},
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
+	}
 }
 
 func (w *writer) natHook(name string, number *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
@@ -82,25 +101,38 @@ const (
 	checksumField = 10
 )
 
-// AllowFragmentation clears the flag "don't fragment" of the IPv4 packets that arrive on an interface, which must exist.
+// AllowFragmentation clears the flag "don't fragment" of the IPv4 packets that arrive on i.To, which must exist.
+// It also gives later fragments the source i.Target, which a userspace switch cannot do without corrupting them.
 // It has a transaction of its own, because Linux 7.2 refuses it in a user namespace.
-func AllowFragmentation(link string) error {
+func AllowFragmentation(i Ingress) error {
 	w := replace(&nftables.Table{Family: nftables.TableFamilyNetdev, Name: "kvnet-ingress"})
 	// In any other hook, Linux 7.2 accepts the rule and skips the write.
 	ingress := w.AddChain(&nftables.Chain{
 		Table: w.table, Name: "ingress", Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: link,
+		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: i.To,
 	})
-	w.add(ingress, clearDontFragment)
+	w.add(ingress, etherType(unix.ETH_P_IP), clearDontFragment)
+	w.add(ingress, etherType(unix.ETH_P_IP), isLaterFragment, []expr.Any{
+		&expr.Immediate{Register: 1, Data: i.Target.AsSlice()},
+		&expr.Payload{
+			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: ipv4.source, Len: 4,
+			CsumType: expr.CsumTypeInet, CsumOffset: checksumField,
+		},
+	})
 	return writeError(w.table, w.Flush())
 }
 
 var clearDontFragment = []expr.Any{
-	&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1}, equals(binaryutil.BigEndian.PutUint16(unix.ETH_P_IP)...),
 	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2},
 	&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xbf, 0xff}, Xor: []byte{0, 0}},
 	&expr.Payload{
 		OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2,
 		CsumType: expr.CsumTypeInet, CsumOffset: checksumField,
 	},
+}
+
+var isLaterFragment = []expr.Any{
+	&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: fragmentField, Len: 2},
+	&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x1f, 0xff}, Xor: []byte{0, 0}},
+	differs(0, 0),
 }
