@@ -63,7 +63,7 @@ func CheckReachable(db state.View, t Tunnel, p *model.Port) *model.Problem {
 // AllRules are the Rules for a port's own address and for the virtual addresses that it holds.
 func (d Delivery) AllRules(db state.View, p *model.Port) (rules []flow.Rule, missing *model.Problem) {
 	virtual := VirtualAddresses(db, p)
-	if db.Family().Has(p.IP) || !p.IP.IsValid() && len(virtual) == 0 {
+	if db.Family().Has(p.IP) || !p.IP.IsValid() && !p.Addressless() && len(virtual) == 0 {
 		rules, missing = d.Rules(db, p)
 	}
 	for _, ip := range virtual {

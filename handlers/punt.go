@@ -32,7 +32,7 @@ const (
 	PuntTooLargeOutside                       // the MTU of the external network
 	PuntErrorInbound                          // an ICMP error for a floating IP: the fixed address
 	PuntErrorOutbound                         // an ICMP error from the VM of a floating IP: that address
-	PuntUnresolved                            // nothing: the next hop whose MAC is unknown is in the address register
+	PuntUnresolved                            // 1 if it has gone to a stale MAC, else 0; the next hop is in the address register
 	PuntStale                                 // the conntrack zone whose entry for the packet is to be deleted
 	PuntNoRoute                               // nothing: it is IPv6 from an internal network
 )

@@ -82,6 +82,7 @@ const (
 	FlagPunt                      // the packet goes to the controller, by the router's slow meter
 	FlagPuntBulk                  // likewise, by its meter for packets that are to be fragmented
 	FlagTranslate                 // it passes SNAT although its router has routeExternal
+	FlagUnheld                    // it goes to the controller because no port holds its destination
 )
 
 // Conntrack marks. In a network's zone, the mark is a hash of the port that opened the connection. In the zone of

@@ -118,7 +118,7 @@ var features = []feature{
 		service: func(e env) service {
 			s := icmp.NewService(e.DB, e.Sender, e.Logger)
 			return service{
-				receive: s.HandlePacket, alsoFrom: []string{loadbalancer.RoutersName}, loops: []Loop{{"send ICMP errors and fragments", s.Run}},
+				receive: s.HandlePacket, alsoFrom: []string{loadbalancer.RoutersName, routerarp.Name}, loops: []Loop{{"send ICMP errors and fragments", s.Run}},
 			}
 		},
 	},
@@ -168,13 +168,15 @@ var features = []feature{
 	},
 	{
 		rules:  virtualip.New,
-		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}, {kind: model.KindRouter, pattern: "router/="}},
 		service: func(e env) service {
 			l := virtualip.NewListener(e.DB, e.Recorder, e.Logger)
-			return service{receive: frames(l.HandlePacketIn), loops: []Loop{
-				{"follow virtual addresses", l.Run},
-				{"solicit virtual addresses", func(ctx context.Context) error { return l.Solicit(ctx, e.Sender) }},
-			}}
+			r := virtualip.NewResolver(e.DB, e.Sender, e.Logger)
+			receive := func(p desired.Packet) {
+				l.HandlePacketIn(p.Switch, p.InPort, p.Frame)
+				r.HandlePacketIn(p.Switch, p.InPort, p.Frame)
+			}
+			return service{receive: receive, loops: []Loop{{"follow virtual addresses", l.Run}, {"solicit virtual addresses", r.Run}}}
 		},
 	},
 	{

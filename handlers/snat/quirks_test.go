@@ -164,7 +164,6 @@ func TestS10WhatLacksAnAddressOrDoesNotExistIsNoFault(t *testing.T) {
 	l.Put(handlertest.Port(0x15, "net1", "", "c1"))
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "later", "net1"} })
 	l.Want("the rest is there", "snat/r1", r1Rules(1)+portRules(1)+`
-		waits for an ipAddress on port fa:16:3e:00:00:15
 		waits for network later`)
 }
 

@@ -90,7 +90,8 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 	case 41000:
 		return ownerOfResponder(r, known)
 	case 0, 1, // defaults
-		40000,               // the next hop's ARP
+		40000, 40001, // ARP of next hops
+		1129,                // allowed addresses without a holder
 		40450, 40590, 40600, // unknown connections
 		40700, 40800, // floating IPs of VMs
 		43000, 40950, 40499: // networks

@@ -60,6 +60,9 @@ func TestRouter(t *testing.T) {
 		{"NAT translates ICMP errors", icmpErrorsThroughNAT, short, common},
 
 		{"external addresses need no upstream router", externalOnLink, short, common},
+		{"the first packet to a neighbour in the LAN arrives", firstPacketToLAN, short, common},
+		{"a silent neighbour is found", silentHolder, short, common},
+		{"a neighbour that moves silently is found", silentMove, long, common},
 
 		{"static routes lead through VMs", routesThroughVMs, short, all},
 		{"a static route follows a virtual next hop", virtualNextHop, long, common},

@@ -36,6 +36,7 @@ func TestTenants(t *testing.T) {
 		{"keepalived has one master and fails over", keepalivedFailover, short, []layout{vxlan, vlan}},
 
 		{"a virtual address follows gratuitous ARP", virtualAddress, short, []layout{vlan, vxlan, vxlanOnBrInt}},
+		{"a VM is the gateway of a network with names", guestGateway, short, []layout{vxlanOnBrInt, vxlan}},
 		{"a VM routes an allowed prefix", vmAsRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},
 		{"machines inside a VM use its allowed MACs", nestedMachines, short, []layout{vxlanOnBrInt, vlan, vxlan}},
 		{"neighbours learn the MAC of a reused address", reusedAddress, long, []layout{vxlan, vxlanOnBrInt, vlan}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
@@ -115,6 +116,14 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 	}
 	if ip == n.GatewayIP && ip.Is4() && network.HasStandIn(db, n.ID) {
 		return model.ResponderMAC, ""
+	}
+	if ip == n.GatewayIP && ip.Is4() {
+		for p := range db.PortsWithOtherAddresses(n.ID) {
+			if slices.Contains(p.AllowedAddresses, netip.PrefixFrom(ip, ip.BitLen())) {
+				f.note("The trace assumes that %s is the gateway, because it has %s in allowedAddresses.", vmName(p), ip)
+				return p.MAC, ""
+			}
+		}
 	}
 	trouble = f.unowned(n.ID, ip)
 	if ip.Is6() && ip == n.GatewayIP && n.IPv6Mode == model.ModeExternal {

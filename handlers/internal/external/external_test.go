@@ -57,7 +57,7 @@ func TestOnlyHostsOfTheExternalPrefixAreLearnedAndAskedFor(t *testing.T) {
 	}
 	want(l, "a1 table=0,", "arp_spa=172.16.0.0/24,", "learn(")
 	want(l, "a1 table=90,", ofR1, "nw_dst=172.16.0.0/24,", "goto_table:91")
-	want(l, "a1 table=92,", ofR1, ",resubmit(,95),resubmit(,94)),", "goto_table:250")
+	want(l, "a1 table=92,", ofR1, ",resubmit(,95),clone(resubmit(,94)),", "goto_table:250")
 	want(l, "a1 table=91,priority=300,", "reg7=0xac100001", "actions=goto_table:94") // the upstream router
 }
 

@@ -103,9 +103,10 @@ func keepOnLink() (rules []flow.Rule) {
 // packet goes to the stale MAC, or else to the upstream router, which may forward it.
 func (l link) resolution(f model.Family) []flow.Rule {
 	learned := flow.Resubmit{Table: flow.TableGwLearned}
-	unresolved := append([]flow.Action{flow.Clone{l.staleKey(), learned, flow.Resubmit{Table: flow.TableGwExternal}}},
+	unresolved := append([]flow.Action{l.staleKey(), learned, flow.Clone{flow.Resubmit{Table: flow.TableGwExternal}}},
 		handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions()...)
-	if f == model.IPv4 { // an IPv6 next hop is in the address register already
+	unresolved = append(unresolved, flow.Move{From: handlers.Field(handlers.RegResolved), To: flow.FieldEthDst, Bits: 1}) // the punt's argument
+	if f == model.IPv4 {                                                                                                  // an IPv6 next hop is in the address register already
 		unresolved = append(unresolved, flow.Move{From: handlers.Field(handlers.RegNeighbourKey), To: flow.FieldReg11})
 	}
 	return []flow.Rule{

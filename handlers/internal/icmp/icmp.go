@@ -32,6 +32,9 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	} else if !r.EnableSNAT && routesIPv6.Of(db, r.Name) {
 		rules = append(rules, noRoute(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTranslate, false), EthType: flow.EthTypeIPv4}, site.MAC))
 	}
+	if db.Family() == model.IPv4 {
+		rules = append(rules, arpReplies(site)...)
+	}
 	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, rules...)}, nil)
 }
 

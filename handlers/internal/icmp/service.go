@@ -32,8 +32,10 @@ type Service struct {
 	sender   Sender
 	log      *slog.Logger
 	queue    chan punted
+	replies  chan reply
 	failures rate.Sometimes
 	partial  reassembly // of Run
+	waiting  unresolved // likewise
 }
 
 type punted struct {
@@ -46,14 +48,26 @@ type punted struct {
 
 // NewService makes a Service.
 func NewService(db *state.DB, s Sender, log *slog.Logger) *Service {
-	return &Service{db: db, sender: s, log: log, queue: make(chan punted, queueLen), failures: rate.Sometimes{Interval: 10 * time.Second}}
+	return &Service{
+		db: db, sender: s, log: log, queue: make(chan punted, queueLen), replies: make(chan reply, queueLen),
+		failures: rate.Sometimes{Interval: 10 * time.Second}, waiting: unresolved{},
+	}
 }
 
 // HandlePacket takes a packet that a rule has sent. It never blocks, and its frame is not used afterwards.
 func (s *Service) HandlePacket(p desired.Packet) {
 	punt, ok := handlers.ParsePunt(p.Frame)
+	if !ok {
+		if r, ok := replyIn(p); ok {
+			select {
+			case s.replies <- r:
+			default:
+			}
+		}
+		return
+	}
 	ip, valid := packetIn(p.Frame)
-	if !ok || !valid {
+	if !valid {
 		return // anybody may send anything
 	}
 	select {
@@ -67,13 +81,19 @@ func (s *Service) Run(ctx context.Context) error {
 	for {
 		select {
 		case p := <-s.queue:
-			for _, out := range s.handle(s.db.Snapshot().View, p, time.Now()) {
-				if err := s.sender.PacketThrough(ctx, p.sw, out.actions, out.frame); err != nil {
-					s.failures.Do(func() { s.log.Warn("a router's packet was not sent", "switch", p.sw, "error", err) })
-				}
-			}
+			s.send(ctx, p.sw, s.handle(s.db.Snapshot().View, p, time.Now()))
+		case r := <-s.replies:
+			s.send(ctx, r.sw, s.waiting.release(s.db.Snapshot().View, r, time.Now()))
 		case <-ctx.Done():
 			return nil
+		}
+	}
+}
+
+func (s *Service) send(ctx context.Context, sw model.DPID, outputs []output) {
+	for _, out := range outputs {
+		if err := s.sender.PacketThrough(ctx, sw, out.actions, out.frame); err != nil {
+			s.failures.Do(func() { s.log.Warn("a router's packet was not sent", "switch", sw, "error", err) })
 		}
 	}
 }
@@ -114,7 +134,7 @@ func (s *Service) handle(db state.View, p punted, now time.Time) []output {
 	case handlers.PuntErrorOutbound:
 		return outward(site, externalMAC(db, site, p.Address()), translateOutbound(header.IPv4(p.ip), p.Address()))
 	case handlers.PuntUnresolved:
-		return resolve(site, src, p.nextHop)
+		return s.waiting.resolve(site, p, now)
 	case handlers.PuntTooLargeInside, handlers.PuntTooLargeOutside:
 		return s.tooLarge(db, site, p, now)
 	}
@@ -219,13 +239,4 @@ func frames[D ~[]byte](link packet.Ethernet, actions []flow.Action, datagrams ..
 		}
 	}
 	return out
-}
-
-// resolve asks the external network for a next hop. The switch learns from the reply.
-func resolve(site handlers.Site, source, nextHop netip.Addr) []output {
-	if site.SNATIP.IsValid() {
-		source = site.SNATIP
-	}
-	request := packet.ResolveFrame(site.ExternalMAC, source, nextHop)
-	return []output{{[]flow.Action{handlers.SubjectOf(site.MAC).Load(), flow.Resubmit{Table: flow.TableGwExternal}}, request}}
 }

@@ -40,7 +40,6 @@ type Listener struct {
 	log      *slog.Logger
 	limits   *portlimit.Limits
 	queue    chan announcement
-	searches chan search
 }
 
 type announcement struct {
@@ -54,7 +53,7 @@ type announcement struct {
 func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
 	return &Listener{
 		db: db, recorder: r, log: log, limits: portlimit.New(changesPerSecond, changesAtOnce),
-		queue: make(chan announcement, queueLen), searches: make(chan search, queueLen),
+		queue: make(chan announcement, queueLen),
 	}
 }
 
@@ -62,13 +61,6 @@ func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
 // afterwards.
 func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	db := l.db.Snapshot()
-	if d, ok := packet.ParseIP(frame); ok && d.Dst.Is6() && db.RouterByMAC(d.Link.Src) != nil {
-		select {
-		case l.searches <- search{sw, d.Link.Src, d.Dst}:
-		default:
-		}
-		return
-	}
 	claim, ok := claimIn(frame)
 	if !ok {
 		return // a guest may send anything

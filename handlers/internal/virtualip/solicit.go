@@ -1,12 +1,10 @@
 package virtualip
 
 import (
-	"context"
+	"iter"
 	"net/netip"
-	"time"
 
 	"kvnet/handlers"
-	"kvnet/handlers/internal/portlimit"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -14,100 +12,130 @@ import (
 	"kvnet/southbound/packet"
 )
 
-// A guest may use an IPv6 address, such as a temporary one, without ever advertising it. So a router that has a packet
-// for an allowed address without a holder solicits the ports that may hold it. The response is a claim like any other.
+// link is a router in one of its internal networks, in one family.
+type link struct {
+	handlers.Subnet
+	snap state.Snapshot
+	db   state.View
+	site handlers.Site
+}
 
-// unheld are the rules by which the routers of a port's network report such packets. They still drop them.
-func unheld(db state.View, p *model.Port, allowed []netip.Prefix) (rules []flow.Rule) {
-	const belowPunts = 49000
-	subnet := db.Addressing6(p.NetworkID)
-	if !subnet.Served() {
+// linksOf iterates over the links on which a router answers for the gateway address, and so may ask from it.
+func linksOf(snap state.Snapshot, router string) iter.Seq[link] {
+	return func(yield func(link) bool) {
+		for _, f := range []model.Family{model.IPv4, model.IPv6} {
+			db := snap.In(f).CacheFacts()
+			site := handlers.SiteOf(db, router)
+			for _, s := range handlers.RoutingTableOf(db, router).Internal {
+				answers := handlers.RequireMAC(site) == nil && (s.Tunnel || site.Hostname != "")
+				if answers && f.Has(s.Gateway) && !s.Gateway.IsUnspecified() && !yield(link{s, snap, db, site}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// request is an ARP request or a neighbour solicitation, and what a worker's bridge does with it.
+type request struct {
+	sw      model.DPID
+	actions []flow.Action
+	frame   []byte
+}
+
+// askAll returns the requests to all ports that may hold an address.
+func (l link) askAll(ip netip.Addr) (out []request) {
+	if l.db.PortByAddress(l.ID, ip) != nil {
 		return nil
 	}
-	for r := range db.RoutersByInternal(p.NetworkID) {
-		site := handlers.SiteOf(db, r.Name)
-		if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
-			continue
-		}
-		punt := handlers.ToController(site.Integration, site.MAC, flow.Match{EthType: flow.EthTypeIPv6})
-		punt.Priority = belowPunts
-		report := []flow.Action{flow.Clone{handlers.SubjectOf(site.MAC).Load(), flow.Resubmit{Table: flow.TableGwMetered}}}
-		for _, a := range allowed {
-			if !a.Overlaps(subnet.Prefix) {
-				continue
-			}
-			if a.Bits() < subnet.Prefix.Bits() {
-				a = subnet.Prefix
-			}
-			rules = append(rules, punt, flow.Rule{
-				Switch: site.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityRoute(129), // above all routes
-				Match: flow.Match{EthType: flow.EthTypeIPv6, EthSrc: site.MAC, IPDst: a}, Actions: report, Goto: flow.TableDrops,
-			})
+	holder := l.db.HolderOfAddress(l.ID, ip)
+	for p := range l.db.PortsWithOtherAddresses(l.ID) {
+		holds := holder != nil && holder.MAC == p.MAC
+		switch {
+		case !holds && len(decide.Announced(l.snap, p.MAC, ip)) == 0:
+		case len(p.AllowedMACs) > 0: // only a multicast reaches the machines inside the VM too
+			out = append(out, l.ask(p, model.MAC{}, ip)...)
+		default:
+			out = append(out, l.ask(p, p.MAC, ip)...)
 		}
 	}
-	return rules
+	return out
 }
 
-// Sender does actions with a frame on a switch. It must not block.
-type Sender interface {
-	PacketThrough(ctx context.Context, sw model.DPID, actions []flow.Action, frame []byte) error
+// ask returns the requests to one MAC of a port, or for the zero MAC to all.
+func (l link) ask(p *model.Port, to model.MAC, ip netip.Addr) (out []request) {
+	source := l.Gateway // Windows can take a probe from 0.0.0.0 for an address conflict
+	if linkLocal := handlers.LinkLocalGateway(l.db, l.ID); ip.Is6() && linkLocal.IsValid() {
+		source = linkLocal // the gateway would try to route a response to its other address
+	}
+	frame := packet.ResolveFrame(l.site.MAC, source, ip)
+	attachments, _ := handlers.Attachments(l.db, p)
+	for _, a := range attachments {
+		actions := []flow.Action{handlers.SubjectOf(p.MAC).Load(), a.Segment.Load()}
+		if !to.IsZero() {
+			actions = append(actions, flow.SetMAC{Field: flow.FieldEthDst, MAC: to})
+		}
+		if a.Learning { // it may flood the frame, and no switch must learn that the router is on this worker
+			actions = append(actions, flow.SetMAC{Field: flow.FieldEthSrc, MAC: handlers.GatewayMarker(l.site.MAC)})
+			actions = append(actions, handlers.PushTag(a.Segment.Tag())...)
+		}
+		out = append(out, request{a.DPID, append(actions, flow.Resubmit{Table: flow.TableOutput}), frame})
+	}
+	return out
 }
 
-// Each router may solicit so many ports, whatever somebody scans.
-const solicitationsPerSecond, solicitationsAtOnce = 200, 1000
-
-// search is a packet that a router could not deliver.
-type search struct {
-	sw     model.DPID
-	router model.MAC
-	ip     netip.Addr
-}
-
-// Solicit asks for the holders of addresses until ctx ends.
-func (l *Listener) Solicit(ctx context.Context, sender Sender) error {
-	limits := portlimit.New(solicitationsPerSecond, solicitationsAtOnce)
-	for {
-		select {
-		case s := <-l.searches:
-			l.solicit(ctx, sender, limits, s)
-		case <-ctx.Done():
-			return nil
+// watched returns the virtual addresses whose packets may go astray without a report: those with a holder, and those that
+// an object names. The value is true for the latter.
+func (l link) watched() map[netip.Addr]bool {
+	named := map[netip.Addr]bool{}
+	add := func(ip netip.Addr, isNamed bool) {
+		if l.Prefix.Contains(ip) && l.db.PortByAddress(l.ID, ip) == nil {
+			named[ip] = named[ip] || isNamed
 		}
 	}
-}
-
-func (l *Listener) solicit(ctx context.Context, sender Sender, limits *portlimit.Limits, s search) {
-	snap := l.db.Snapshot()
-	db := snap.In(model.IPv6).CacheFacts()
-	r := db.RouterByMAC(s.router)
-	if r == nil {
-		return
-	}
-	site := handlers.SiteOf(db, r.Name)
-	subnet, ok := handlers.RoutingTableOf(db, r.Name).SubnetWith(s.ip)
-	if !ok || site.Integration != s.sw || db.HolderOfAddress(subnet.ID, s.ip) != nil {
-		return
-	}
-	frame := packet.ResolveFrame(site.MAC, subnet.Gateway, s.ip)
-	for p := range db.PortsWithOtherAddresses(subnet.ID) {
-		if len(decide.Announced(snap, p.MAC, s.ip)) == 0 {
-			continue
+	for p := range l.db.PortsWithOtherAddresses(l.ID) {
+		for _, ip := range handlers.VirtualAddresses(l.db, p) {
+			add(ip, false)
 		}
-		if !limits.Allow(s.sw, uint32(site.WorkerZone), time.Now()) { // that number is the router's alone
-			return
-		}
-		attachments, _ := handlers.Attachments(db, p)
-		for _, a := range attachments {
-			actions := []flow.Action{handlers.SubjectOf(p.MAC).Load(), a.Segment.Load()}
-			if len(p.AllowedMACs) == 0 { // otherwise it stays a multicast, which reaches the machines inside the VM too
-				actions = append(actions, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC})
-			}
-			if a.Learning {
-				actions = append(actions, handlers.PushTag(a.Segment.Tag())...)
-			}
-			if err := sender.PacketThrough(ctx, a.DPID, append(actions, flow.Resubmit{Table: flow.TableOutput}), frame); err != nil {
-				l.log.Debug("a neighbour solicitation was not sent", "port", p.MAC, "switch", a.DPID, "error", err) // the next packet repeats it
+		for _, a := range p.AllowedAddresses {
+			if a.IsSingleIP() {
+				add(a.Addr(), true)
 			}
 		}
 	}
+	for _, route := range handlers.RoutingTableOf(l.db, l.site.Router).Routes {
+		add(route.Nexthop, true)
+	}
+	for f := range l.snap.FloatingIPsByRouter(l.site.Router) {
+		add(f.FixedIP, true)
+	}
+	for lb := range l.snap.LoadBalancersByNetwork(l.ID) {
+		for _, member := range lb.Members {
+			add(member, true)
+		}
+	}
+	return named
+}
+
+// receiver returns the port that gets the router's packets for a virtual address now, or nil. A floating IP leads to
+// the VM that it names until the address has a holder.
+func (l link) receiver(ip netip.Addr) *model.Port {
+	if p := l.db.HolderOfAddress(l.ID, ip); p != nil {
+		return p
+	}
+	for f := range l.snap.FloatingIPsByTarget(l.site.Router, ip) {
+		if p := l.snap.PortOfFloatingIP(f); p != nil && p.NetworkID == l.ID {
+			return p
+		}
+	}
+	return nil
+}
+
+// askReceiver returns the requests to the receiver of an address. There are none unless its VM runs.
+func (l link) askReceiver(ip netip.Addr) []request {
+	p := l.receiver(ip)
+	if p == nil {
+		return nil
+	}
+	return l.ask(p, handlers.LinkAddress(l.db, handlers.WithAddress(p, ip)), ip)
 }

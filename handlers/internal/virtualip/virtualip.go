@@ -6,7 +6,6 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
-	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -14,9 +13,9 @@ import (
 
 const name = "virtualip"
 
-// New makes the handler. It has an owner for each port with allowed addresses.
+// New makes the handler. It has an owner for each port with allowed addresses, and for its routers.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port), handlers.ForFamilies(unheld)}}
 }
 
 // port sends the controller a copy of each claim to one of a port's allowed addresses.
@@ -62,9 +61,6 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		}
 	}
 	var set flow.Set
-	if db.Family() == model.IPv6 {
-		set.Rules = dedup.By(unheld(db, p, prefixes), flow.Rule.Key)
-	}
 	for _, b := range handlers.BridgesOf(db, p) {
 		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
 	}
