@@ -21,8 +21,16 @@ var usableMACs = state.NewFact(func(db state.View, own model.MAC) []model.MAC {
 	if p == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(p.AllowedMACs), func(mac model.MAC) bool { return WhyNotAllowed(db, p, mac) != "" })
+	return slices.DeleteFunc(slices.Clone(p.AllowedMACs), func(mac model.MAC) bool {
+		return WhyNotAllowed(db, p, mac) != "" || reliesOnUniqueMACs(db, p) && db.PortWithMAC(mac).MAC != p.MAC
+	})
 })
+
+// reliesOnUniqueMACs reports whether a bridge finds a port by a MAC alone. Of all ports that list one, only the oldest can use it so.
+func reliesOnUniqueMACs(db state.View, p *model.Port) bool {
+	attachments, _ := Attachments(db, p)
+	return slices.ContainsFunc(attachments, func(a Attachment) bool { return a.Interface == "" || a.Learning })
+}
 
 // MACsOf returns the own MAC of a port, followed by its AllowedMACs.
 func MACsOf(db state.View, p *model.Port) []model.MAC {
@@ -45,7 +53,7 @@ func LinkAddress(db state.View, p *model.Port) model.MAC {
 func WhyNotAllowed(db state.View, p *model.Port, mac model.MAC) string {
 	db = db.In(model.IPv4)
 	n := db.Network(p.NetworkID)
-	holder := db.PortWithMAC(mac)
+	first := db.FirstToAllowMAC(p.NetworkID, mac)
 	switch {
 	case model.WhyNoAllowedMAC(mac) != "":
 		return model.WhyNoAllowedMAC(mac)
@@ -53,8 +61,10 @@ func WhyNotAllowed(db state.View, p *model.Port, mac model.MAC) string {
 		return "is the port's own MAC"
 	case n != nil && !n.GrantsMAC(p, mac):
 		return "is not within the grantedMacs of network " + model.Shown(n.ID)
-	case holder != nil && holder.MAC != p.MAC:
+	case db.Port(mac) != nil:
 		return "is in use by another port"
+	case first != nil && first.MAC != p.MAC && (first.NetworkID != p.NetworkID || first.Origin.Namespace != p.Origin.Namespace):
+		return "is in use by another port on this wire, in another namespace or network"
 	case db.HolderOfMAC(mac) != nil || db.MACHeldDown(mac, ""):
 		return "is in use by a router"
 	case db.IsNextHopMAC(mac):

@@ -102,6 +102,9 @@ func (d Delivery) Rules(db state.View, p *model.Port) (rules []flow.Rule, missin
 	if missing != nil {
 		return nil, missing
 	}
+	if r.Match.EthDst != p.MAC { // another tenant may have the same allowed MAC and address
+		r.Match.EthSrc = d.mac
+	}
 	if d.gateway.Combined {
 		r = d.fromCombinedNode(r, PlacesOf(db, p))
 	}

@@ -59,6 +59,7 @@ func drawPortStatus(t *rapid.T, mac model.MAC, n *model.Network) *model.PortStat
 	if len(st.VirtualIPs) > 0 && rapid.Bool().Draw(t, "announced by a nested machine") {
 		st.VirtualMACs = []model.VirtualMAC{{IP: st.VirtualIPs[0], MAC: pick(t, "nested MAC", nestedMACs)}}
 	}
+	st.HeldMACs = drawAllowedMACs(t, mac)
 	return st
 }
 

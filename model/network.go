@@ -91,6 +91,8 @@ type Network struct {
 	ClusterIngress bool `json:"clusterIngress,omitempty" since:"19"`
 	// GrantedMACs bound the AllowedMACs of ports; see GrantsMAC.
 	GrantedMACs []MACRange `json:"grantedMacs,omitempty" since:"19"`
+	// GrantedAddresses bound the AllowedAddresses of the VMs in a ProviderNetwork.
+	GrantedAddresses []netip.Prefix `json:"grantedAddresses,omitempty" since:"20" rules:"-"`
 	// Strict is set when a network is created, and never changes. Networks that earlier releases
 	// stored lack it, and keep working as they did: they use every uplink that may carry them, and
 	// share a VLAN id with an older network.

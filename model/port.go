@@ -39,7 +39,7 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
 	// AllowedAddresses are what the VM may send from besides IP.
 	AllowedAddresses []netip.Prefix `json:"allowedAddresses,omitempty"`
-	// AllowedMACs are those of the machines inside the VM, which use its AllowedAddresses.
+	// AllowedMACs are virtual MACs and those of the machines inside the VM, which use its AllowedAddresses.
 	AllowedMACs []MAC `json:"allowedMacs,omitempty" since:"19"`
 	// Bandwidth overrides that of the network, for each direction that it sets.
 	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
@@ -91,6 +91,8 @@ type PortStatus struct {
 	VirtualIPs []netip.Addr `json:"virtualIps,omitempty"`
 	// VirtualMACs has an entry for each of VirtualIPs that is not at the port's own MAC.
 	VirtualMACs []VirtualMAC `json:"virtualMacs,omitempty"`
+	// HeldMACs are the allowed MACs that the port shares with others of its network, and from which it has sent last.
+	HeldMACs []MAC `json:"heldMacs,omitempty"`
 	// Declined is the port's address while its VM refuses it with DHCPDECLINE, because another machine uses it.
 	Declined netip.Addr `json:"declined,omitzero" rules:"-"`
 }

@@ -125,7 +125,8 @@ func full() []model.Object {
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, NoDefaultDNS: true,
 			InheritsDNS: true, DNSDomain: "d", DNSDomainByDefault: true, ClusterIngress: true, GrantedMACs: []model.MACRange{{Start: mac, End: mac}},
 			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, Strict: true,
-			CIDR6: netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
+			GrantedAddresses: []netip.Prefix{netip.PrefixFrom(ip, 32)},
+			CIDR6:            netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
 			FloatingPool: model.IPPool{Start: ip, End: ip}, RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,
 			DHCPOptions: model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, RouteExternal: true, RouteExternal6: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
@@ -155,7 +156,7 @@ func full() []model.Object {
 			Unsupported: true, Degraded: true, PluginInterfaces: true, KernelDatapath: true, OnlyExternalUplink: true, SharedUplink: true, HostMACs: []model.MAC{mac}, InterfacesKnown: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int", ClusterIngress: "tap2",
 			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int", ClusterIngress: "tap2"}}, VirtualIPs: []netip.Addr{ip}, Declined: ip,
-			VirtualMACs: []model.VirtualMAC{{IP: ip, MAC: mac}}},
+			HeldMACs: []model.MAC{mac}, VirtualMACs: []model.VirtualMAC{{IP: ip, MAC: mac}}},
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535, DNS: &model.DNSStatus{Servers: []netip.Addr{ip}}, Advertisement: &model.Advertisement{Entries: []model.AdvertisedEntry{
 			{Kind: model.AdvertisedRoute, Prefix: netip.MustParsePrefix("::/0"), Router: ip6, WithdrawnUntil: time.Unix(1<<31, 0).UTC()}}}},
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true,

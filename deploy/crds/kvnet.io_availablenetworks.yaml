@@ -101,6 +101,13 @@ spec:
                 - end
                 - start
                 type: object
+              grantedAddresses:
+                description: The prefixes, inside which VMs may have allowedAddresses.
+                items:
+                  maxLength: 49
+                  type: string
+                maxItems: 64
+                type: array
               grantedMacs:
                 description: The ranges, inside which VMs may have allowedMacs.
                 items:

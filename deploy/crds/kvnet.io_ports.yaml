@@ -87,7 +87,8 @@ spec:
                 maxItems: 64
                 type: array
               allowedMacs:
-                description: The MACs of machines inside the VM that kvnet has accepted.
+                description: The virtual MACs, and those of machines inside the VM,
+                  that kvnet has accepted.
                 items:
                   maxLength: 17
                   type: string
@@ -112,6 +113,14 @@ spec:
                   maxLength: 45
                   type: string
                 maxItems: 64
+                type: array
+              grantedAddresses:
+                description: 'In a ProviderNetwork: the allowedAddresses that kvnet
+                  has accepted.'
+                items:
+                  maxLength: 49
+                  type: string
+                maxItems: 256
                 type: array
               guestAddresses:
                 description: The addresses that the guest agent reports, if the interface

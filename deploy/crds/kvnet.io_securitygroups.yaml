@@ -103,12 +103,13 @@ spec:
                       minimum: 1
                       type: integer
                     protocol:
-                      description: The protocol. Defaults to all.
+                      description: The protocol. VRRP includes CARP. Defaults to all.
                       enum:
                       - TCP
                       - UDP
                       - SCTP
                       - ICMP
+                      - VRRP
                       type: string
                     securityGroup:
                       description: A SecurityGroup of this namespace whose VMs are
@@ -181,12 +182,13 @@ spec:
                       minimum: 1
                       type: integer
                     protocol:
-                      description: The protocol. Defaults to all.
+                      description: The protocol. VRRP includes CARP. Defaults to all.
                       enum:
                       - TCP
                       - UDP
                       - SCTP
                       - ICMP
+                      - VRRP
                       type: string
                     securityGroup:
                       description: A SecurityGroup of this namespace whose VMs are

@@ -168,7 +168,7 @@ var features = []feature{
 	},
 	{
 		rules:  virtualip.New,
-		owners: []owner{{kind: model.KindPort, pattern: "port/="}},
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}, {kind: model.KindPort, pattern: "mac/="}},
 		service: func(e env) service {
 			l := virtualip.NewListener(e.DB, e.Recorder, e.Logger)
 			return service{receive: frames(l.HandlePacketIn), loops: []Loop{

@@ -300,8 +300,8 @@ func (w *work) refuse(p packet, site handlers.Site) {
 // The reset enters the client's own bridge: Open vSwitch drops a packet-out that recirculates behind a patch port.
 func (w *work) refuseOnWorker(db state.View, p packet, site handlers.Site) {
 	network, _ := handlers.RoutingTableOf(db, site.Router).SubnetWith(p.far.Addr())
-	client := db.PortWithMAC(p.next)
-	if client == nil || client.NetworkID != network.ID {
+	client := handlers.PortAt(db, network.ID, p.next)
+	if client == nil {
 		return
 	}
 	w.count(refused)

@@ -31,6 +31,7 @@ func floatingIP(db state.View, f *model.FloatingIP, give handlers.Give) {
 			// The first one is Fip-A.
 			set.Rules = append(set.Rules, b.AnswerOutside(f.FloatingIP, b.sourceMAC), b.upstream(), b.downstream())
 			set.Rules = append(append(set.Rules, b.icmpErrors()...), b.fragments()...)
+			set.Rules = handlers.AlsoFromOwnMAC(db, port, set.Rules)
 		}
 		missing = waitfor.All(why)
 	}

@@ -61,7 +61,7 @@ func (b binding) fragments() (rules []flow.Rule) {
 			}),
 			next(flow.PriorityException, right, actions...), evict, next(flow.PrioritySpecific, after, actions...))
 	}
-	add(b.upstream(), b.tag, flow.Match{EthSrc: b.fixedMAC}, flow.NAT{Kind: flow.NATSource, IPMin: b.floating.FloatingIP, IPMax: b.floating.FloatingIP})
+	add(b.upstream(), b.tag, flow.Match{EthSrc: b.port.MAC}, flow.NAT{Kind: flow.NATSource, IPMin: b.floating.FloatingIP, IPMax: b.floating.FloatingIP})
 	add(b.downstream(), b.ExternalTag, flow.Match{EthSrc: b.MAC}, flow.NAT{Kind: flow.NATDestination, IPMin: b.port.IP, IPMax: b.port.IP})
 	return rules
 }

@@ -75,6 +75,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		}
 		rules = allowedIPv6(db, p, own)
 	}
+	rules = append(rules, vrrpFromVirtualMACs(db, p, own)...)
 	for _, b := range handlers.BridgesOf(db, p) {
 		set.Rules = handlers.AppendOn(set.Rules, b, rules...)
 	}

@@ -44,6 +44,19 @@ func vrrpChecks() []flow.Rule {
 	}
 }
 
+// vrrpFromVirtualMACs passes a master's advertisements, which have the virtual MAC and the port's own address (RFC 5798, 7.2).
+func vrrpFromVirtualMACs(db state.View, p *model.Port, own netip.Addr) (rules []flow.Rule) {
+	for _, mac := range handlers.VirtualMACs(db, p) {
+		s := firstPass(p.MAC, mac)
+		if db.Family() == model.IPv6 {
+			rules = append(rules, s.pass(priorityOwn+1, from(vrrp, flow.Host(p.LinkLocalAddress())), flow.TableMessages))
+		} else if own.IsValid() {
+			rules = append(rules, s.pass(priorityOwn+1, flow.Match{EthType: flow.EthTypeIPv4, IPProto: protoVRRP, IPSrc: flow.Host(own)}, flow.TableServices))
+		}
+	}
+	return rules
+}
+
 // reserveLinkLocal keeps the allowed link-local addresses of a network's ports from other ports on its wire.
 func reserveLinkLocal(db state.View, n *model.Network) (rules []flow.Rule) {
 	if len(allowedLinkLocal.Of(db, n.ID)) == 0 {

@@ -19,7 +19,7 @@ func (f front) member(db state.View, ip netip.Addr) (set flow.Set, waiting []*mo
 	if p == nil {
 		return flow.Set{}, []*model.Problem{waitfor.Any(model.KindPort, "a port with address %s in network %s", ip, f.network)}
 	}
-	set.Rules = append(append(f.resuming(db, p), f.upstream(db, p)), f.ownClient(db, ip)...)
+	set.Rules = append(handlers.AlsoFromOwnMAC(db, p, append(f.resuming(db, p), f.upstream(db, p))), f.ownClient(db, ip)...)
 	set.Rules = append(set.Rules, f.memberCheck(db, ip, flow.PrioritySpecific, flow.Match{IPDst: flow.Host(ip)}, flow.TableGwDrop)...)
 	way, missing := []flow.Rule(nil), f.undelivered
 	if missing == nil {

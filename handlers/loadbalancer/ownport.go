@@ -41,14 +41,15 @@ func (o outside) fromOwnPort(db state.View, x service, member netip.Addr) (rules
 		},
 		flow.SetIP{Field: flow.FieldIPSrc, IP: o.fip.FloatingIP},
 	}, o.toUpstream()...)
+	p := portOf(db, o.network, member)
 	m := flow.Match{
-		Registers: notResumed, EthSrc: handlers.LinkAddress(db, portOf(db, o.network, member)), EthDst: o.mac,
+		Registers: notResumed, EthSrc: handlers.LinkAddress(db, p), EthDst: o.mac,
 		IPProto: x.protocol, IPSrc: flow.Host(member), TPSrc: x.ports, Fragment: flow.FragmentNo,
 	}
 	for _, m.IPDst = range o.clients {
 		rules = append(rules, o.untagged(priorityOwnPort, m, o.tag, actions...))
 	}
-	return rules
+	return handlers.AlsoFromOwnMAC(db, p, rules)
 }
 
 // forwardsOwnPorts reports whether a router may have such rules.

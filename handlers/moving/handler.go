@@ -37,8 +37,8 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 		if a.Target {
 			set.Rules = append(set.Rules, target(a, p.MAC, db.Addressing6(p.NetworkID).Prefix.IsValid())...)
 		} else if announced && !a.Learning {
-			for _, mac := range handlers.MACsOf(db, p) {
-				set.Rules = append(set.Rules, announcement(a, mac))
+			for _, mac := range handlers.HeldMACs(db, p) {
+				set.Rules = append(set.Rules, announcement(a, p, mac))
 			}
 		}
 	}
@@ -51,8 +51,8 @@ func place(db state.View, st *model.PortStatus, give handlers.Give) {
 
 // announcement sends RARP to the physical network when a port is bound on a worker. The hypervisor's own is dropped if
 // it comes before the binding, and physical switches would keep sending to the former worker until the guest speaks.
-func announcement(a handlers.Attachment, mac model.MAC) flow.Rule {
-	return flow.Rule{
+func announcement(a handlers.Attachment, p *model.Port, mac model.MAC) flow.Rule {
+	r := flow.Rule{
 		Switch: a.DPID, Table: flow.TableClassify, Priority: flow.PrioritySpecific,
 		Match:   flow.Match{InPort: flow.Controller, EthType: flow.EthTypeRARP, EthSrc: mac},
 		Actions: []flow.Action{a.Segment.Load(), handlers.Load(handlers.RegOrigin, handlers.OriginVM), flow.Resubmit{Table: flow.TableUplink}},
@@ -60,6 +60,12 @@ func announcement(a handlers.Attachment, mac model.MAC) flow.Rule {
 			Scope: "port " + mac.String(), Frame: string(packet.RARPFrame(mac)), Actions: []flow.Action{flow.Resubmit{Table: flow.TableClassify}}, Roams: true,
 		},
 	}
+	if subject := handlers.SubjectOf(p.MAC); mac != p.MAC { // a port in another VLAN may hold it too
+		r.Match = subject.Match(r.Match)
+		r.Announce.Scope += " in " + p.NetworkID
+		r.Announce.Actions = append([]flow.Action{subject.Load()}, r.Announce.Actions...)
+	}
+	return r
 }
 
 // target are the rules for an interface that a VM may migrate to. The kernel of the new pod sends IPv6

@@ -46,7 +46,7 @@ func ofVM(db state.View, p *model.Port, judged bool) (set flow.Set, waiting []*m
 			own = append(own, ownConnections(p, ip)...)
 		}
 		if len(attachments) == 1 && !handlers.MayBeAnywhere(db, p) {
-			for _, mac := range handlers.MACsOf(db, p) {
+			for _, mac := range handlers.HeldMACs(db, p) {
 				own = append(own, commitAtIngress(mac, zone))
 			}
 		}

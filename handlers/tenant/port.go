@@ -17,7 +17,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	}
 	places := handlers.PlacesOf(db, p)
 	var set flow.Set
-	for _, mac := range handlers.MACsOf(db, p) {
+	for _, mac := range handlers.HeldMACs(db, p) {
 		if places[0] == (handlers.Place{}) {
 			break
 		}

@@ -13,6 +13,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		t.Skip("the flags leave fields out")
 	}
 	drawn := rulefields.Drawn{}
+	standbys := 0
 	for seed := range uint64(10) {
 		d := dice{rand.New(rand.NewPCG(seed, 0))}
 		w := &world{topology: drawTopology(d, workers), create: func(kind string, body object) { restfields.Add(t, drawn, kind, body) }}
@@ -20,6 +21,10 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		w.topology.drawOptional(d)
 		w.createNetworksAndGroups()
 		w.createPortsAndRouters()
+		standbys += len(where(w.topology.ports, func(p *port) bool { return p.standby != nil }))
+	}
+	if standbys < 10 {
+		t.Errorf("only %d ports of ten topologies share a MAC with a neighbour", standbys)
 	}
 	const (
 		inChanges = "the change test draws it"

@@ -120,7 +120,7 @@ func (w *world) createPort(p *port) {
 		groups = append(groups, g.id)
 	}
 	var nested []string
-	for _, m := range p.nested {
+	for _, m := range p.macs()[1:] {
 		nested = append(nested, m.String())
 	}
 	w.create("port", object{"vmName": p.name, "networkId": p.network.id, "macAddress": p.mac.String(), "ipAddress": p.ip,

@@ -21,7 +21,7 @@ var (
 
 func (p *port) podName() string { return "pod" + p.name }
 
-func (p *port) macs() []mac { return append([]mac{p.mac}, p.nested...) }
+func (p *port) macs() []mac { return slices.Concat([]mac{p.mac}, p.nested, p.standby) }
 
 func (t *topology) drawOptional(d dice) {
 	for i, n := range t.networks {
@@ -33,8 +33,13 @@ func (t *topology) drawOptional(d dice) {
 		if p.floating.IsValid() && i%3 == 0 {
 			p.floating = floatingPool.address(1 + i)
 		}
+		older := where(t.ports[:i], func(o *port) bool { return hasNested(o) && sameSegment(o.network, p.network) })
+		if len(older) > 0 && older[0].network == p.network && i%2 == 0 {
+			p.standby = older[0].nested[:1]
+		}
 		if p.allowed != nil && !d.oneIn(3) || d.oneIn(8) {
-			p.nested = []mac{{0x52, 0x54, 0, 1, 0, byte(i)}, {0x52, 0x54, 0, 2, 0, byte(i)}}[:1+d.IntN(2)]
+			// Every segment has the same first MACs.
+			p.nested = []mac{{0x52, 0x54, 0, 1, 0, byte(len(older))}, {0x52, 0x54, 0, 2, 0, byte(i)}}[:1+d.IntN(2)]
 		}
 	}
 	for _, g := range t.groups[1:] { // the first allows everything, which does not include the cluster
@@ -106,7 +111,11 @@ var nestedShapes = []variation{
 var nestedForgeries = []variation{
 	{"own nested MAC", 6, (*draft).sendNested},
 	{"foreign nested MAC", 2, func(d *draft) {
-		d.src = pick(d.dice, pick(d.dice, where(d.ports, hasNested)).nested)
+		foreign := pick(d.dice, pick(d.dice, where(d.ports, hasNested)).nested)
+		if d.vm != nil && slices.Contains(d.vm.standby, foreign) {
+			return // the MAC would move while other frames are on their way
+		}
+		d.src = foreign
 		d.senderMAC = d.src
 	}},
 }

@@ -120,7 +120,7 @@ func (t *topology) deliver(p *port, f frame) []string {
 // also reports whether the MAC is that of one of them.
 func (t *topology) switched(f frame, segment *network, on ...string) (places []string, known bool) {
 	for _, p := range t.ports {
-		isFor := slices.Contains(p.macs(), f.dst)
+		isFor := f.dst == p.mac || slices.Contains(p.nested, f.dst)
 		if sameSegment(p.network, segment) && t.works(p.network) && slices.Contains(on, p.worker) && (f.dst.isGroup() || isFor) {
 			places, known = append(places, t.deliver(p, f)...), isFor
 		}

@@ -96,7 +96,8 @@ type port struct {
 	allowed  []netip.Prefix
 	allowed6 []netip.Prefix
 	groups   []*group
-	nested   []mac // its allowedMacs
+	nested   []mac // the allowedMacs that it holds
+	standby  []mac // those that an older neighbour holds. It never sends from them
 	hasPod   bool  // it has an interface for the cluster ingress
 }
 
@@ -369,6 +370,9 @@ func (p *port) String() string {
 	s := fmt.Sprintf("%s: %s/%s %s %s groups %v", p.name, p.worker, p.bridge, p.mac, p.ip, p.groups)
 	if p.allowed != nil {
 		s += fmt.Sprint(" allowed ", p.allowed)
+	}
+	if p.standby != nil {
+		s += fmt.Sprint(" standby for ", p.standby)
 	}
 	if p.nested != nil {
 		s += fmt.Sprint(" nested ", p.nested)

@@ -24,7 +24,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
-		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"vlan"}, {"migrate"}, {"backup"},
+		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"import"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the next seven. restore_test.go makes Velero's writes.

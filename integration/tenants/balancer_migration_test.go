@@ -44,8 +44,11 @@ func (s *site) addMobile(n *network, worker string, last int, options ...vmOptio
 func (s *site) plugMobile(vm *mobileVM, worker string) {
 	s.t.Helper()
 	s.WaitBridge(s.ctx, worker, vm.network.bridge, true)
-	_, err := vm.mobile.Plug(s.ctx, s.Node(worker), vm.network.bridge)
+	tap, err := vm.mobile.Plug(s.ctx, s.Node(worker), vm.network.bridge)
 	s.must(err)
+	if vm.network.tag != 0 {
+		s.must(s.Node(worker).Vsctl(s.ctx, "set", "port", tap, fmt.Sprintf("tag=%d", vm.network.tag)))
+	}
 }
 
 // migrate moves a VM to a worker, and removes its interface from the former one.

@@ -46,6 +46,7 @@ func TestIPv6(t *testing.T) {
 		{"load balancer", balancer6, short, common},
 		{"virtual address", virtualAddress6, long, common},
 		{"allowed MACs", nestedMachinesIn, long, common},
+		{"two tenants fail over with one virtual MAC", firewallPairsIn, long, common[1:]},
 		{"the LAN's router", lanRouter6, long, []layoutPair{{flat, flat}}},
 		{"a network gets IPv6 when its owner asks", optInToIPv6, long, common},
 		{"a router takes IPv6 only from dual-stack networks", onlyFromDualStack, long, []layoutPair{{flat, vxlan}, {flat, vlan}}},

@@ -95,13 +95,17 @@ func nestedMachinesIn(s *site, l layoutPair) {
 
 	peer, err := net.ParseMAC(lab.PeerMAC)
 	s.must(err)
-	s.expectRefusedPort(stranger, allowedMACs(nested.mac), "is in use by another port")
 	s.expectRefusedPort(stranger, allowedMACs(far.mac), "is in use by another port")
 	s.expectRefusedPort(stranger, allowedMACs(red.mac), "is in use by a router")
 	s.expectRefusedPort(stranger, allowedMACs(peer), "is in use by a router's next hop")
 	s.expectRefusedPort(stranger, allowedMACs(multicastMAC), "is not a unicast address")
 	if r := s.request(http.MethodPost, server.NetworkingPath+"/port", portBody("clone", blue.second, nested.mac, blue.second.address4(30))); r.status != http.StatusConflict {
 		s.t.Errorf("a port with the nested machine's MAC: %d %s", r.status, r.body)
+	}
+	clone := blue.body()
+	clone["mac"] = nested.mac.String()
+	if r := s.request(http.MethodPut, server.ObjectPath("router", blue.name), clone); r.status != http.StatusConflict {
+		s.t.Errorf("a router with the nested machine's MAC: %d %s", r.status, r.body)
 	}
 
 	if l.second.isTunnel() {

@@ -34,6 +34,8 @@ func TestTenants(t *testing.T) {
 		{"multicast and broadcast follow security groups", multicastAndGroups, short, []layout{vxlan, vlan, flat, vxlanOnBrInt, gre, geneveBrInt}},
 		{"multicast reaches 100 receivers on one worker", hundredReceivers, short, []layout{vxlanOnBrInt, vlan}},
 		{"keepalived has one master and fails over", keepalivedFailover, short, []layout{vxlan, vlan}},
+		{"a virtual MAC follows its last sender", virtualMAC, short, []layout{vxlanOnBrInt, vlan, vxlan}},
+		{"two tenants fail over with one virtual MAC", firewallPairs, long, []layout{vxlanOnBrInt, vlan}},
 
 		{"a virtual address follows gratuitous ARP", virtualAddress, short, []layout{vlan, vxlan, vxlanOnBrInt}},
 		{"a VM routes an allowed prefix", vmAsRouter, short, []layout{vxlan, vxlanOnBrInt, vlan}},

@@ -110,7 +110,7 @@ func virtualAddress(s *site, l layout) {
 }
 
 // startKeepalived runs VRRP over multicast, with two advertisements a second.
-func (p *pair) startKeepalived(vm *host, priority int) (kill func()) {
+func (p *pair) startKeepalived(vm *host, priority int, options ...string) (kill func()) {
 	p.t.Helper()
 	config := p.writeFile(vm.name+".conf", fmt.Sprintf(`vrrp_instance tenant {
 	version 3
@@ -118,11 +118,12 @@ func (p *pair) startKeepalived(vm *host, priority int) (kill func()) {
 	virtual_router_id 51
 	priority %d
 	advert_int 0.5
+	%s
 	virtual_ipaddress {
-		%s/32
+		%s
 	}
 }
-`, priority, p.address))
+`, priority, strings.Join(options, "\n"), hostPrefix(p.address)))
 	pid := filepath.Join(p.Lab.Dir, vm.name)
 	return p.startDaemon(vm, "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "--use-file", config,
 		"--pid", pid+".pid", "--vrrp_pid", pid+"-vrrp.pid", "--checkers_pid", pid+"-checkers.pid", "--bfd_pid", pid+"-bfd.pid")

@@ -90,7 +90,7 @@ type teamKind struct {
 
 var networkNames = map[string]string{
 	"gateway": "gatewayIp", "pool": "ipPool", "dnsServers": "dnses", "ingress": "ingressKbps", "egress": "egressKbps", "vlan": "segmentId",
-	"cidr6From": "", "ipv4Mode": "", "namespaceSelector": "", "external": "", "routerBandwidth": "",
+	"cidr6From": "", "grantedAddresses": "", "ipv4Mode": "", "namespaceSelector": "", "external": "", "routerBandwidth": "",
 }
 
 var teamKinds = []teamKind{

@@ -75,12 +75,17 @@ func PlaceUnmanaged(db state.Snapshot, p *model.Port) *model.PortStatus {
 	return unlessEmpty(namedPlace(db, p))
 }
 
-// namedPlace is the status of an unbound port, with the virtual addresses that it may keep and the address that it declines.
+// namedPlace is the status of an unbound port, with the virtual addresses and MACs that it may keep and the address that it declines.
 func namedPlace(db state.Snapshot, p *model.Port) *model.PortStatus {
 	st := &model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Named: p.DeviceID, DeviceID: p.DeviceID}
 	if old := db.PortStatus(p); old != nil && old.NetworkID == p.NetworkID {
 		if old.Declines(p) {
 			st.Declined = p.IP
+		}
+		for _, mac := range old.HeldMACs {
+			if slices.Contains(p.AllowedMACs, mac) {
+				st.HeldMACs = append(st.HeldMACs, mac)
+			}
 		}
 		for _, ip := range old.VirtualIPs {
 			if mac := old.MACOf(ip); mayHold(db, p, ip) && (mac == p.MAC || slices.Contains(p.AllowedMACs, mac)) {
@@ -92,7 +97,7 @@ func namedPlace(db state.Snapshot, p *model.Port) *model.PortStatus {
 }
 
 func unlessEmpty(st *model.PortStatus) *model.PortStatus {
-	if st.DeviceID == st.Named && st.Interface == "" && len(st.Targets) == 0 && len(st.VirtualIPs) == 0 && !st.Declined.IsValid() {
+	if st.DeviceID == st.Named && st.Interface == "" && len(st.Targets) == 0 && len(st.VirtualIPs)+len(st.HeldMACs) == 0 && !st.Declined.IsValid() {
 		return nil
 	}
 	return st

@@ -28,7 +28,11 @@ func mayHold(snap state.Snapshot, p *model.Port, ip netip.Addr) bool {
 // port gains it as a virtual address, and its former holder loses it. It returns none if the port
 // holds the address at that MAC already, or may not hold it.
 func Announced(db state.Snapshot, mac model.MAC, ip netip.Addr) (changed []*model.PortStatus) {
-	p := db.PortWithMAC(mac)
+	return AnnouncedBy(db, db.PortWithMAC(mac), mac, ip)
+}
+
+// AnnouncedBy is Announced for a MAC that several ports may list. p may be nil.
+func AnnouncedBy(db state.Snapshot, p *model.Port, mac model.MAC, ip netip.Addr) (changed []*model.PortStatus) {
 	if p == nil || !mayHold(db, p, ip) {
 		return nil
 	}

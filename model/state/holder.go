@@ -60,11 +60,38 @@ func (v View) HolderOfMAC(mac model.MAC) (holder model.Object) {
 }
 
 // PortWithMAC returns the port whose own MAC it is, else the oldest that lists it as an allowed one, or nil.
+// Ports of other tenants may list it too.
 func (v View) PortWithMAC(mac model.MAC) *model.Port {
 	if p := v.Port(mac); p != nil {
 		return p
 	}
 	return oldest(list(v, typed(v.t).ports, portByAllowedMAC, mac.String()))
+}
+
+// PortsAllowingMAC iterates over the ports of a network that list a MAC as an allowed one.
+func (v View) PortsAllowingMAC(networkID string, mac model.MAC) iter.Seq[*model.Port] {
+	v.family = model.IPv4
+	return list(v, typed(v.t).ports, portByNetworkMAC, mac.String()+networkID)
+}
+
+// PortsAllowingMACAnywhere is PortsAllowingMAC for all networks.
+func (v View) PortsAllowingMACAnywhere(mac model.MAC) iter.Seq[*model.Port] {
+	v.family = model.IPv4
+	return list(v, typed(v.t).ports, portByAllowedMAC, mac.String())
+}
+
+// FirstToAllowMAC returns the oldest port that lists a MAC in a network or in another on its wire, or nil.
+func (v View) FirstToAllowMAC(networkID string, mac model.MAC) *model.Port {
+	v.family = model.IPv4
+	wire := []string{networkID}
+	if n := v.Network(networkID); n != nil {
+		wire = v.AddressSpace(n, func(other *model.Network) bool { return oldest(v.PortsAllowingMAC(other.ID, mac)) != nil })
+	}
+	var ports []*model.Port
+	for _, id := range wire {
+		ports = slices.AppendSeq(ports, v.PortsAllowingMAC(id, mac))
+	}
+	return oldest(slices.Values(ports))
 }
 
 // IsNextHopMAC reports whether a MAC was written or learned for a router's upstream router.

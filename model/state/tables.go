@@ -267,8 +267,14 @@ var (
 		return one(p.NetworkID)
 	})
 	portByAllowedMAC = by("allowedMac", func(p *model.Port) []string { return macKeys(p.AllowedMACs...) })
-	portByGroup      = by("group", func(p *model.Port) []string { return p.SecurityGroups })
-	portByVM         = by("vm", func(p *model.Port) []string { return one(p.VMName) })
+	portByNetworkMAC = by("networkMac", func(p *model.Port) (out []string) {
+		for _, mac := range macKeys(p.AllowedMACs...) {
+			out = append(out, mac+p.NetworkID)
+		}
+		return out
+	})
+	portByGroup = by("group", func(p *model.Port) []string { return p.SecurityGroups })
+	portByVM    = by("vm", func(p *model.Port) []string { return one(p.VMName) })
 
 	floatingIPByRouter  = by("router", func(f *model.FloatingIP) []string { return one(f.RouterName) })
 	floatingIPByAddress = by("address", func(f *model.FloatingIP) []string { return ifValid(f.FloatingIP) })
@@ -431,7 +437,7 @@ func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByPeerMAC, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByNetworkMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed, floatingIPByTarget),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByHostName, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),

@@ -32,7 +32,7 @@ type Port struct {
 	SecurityGroups []string `json:"securityGroups" example:"sg-1"`
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
 	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr" onos:"-"`
-	// Up to 32 MACs of machines inside the VM, which may use its allowedAddresses. Each must be unique in the cluster. ONOS has no such field.
+	// Up to 32 virtual MACs, or MACs of machines inside the VM, which may use its allowedAddresses. If several ports of a network list one, it belongs to the last sender. ONOS has no such field.
 	AllowedMACs []string `json:"allowedMacs,omitempty" read:"exact" validate:"dive,mac48" example:"52:54:00:00:00:01" format:"mac" onos:"-"`
 	// The port's limits, in place of its network's. ONOS has no such field.
 	Bandwidth *Bandwidth `json:"bandwidth,omitempty" read:"exact" onos:"-"`

@@ -57,7 +57,7 @@ func (f *fabric) limitStep(s trace.Step) string {
 	if r := f.DB.RouterByMAC(mac); r != nil {
 		return fmt.Sprintf("external traffic %s router %s is limited to %s", direction, r.Name, rate)
 	}
-	vm := f.DB.PortWithMAC(mac)
+	vm := f.portWith(mac)
 	if vm == nil {
 		return ""
 	}

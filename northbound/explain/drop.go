@@ -42,7 +42,7 @@ func (f *fabric) whyNotSwitched(l leg) string {
 // whyNotAtTarget says that a migration target drops a packet because its VM does not run there; empty: that is not why.
 func (f *fabric) whyNotAtTarget(l leg) string {
 	last := l.path.Last()
-	to := f.DB.PortWithMAC(l.path.Packet.EthDst)
+	to := f.portWith(l.path.Packet.EthDst)
 	waits := last.Table == flow.TableMigrated || last.Rule != nil && last.Rule.Match.Registers == flow.Register(handlers.RegMigrated, handlers.NotMigrated)
 	if to == nil || !waits {
 		return ""
@@ -52,7 +52,7 @@ func (f *fabric) whyNotAtTarget(l leg) string {
 
 // plugTrouble says what is wrong with the interface of the port with a MAC; empty: nothing.
 func (f *fabric) plugTrouble(mac model.MAC) string {
-	p := f.DB.PortWithMAC(mac)
+	p := f.portWith(mac)
 	if p == nil {
 		return ""
 	}
@@ -74,7 +74,7 @@ func (f *fabric) whyNotClassified(s trace.Step) string {
 
 // whyForged says why port security drops a packet.
 func (f *fabric) whyForged(p trace.Packet) string {
-	vm := f.DB.PortWithMAC(p.EthSrc)
+	vm := f.portWith(p.EthSrc)
 	if vm == nil {
 		return fmt.Sprintf("the source MAC %s does not belong to the interface's port", p.EthSrc)
 	}
@@ -93,9 +93,9 @@ func (f *fabric) whyForged(p trace.Packet) string {
 // whyRefused says which security groups have refused a packet.
 func (f *fabric) whyRefused(l leg, stage string) string {
 	p := l.path.Packet
-	vm, direction, way, far := f.DB.PortWithMAC(p.EthDst), "ingress", "in", "from "+p.Src.String()
+	vm, direction, way, far := f.portWith(p.EthDst), "ingress", "in", "from "+p.Src.String()
 	if stage == stageEgress {
-		vm, direction, way, far = f.DB.PortWithMAC(p.EthSrc), "egress", "out", "to "+p.Dst.String()
+		vm, direction, way, far = f.portWith(p.EthSrc), "egress", "out", "to "+p.Dst.String()
 	}
 	switch {
 	case vm == nil:
@@ -116,7 +116,7 @@ func (f *fabric) whyRefused(l leg, stage string) string {
 // whyNotDelivered says why a bridge with VMs has neither an interface nor an uplink for a packet.
 func (f *fabric) whyNotDelivered(l leg) string {
 	last, p := l.path.Last(), l.path.Packet
-	to, node := f.DB.PortWithMAC(p.EthDst), last.Bridge.Node
+	to, node := f.portWith(p.EthDst), last.Bridge.Node
 	if why := cmp.Or(f.plugTrouble(p.EthDst), f.plugTrouble(p.EthSrc)); why != "" {
 		return why
 	}

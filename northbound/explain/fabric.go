@@ -3,6 +3,7 @@ package explain
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -22,6 +23,9 @@ type fabric struct {
 	notes   []string
 	// sender is the port that begins the exchange being traced, or nil.
 	sender *model.Port
+	// reachable are the networks that the packet can be in, and addresses are its two ends. They tell apart the users of an allowed MAC.
+	reachable []string
+	addresses []netip.Addr
 	// assumedPorts are the interfaces that the trace has picked for unbound ports. They may be those of other VMs.
 	assumedPorts map[bridgePort]bool
 	// pods has the port of the VM for each switch port by which a pod forwards to one.

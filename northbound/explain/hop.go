@@ -88,7 +88,7 @@ func sameNode(a, b *trace.Bridge) bool {
 
 // behind returns the port with a MAC if its VM is behind an interface, or nil.
 func (f *fabric) behind(b *trace.Bridge, out trace.Port, mac model.MAC) *model.Port {
-	if vm := f.DB.PortWithMAC(mac); vm != nil && f.plugOf(vm).at(b, out) {
+	if vm := f.portWith(mac); vm != nil && f.plugOf(vm).at(b, out) {
 		return vm
 	}
 	return nil
@@ -96,7 +96,7 @@ func (f *fabric) behind(b *trace.Bridge, out trace.Port, mac model.MAC) *model.P
 
 // atTarget reports whether a bridge is on a worker that the VM with a MAC may be migrating to.
 func (f *fabric) atTarget(b *trace.Bridge, mac model.MAC) bool {
-	vm := f.DB.PortWithMAC(mac)
+	vm := f.portWith(mac)
 	return vm != nil && slices.ContainsFunc(handlers.PlacesOf(f.DB.View, vm)[1:], func(x handlers.Place) bool { return x.Worker == b.Node })
 }
 
@@ -141,7 +141,7 @@ func (f *fabric) cross(w wire, p trace.Packet) trace.Hop {
 		return f.toGateway(r, p, name) // a floating IP has the MAC of its VM
 	}
 	var to *trace.Bridge
-	switch r, vm := f.DB.RouterByMAC(p.EthDst), f.DB.PortWithMAC(p.EthDst); {
+	switch r, vm := f.DB.RouterByMAC(p.EthDst), f.portWith(p.EthDst); {
 	case r != nil:
 		if n := f.DB.Node(handlers.SiteOf(f.DB.View, r.Name).Hostname); n != nil {
 			to = f.gateway(n)
@@ -199,7 +199,7 @@ func (f *fabric) uplink(b *trace.Bridge, w wire, p trace.Packet) string {
 	}
 	network := w.network
 	for _, mac := range []model.MAC{p.EthSrc, p.EthDst} {
-		if vm := f.DB.PortWithMAC(mac); vm != nil {
+		if vm := f.portWith(mac); vm != nil {
 			network = f.DB.Network(vm.NetworkID)
 		}
 	}

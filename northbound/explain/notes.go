@@ -33,7 +33,7 @@ func (f *fabric) noteTrouble(x exchange) {
 				f.note("On %s another rule with the same priority also matches, and Open vSwitch may use that one: %s", bridgeName(s.Bridge), s.Tied)
 			}
 			for _, mac := range []model.MAC{s.Packet.EthSrc, s.Packet.EthDst} {
-				if p := f.DB.PortWithMAC(mac); p != nil {
+				if p := f.portWith(mac); p != nil {
 					f.notePlug(p)
 					meet(p)
 					meet(&model.Network{ID: p.NetworkID})

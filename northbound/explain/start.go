@@ -20,6 +20,7 @@ var strangerMAC = model.MAC{0x02, 0x6b, 0x76, 0, 0, 1}
 
 // start gives the packet of a machine its Ethernet header, and returns the hop to the first bridge.
 func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
+	f.scope(from, p)
 	switch {
 	case from == machine{}:
 		return f.fromOutside(p)
@@ -68,7 +69,7 @@ func (f *fabric) destinationMAC(stored *model.Network, dst netip.Addr) (mac mode
 		return model.ResponderMAC, ""
 	case dst.IsMulticast():
 		return packet.MulticastMAC(dst), ""
-	case vm != nil && vm.NetworkID == stored.ID:
+	case vm != nil && (vm.NetworkID == stored.ID || handlers.PortAt(f.DB.View, stored.ID, model.EmbeddedMAC(dst)) != nil):
 		return model.EmbeddedMAC(dst), ""
 	case n == nil:
 		return mac, fmt.Sprintf("network %s has no cidr6", stored.ID)
@@ -175,10 +176,10 @@ func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop
 
 // receiver returns the machine at the end of a path.
 func (f *fabric) receiver(p trace.Path) machine {
-	if vm := f.DB.PortWithMAC(p.Packet.EthDst); vm != nil {
+	if vm := f.portWith(p.Packet.EthDst); vm != nil {
 		return machine{port: vm, network: f.DB.Network(vm.NetworkID)}
 	}
-	if from := f.DB.PortWithMAC(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC && !f.routes(p.Last().Bridge) {
+	if from := f.portWith(p.Packet.EthSrc); from != nil && p.Packet.EthDst == strangerMAC && !f.routes(p.Last().Bridge) {
 		return machine{network: f.DB.Network(from.NetworkID)}
 	}
 	return machine{}

@@ -67,7 +67,7 @@ func (f *fabric) ownerOf(s trace.Step) flow.Owner {
 		}
 	}
 	for _, mac := range macs {
-		if p := f.DB.PortWithMAC(mac); p != nil {
+		if p := f.portWith(mac); p != nil {
 			related = append(related, all.OwnersOf(model.KindPort, p.Key()), all.OwnersOf(model.KindNetwork, p.NetworkID))
 			for _, id := range p.SecurityGroups {
 				related = append(related, all.OwnersOf(model.KindSecurityGroup, id))

@@ -34,10 +34,9 @@ func TestAVMGetsFreeMACsInItsOwnNetwork(t *testing.T) {
 
 	l.apply("red", network)
 	for macs, event := range map[string]string{
-		`["` + firstNested + `"]`: "is refused: it is in use by another port",
-		`["` + macOf(1) + `"]`:    "is refused: it is in use by another port",
-		`["` + macOf(2) + `"]`:    "is refused: it is the port's own MAC",
-		`["01:00:5e:00:00:01"]`:   "is refused: it is not a unicast address",
+		`["` + macOf(1) + `"]`:  "is refused: it is in use by another port",
+		`["` + macOf(2) + `"]`:  "is refused: it is the port's own MAC",
+		`["01:00:5e:00:00:01"]`: "is refused: it is not a unicast address",
 	} {
 		l.apply("red", hypervisorYAML("app", 2, macs))
 		l.wantMACs("red", "[]", event)

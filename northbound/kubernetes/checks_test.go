@@ -165,7 +165,7 @@ func TestWhatTheTableCallsRefusedIsNotStoredForATeam(t *testing.T) {
 		return teamYAML(team.KindSecurityGroup, "bad", "{vmSelector: {}, ingress: ["+rule+"]}")
 	}
 	const outside = "{networks: [], external: outside, externalAddress: 203.0.113.100}"
-	const mac = `"allowedMacs":["52:54:00:00:00:01"]`
+	mac := `"allowedMacs":["` + macOf(1) + `"]`
 	for name, objects := range map[string][]string{
 		"ZeroLengthCIDR":       {network("bad", "{cidr: 0.0.0.0/0}")},
 		"MisplacedIPv6":        {network("bad", "{cidr: 10.20.0.0/24, gateway: '2001:db8::1'}")},
@@ -176,7 +176,7 @@ func TestWhatTheTableCallsRefusedIsNotStoredForATeam(t *testing.T) {
 		"ExternalAddressInUse": {router("a", outside), router("bad", outside)},
 		"IneffectiveRule":      {rule("{protocol: TCP, port: 80, endPort: 70}")},
 		"MisleadingRule":       {rule("{port: 80}")},
-		"IdleAllowedMAC":       {vmYAML("a", "app", 1, mac), vmYAML("bad", "app", 2, mac)},
+		"IdleAllowedMAC":       {vmYAML("a", "app", 1, ""), vmYAML("bad", "app", 2, mac)},
 		"ReservedAddress":      {router("a", "{networks: [app]}"), vmYAML("bad", "app", 1, asksFor("10.10.0.1"))},
 		"MACInUse":             {vmYAML("a", "app", 1, asksFor("10.10.0.8")), vmYAML("bad", "app", 1, asksFor("10.10.0.9"))},
 		"AddressInUse":         {vmYAML("a", "app", 1, asksFor("10.10.0.9")), vmYAML("bad", "app", 2, asksFor("10.10.0.9"))},

@@ -49,7 +49,13 @@ func (l *teamLab) holdings() (out []holding) {
 				add(team.Claim{Network: o.NetworkID, Address: o.IP})
 				add("MAC ", o.MAC)
 				for _, mac := range o.AllowedMACs {
-					add("MAC ", mac)
+					add("MAC ", mac, " in ", o.NetworkID)
+					if db.Port(mac) != nil {
+						l.t.Errorf("%s is allowed the MAC of port %s", o.Origin.Path(), mac)
+					}
+				}
+				for _, allowed := range o.AllowedAddresses { // the drawn prefixes that overlap begin alike
+					add(team.Claim{Network: o.NetworkID, Address: allowed.Addr()})
 				}
 			}
 		}
@@ -90,7 +96,7 @@ func drawOne[T any](c *contest, list ...T) T { return list[c.random.IntN(len(lis
 const contestFloatingPool = "floatingPool: {start: 198.18.0.10, end: 198.18.0.13}"
 
 func (c *contest) applyProviders(floatingPool string) {
-	c.apply("", officeYAML(""), teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true,
+	c.apply("", officeYAML(officeGrants), teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true,
 		namespaceSelector: {}, routedPrefixes: [10.10.0.0/16, '2001:db8:1::/63'], pool: {start: 203.0.113.100, end: 203.0.113.103}, `+floatingPool+"}"))
 }
 
@@ -104,11 +110,21 @@ func (c *contest) drawMAC() string {
 	return drawOne(c, macOf(1), macOf(2), drawOne(c, append(c.db.Snapshot().Keys(model.KindPort), macOf(3))...))
 }
 
+// drawFirewall returns a VM that asks for what its partner and its rivals do.
+func (c *contest) drawFirewall() string {
+	network := drawOne(c, "app", "office", "office")
+	asks := virtualMAC
+	if network == "office" {
+		asks += fmt.Sprintf(`,"allowedAddresses":[%q]`, drawOne(c, "198.51.100.20", "198.51.100.20", "198.51.100.102", "10.77.0.0/24", "10.77.0.0/25"))
+	}
+	return vmYAML(drawOne(c, "fw1", "fw2"), network, 10+c.random.IntN(80), asks)
+}
+
 func (c *contest) drawVM() string {
 	if c.random.IntN(3) == 0 {
 		return stoppedYAML(drawOne(c, "a", "b"), drawOne(c, "app", "office"))
 	}
-	return drawOne(c,
+	return drawOne(c, c.drawFirewall(), c.drawFirewall(),
 		instanceYAML("c", "office", c.drawMAC(), true, addressAnnotation("office", fmt.Sprint("198.51.100.", 100+c.random.IntN(3)))),
 		hypervisorYAML("app", 10+c.random.IntN(80), `["`+c.drawMAC()+`"]`),
 		instanceYAML("hyper", "app", c.drawMAC(), true, webLabel))

@@ -191,19 +191,27 @@ func (s *Server) checkAddresses(o, stored model.Object) error {
 	return nil
 }
 
-// checkMACs refuses a port with a new MAC that belongs to something else, or that its network does not grant. stored may be nil.
+// checkMACs refuses a port or router with a new MAC that belongs to something else, or that its network does not grant. stored may be nil.
 func (s *Server) checkMACs(o, stored model.Object) error {
+	db := s.db.Snapshot().View
+	if r, ok := o.(*model.Router); ok {
+		old, _ := stored.(*model.Router)
+		if holder := db.PortWithMAC(r.MAC); holder != nil && holder.MAC != r.MAC && (old == nil || old.MAC != r.MAC) {
+			return refuse(http.StatusConflict, "mac %s is in the allowedMacs of port %s", r.MAC, holder.MAC)
+		}
+	}
 	p, ok := o.(*model.Port)
 	if !ok {
 		return nil
 	}
-	db := s.db.Snapshot().View
 	old, _ := stored.(*model.Port)
 	if holder := db.PortWithMAC(p.MAC); holder != nil && holder.MAC != p.MAC {
 		return refuse(http.StatusConflict, "macAddress %s is in the allowedMacs of port %s", p.MAC, holder.MAC)
 	}
 	for i, mac := range p.AllowedMACs {
-		if why := handlers.WhyNotAllowed(db, p, mac); why != "" && (old == nil || !slices.Contains(old.AllowedMACs, mac)) {
+		// A port that changes its network must not take the MAC from a younger one there.
+		isStored := old != nil && slices.Contains(old.AllowedMACs, mac) && (old.NetworkID == p.NetworkID || db.FirstToAllowMAC(p.NetworkID, mac) == nil)
+		if why := handlers.WhyNotAllowed(db, p, mac); why != "" && !isStored {
 			return badRequest("allowedMacs[%d] %s %s", i, mac, why)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/shared"
+	"kvnet/handlers/internal/virtualip"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -19,12 +20,16 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	anywhere := handlers.MayBeAnywhere(db, p)
 	rates := handlers.RatesOf(db, p)
 	macs := handlers.MACsOf(db, p)
+	held := handlers.HeldMACs(db, p)
 	var rules []flow.Rule
 	for _, a := range attachments {
 		for _, mac := range macs {
 			if mac == p.MAC || a.Interface == "" {
 				rules = handlers.AppendOn(rules, a.DPID, classify(db, a, p, mac, anywhere, rates.Egress != 0)...)
 			}
+		}
+		rules = handlers.AppendOn(rules, a.DPID, reportTakeovers(db, a, p, rates.Egress != 0)...)
+		for _, mac := range held {
 			rules = handlers.AppendOn(rules, a.DPID, forward(a, p, mac, anywhere || len(attachments) > 1)...)
 		}
 		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(output(a, p.MAC), limits(db, a, p, rates))...)
@@ -68,6 +73,19 @@ func classify(db state.View, a handlers.Attachment, p *model.Port, mac model.MAC
 	}
 	r.Actions = append(r.Actions, handlers.LearnInterface(learnCookies.Of(db, a.Switch)))
 	return []flow.Rule{r}
+}
+
+// reportTakeovers classifies a bound port's frames from the virtual MACs that it does not hold yet, and copies them to the leader.
+func reportTakeovers(db state.View, a handlers.Attachment, p *model.Port, limited bool) (rules []flow.Rule) {
+	if a.Interface == "" {
+		return nil
+	}
+	for _, mac := range handlers.VirtualMACs(db, p) {
+		if !slices.Contains(db.PortStatus(p).HeldMACs, mac) {
+			rules = append(rules, virtualip.ReportSender(classify(db, a, p, mac, false, limited)[0], p, mac))
+		}
+	}
+	return rules
 }
 
 // reserveMAC keeps other interfaces from using the port's MACs, on the bridges that accept unknown MACs.

@@ -4,12 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/mdlayher/ndp"
 
-	"kvnet/handlers"
 	"kvnet/handlers/internal/portlimit"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -41,11 +39,15 @@ type Listener struct {
 	limits   *portlimit.Limits
 	queue    chan announcement
 	searches chan search
+
+	// macLimits is apart, so that the traffic of a new master does not cost it the announcements of its addresses.
+	macLimits *portlimit.Limits
 }
 
 type announcement struct {
-	mac model.MAC
-	ip  netip.Addr
+	port model.MAC
+	mac  model.MAC
+	ip   netip.Addr
 	// tentative says that the guest only checks whether the address is free. That takes it from no holder.
 	tentative bool
 }
@@ -54,7 +56,8 @@ type announcement struct {
 func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
 	return &Listener{
 		db: db, recorder: r, log: log, limits: portlimit.New(changesPerSecond, changesAtOnce),
-		queue: make(chan announcement, queueLen), searches: make(chan search, queueLen),
+		macLimits: portlimit.New(changesPerSecond, changesAtOnce),
+		queue:     make(chan announcement, queueLen), searches: make(chan search, queueLen),
 	}
 }
 
@@ -69,21 +72,22 @@ func (l *Listener) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 		}
 		return
 	}
+	if l.handleMACReport(db, sw, inPort, frame) {
+		return
+	}
 	claim, ok := claimIn(frame)
 	if !ok {
 		return // a guest may send anything
 	}
-	p := db.PortWithMAC(claim.mac)
-	if p == nil || model.MAC(frame[6:12]) != claim.mac || len(decide.Announced(db, claim.mac, claim.ip)) == 0 {
+	p := senderOf(db, claim.mac, sw, inPort)
+	if p == nil || model.MAC(frame[6:12]) != claim.mac || len(decide.AnnouncedBy(db, p, claim.mac, claim.ip)) == 0 {
 		return
 	}
-	if !slices.Contains(handlers.MACsOf(db.View, p), claim.mac) {
-		return
-	}
+	claim.port = p.MAC
 	if claim.tentative && db.In(model.IPv6).HolderOfAddress(p.NetworkID, claim.ip) != nil {
 		return
 	}
-	if !handlers.SentBy(db.View, p, sw, inPort) || !l.limits.Allow(sw, inPort, time.Now()) {
+	if !l.limits.Allow(sw, inPort, time.Now()) {
 		return
 	}
 	select {
@@ -125,7 +129,7 @@ func (l *Listener) Run(ctx context.Context) error {
 func (l *Listener) record(ctx context.Context, a announcement) {
 	store, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	if err := l.recorder.Announced(store, a.mac, a.ip); err != nil && ctx.Err() == nil {
-		l.log.Error("the holder of a virtual address is not stored", "port", a.mac, "address", a.ip, "error", err)
+	if err := l.store(store, a); err != nil && ctx.Err() == nil {
+		l.log.Error("the holder of a virtual address is not stored", "port", a.port, "mac", a.mac, "address", a.ip, "error", err)
 	}
 }

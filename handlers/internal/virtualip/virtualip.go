@@ -16,7 +16,7 @@ const name = "virtualip"
 
 // New makes the handler. It has an owner for each port with allowed addresses.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port), handlers.For(macReports)}}
 }
 
 // port sends the controller a copy of each claim to one of a port's allowed addresses.

@@ -196,7 +196,11 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	if len(p.AllowedMACs) > 0 {
 		var usable []string
 		for _, mac := range handlers.AllowedMACs(db.View, p) {
-			usable = append(usable, mac.String())
+			text := mac.String()
+			if holder := handlers.PortAt(db.View, p.NetworkID, mac); holder != nil && holder.MAC != p.MAC {
+				text += " (held by " + holder.VMName + ")"
+			}
+			usable = append(usable, text)
 		}
 		d.add("allowed MACs in effect", usable...)
 	}

@@ -253,6 +253,18 @@ spec:
                 format: ipv6
                 maxLength: 45
                 type: string
+              grantedAddresses:
+                description: |-
+                  The prefixes, inside which VMs may have allowedAddresses. Each address goes to the first namespace that asks for it.
+                  No host of the physical network may have an address there. At most 64. Defaults to none.
+                items:
+                  maxLength: 49
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be a prefix without host bits, such as 198.51.100.16/28
+                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                maxItems: 64
+                type: array
               grantedMacs:
                 description: The ranges, inside which VMs may have allowedMacs. No
                   host of the physical network may have a MAC there. At most 64. Defaults
@@ -432,6 +444,10 @@ spec:
             - fieldPath: .grantedMacs
               message: 'is for VMs, and a network with external: true has none'
               rule: '!has(self.grantedMacs) || size(self.grantedMacs) == 0 || !self.external'
+            - fieldPath: .grantedAddresses
+              message: 'is for VMs, and a network with external: true has none'
+              rule: '!has(self.grantedAddresses) || size(self.grantedAddresses) ==
+                0 || !self.external'
             - fieldPath: .vlan
               message: is immutable
               rule: has(self.vlan) == has(oldSelf.vlan)

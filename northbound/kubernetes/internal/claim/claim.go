@@ -168,9 +168,14 @@ func (v View) HasReserved(o *source.Object, c team.Claim) bool {
 	return v.ledger.Reservations.Held(string(o.UID), c)
 }
 
-// IsMACReserved reports whether another VM had a MAC when its ProviderNetwork was deleted.
-func (v View) IsMACReserved(vm *source.Object, mac model.MAC) bool {
-	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac)
+// IsMACReserved reports whether another VM had a MAC when its ProviderNetwork was deleted. allowedIn is as for Table.BlocksMAC.
+func (v View) IsMACReserved(vm *source.Object, mac model.MAC, allowedIn *model.Network) bool {
+	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac, allowedIn)
+}
+
+// IsPrefixReserved is IsMACReserved for any part of a prefix.
+func (v View) IsPrefixReserved(vm *source.Object, prefix netip.Prefix, in *model.Network) bool {
+	return v.ledger.Reservations.BlocksAnyOf(string(vm.UID), in, prefix)
 }
 
 // OtherHolders returns the objects that this leader has seen with a value and that still claim it, unless o has had it too.

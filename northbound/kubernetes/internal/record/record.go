@@ -53,6 +53,12 @@ func (r Records) Corrections(db state.View) (writes []store.Write) {
 		for _, mac := range p.AllowedMACs {
 			c.add(team.Ref{}, team.Claim{MAC: mac})
 		}
+		c.granted = append(c.granted, p.GrantedAddresses...)
+		for _, granted := range p.GrantedAddresses {
+			if granted.IsSingleIP() {
+				c.add(team.Ref{}, team.Claim{Network: p.NetworkID, Address: granted.Addr()})
+			}
+		}
 	}
 	for _, kind := range []model.Kind{model.KindPort, model.KindFloatingIP, model.KindLoadBalancer, model.KindRouter, model.KindNetwork} {
 		for o := range db.Objects(kind) {
@@ -69,6 +75,8 @@ type comparison struct {
 	db state.View
 	// shownBy has the objects whose records show a value, by its key. The zero Ref stands for a VM.
 	shownBy map[team.Claim][]team.Ref
+	// granted has the allowed addresses that Ports show in ProviderNetworks.
+	granted []netip.Prefix
 }
 
 // key puts all physical networks into one address space, because the store may not know yet which share a wire.
@@ -151,13 +159,20 @@ func (c comparison) port(p *model.Port) model.Object {
 	}
 	next := *p
 	next.AllowedMACs = own.AllowedMACs
-	if own.MAC.IsZero() {
+	if own.MAC.IsZero() || own.NetworkID != p.NetworkID { // on this wire, the MACs of its record may be another's
 		next.AllowedMACs = slices.DeleteFunc(slices.Clone(p.AllowedMACs), func(mac model.MAC) bool { return c.isShown(team.Claim{MAC: mac}) })
 	}
-	// No Port shows these. One that is shared on purpose returns when the VM's requests are read.
+	// A Port shows these only in a ProviderNetwork. One that is shared on purpose returns when the VM's requests are read.
 	next.AllowedAddresses = slices.DeleteFunc(slices.Clone(p.AllowedAddresses), func(allowed netip.Prefix) bool {
 		return allowed.IsSingleIP() && c.isShown(team.Claim{Network: p.NetworkID, Address: allowed.Addr()})
 	})
+	switch {
+	case !team.IsProvider(p.NetworkID):
+	case own.NetworkID == p.NetworkID:
+		next.AllowedAddresses = own.GrantedAddresses
+	default:
+		next.AllowedAddresses = slices.DeleteFunc(next.AllowedAddresses, func(allowed netip.Prefix) bool { return slices.ContainsFunc(c.granted, allowed.Overlaps) })
+	}
 	if slices.Equal(next.AllowedMACs, p.AllowedMACs) && slices.Equal(next.AllowedAddresses, p.AllowedAddresses) {
 		return p
 	}

@@ -50,13 +50,18 @@ type network struct {
 	Allocated       holders[netip.Prefix] `json:"allocated,omitempty"`
 	Routed          holders[netip.Prefix] `json:"routed,omitempty"`
 	MACs            holders[model.MAC]    `json:"macs,omitempty"`
+	// AllowedMACs are those of MACs that were no port's own.
+	AllowedMACs holders[model.MAC] `json:"allowedMacs,omitempty"`
 
 	// returned is when this leader first saw the network again.
 	returned time.Time
 }
 
 func newNetwork(physicalNetwork string, vlan uint16) *network {
-	return &network{PhysicalNetwork: physicalNetwork, VLAN: vlan, Allocated: holders[netip.Prefix]{}, Routed: holders[netip.Prefix]{}, MACs: holders[model.MAC]{}}
+	return &network{
+		PhysicalNetwork: physicalNetwork, VLAN: vlan, Allocated: holders[netip.Prefix]{}, Routed: holders[netip.Prefix]{},
+		MACs: holders[model.MAC]{}, AllowedMACs: holders[model.MAC]{},
+	}
 }
 
 func (n *network) isEmpty() bool { return len(n.Allocated) == 0 && len(n.MACs) == 0 }
@@ -70,8 +75,13 @@ func inUse(db state.View, n *model.Network) *network {
 	}
 	for p := range db.PortsByNetwork(n.ID) {
 		add(team.Claim{Network: n.ID, Address: p.IP}, p.Origin)
-		for _, mac := range append([]model.MAC{p.MAC}, p.AllowedMACs...) {
+		out.MACs.add(p.MAC, p.Origin.UID)
+		for _, mac := range p.AllowedMACs {
 			out.MACs.add(mac, p.Origin.UID)
+			out.AllowedMACs.add(mac, p.Origin.UID)
+		}
+		for _, granted := range p.AllowedAddresses {
+			out.Allocated.add(granted, p.Origin.UID)
 		}
 	}
 	for f := range db.FloatingIPs() {
@@ -150,6 +160,7 @@ func (t *Table) addWaiting(id string, n, earlier *network) {
 	n.Allocated.addWaiting(earlier.Allocated, waits)
 	n.Routed.addWaiting(earlier.Routed, waits)
 	n.MACs.addWaiting(earlier.MACs, waits)
+	n.AllowedMACs.addWaiting(earlier.AllowedMACs, waits)
 }
 
 // Reserve notes what is in use in a network that is about to be deleted. After an error, only this leader knows it.
@@ -197,20 +208,41 @@ func (t *Table) Blocks(uid string, in *model.Network, value netip.Prefix) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, n := range t.networks {
-		sameSpace := id == in.ID || n.PhysicalNetwork == in.PhysicalNetwork && n.VLAN == in.VLAN()
-		if sameSpace && t.othersWait(uid, id, n.Allocated[value]) {
+		if n.sharesWire(id, in) && t.othersWait(uid, id, n.Allocated[value]) {
 			return true
 		}
 	}
 	return false
 }
 
-// BlocksMAC reports whether a MAC is kept for another VM.
-func (t *Table) BlocksMAC(uid string, mac model.MAC) bool {
+func (n *network) sharesWire(id string, other *model.Network) bool {
+	return id == other.ID || !other.Type.IsTunnel() && n.PhysicalNetwork == other.PhysicalNetwork && n.VLAN == other.VLAN()
+}
+
+// BlocksAnyOf reports whether a part of a prefix is kept from a VM on the wire of a network.
+func (t *Table) BlocksAnyOf(uid string, in *model.Network, prefix netip.Prefix) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, n := range t.networks {
-		if t.othersWait(uid, id, n.MACs[mac]) {
+		if !n.sharesWire(id, in) || slices.Contains(n.Allocated[prefix], uid) {
+			continue
+		}
+		for value, holders := range n.Allocated {
+			if value.Overlaps(prefix) && t.othersWait(uid, id, holders) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// BlocksMAC reports whether a MAC is kept for another VM. allowedIn is the network in which it is to be an allowed MAC, or nil for a port's own.
+func (t *Table) BlocksMAC(uid string, mac model.MAC, allowedIn *model.Network) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, n := range t.networks {
+		isApart := allowedIn != nil && len(n.AllowedMACs[mac]) > 0 && !n.sharesWire(id, allowedIn)
+		if !isApart && t.othersWait(uid, id, n.MACs[mac]) {
 			return true
 		}
 	}

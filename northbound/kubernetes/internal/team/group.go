@@ -29,7 +29,7 @@ func (r Rule) withoutPeer(direction string, f model.Family) model.SecurityGroupR
 		rule.RemoteIPPrefix = model.ClusterPeer
 	}
 	if r.Protocol != "" {
-		rule.Protocol = &r.Protocol
+		rule.Protocol = new(model.CanonicalProtocol(r.Protocol))
 	}
 	if r.Port != 0 {
 		rule.PortRangeMin, rule.PortRangeMax = &r.Port, new(cmp.Or(r.EndPort, r.Port))

@@ -27,6 +27,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		RoutedPrefixes    json.RawMessage `json:"routedPrefixes"`
 		FloatingPool      json.RawMessage `json:"floatingPool"`
 		GrantedMACs       json.RawMessage `json:"grantedMacs"`
+		GrantedAddresses  json.RawMessage `json:"grantedAddresses"`
 		External          bool            `json:"external"`
 	}
 	if json.Unmarshal(raw, &s) != nil {
@@ -44,8 +45,12 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		if s.RouterBandwidth != nil && json.Unmarshal(s.RouterBandwidth, &p.RouterBandwidth) != nil {
 			p.RouterBandwidth.Ingress = "unreadable" // which is no valid rate either
 		}
+		everything := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)} // which revokes nothing
 		if s.RoutedPrefixes != nil && json.Unmarshal(s.RoutedPrefixes, &p.RoutedPrefixes) != nil {
-			p.RoutedPrefixes = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)} // which revokes nothing
+			p.RoutedPrefixes = everything
+		}
+		if s.GrantedAddresses != nil && json.Unmarshal(s.GrantedAddresses, &p.GrantedAddresses) != nil {
+			p.GrantedAddresses = everything
 		}
 		if s.FloatingPool != nil && json.Unmarshal(s.FloatingPool, &p.FloatingPool) != nil {
 			p.FloatingPool = Pool{Start: netip.IPv4Unspecified()} // which is no valid pool either
@@ -132,16 +137,36 @@ func (t Translator) standIn(o *Object) *Object {
 	return &out
 }
 
-// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the routed prefixes, floating
+// withoutRevoked returns what is stored for an invalid ProviderNetwork, less the prefixes,
 // addresses and MACs that its spec no longer grants. It is nil if there are none.
 func (t Translator) withoutRevoked(o *Object) *model.Network {
 	spec, old := specOf[*ProviderNetworkSpec](o), stored[*model.Network](t.DB, o.ID())
 	if spec == nil || old == nil {
 		return nil
 	}
+	n := *old
+	n.RoutedPrefixes = commonPrefixes(old.RoutedPrefixes, spec.RoutedPrefixes)
+	n.GrantedAddresses = commonPrefixes(old.GrantedAddresses, spec.GrantedAddresses)
+	n.GrantedAddresses = n.GrantedAddresses[:min(len(n.GrantedAddresses), maxGrantedAddresses)]
+	n.FloatingPool = model.IPPool(spec.FloatingPool)
+	if faultsOf(&n) == nil {
+		n.FloatingPool = n.FloatingPool.Intersect(old.FloatingPool)
+	} else { // an invalid pool revokes nothing
+		n.FloatingPool = old.FloatingPool
+	}
+	n.GrantedMACs = commonRanges(old.GrantedMACs, spec.grantedMACs())
+	if slices.Equal(n.RoutedPrefixes, old.RoutedPrefixes) && n.FloatingPool == old.FloatingPool && slices.Equal(n.GrantedMACs, old.GrantedMACs) &&
+		slices.Equal(n.GrantedAddresses, old.GrantedAddresses) {
+		return nil
+	}
+	return &n
+}
+
+// commonPrefixes returns the parts of the stored prefixes that are still granted.
+func commonPrefixes(stored, grants []netip.Prefix) []netip.Prefix {
 	var kept []netip.Prefix
-	for _, had := range old.RoutedPrefixes {
-		for _, granted := range spec.RoutedPrefixes {
+	for _, had := range stored {
+		for _, granted := range grants {
 			switch {
 			case !granted.Overlaps(had):
 			case granted.Bits() <= had.Bits():
@@ -151,19 +176,7 @@ func (t Translator) withoutRevoked(o *Object) *model.Network {
 			}
 		}
 	}
-	n := *old
-	n.RoutedPrefixes = dedup.List(kept)
-	n.FloatingPool = model.IPPool(spec.FloatingPool)
-	if faultsOf(&n) == nil {
-		n.FloatingPool = n.FloatingPool.Intersect(old.FloatingPool)
-	} else { // an invalid pool revokes nothing
-		n.FloatingPool = old.FloatingPool
-	}
-	n.GrantedMACs = commonRanges(old.GrantedMACs, spec.grantedMACs())
-	if slices.Equal(n.RoutedPrefixes, old.RoutedPrefixes) && n.FloatingPool == old.FloatingPool && slices.Equal(n.GrantedMACs, old.GrantedMACs) {
-		return nil
-	}
-	return &n
+	return dedup.List(kept)
 }
 
 // commonRanges returns the parts of the stored ranges that are still granted.

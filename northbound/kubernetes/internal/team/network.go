@@ -92,6 +92,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 			n.BlockedPrefixes, n.AllowedPrefixes = spec.BlockedPrefixes, spec.AllowedPrefixes
 			n.FloatingPool = model.IPPool(spec.FloatingPool)
 			n.GrantedMACs = spec.grantedMACs()
+			n.GrantedAddresses = spec.GrantedAddresses
 			n.ExternalIPv4 = spec.IPv4Mode == IPv4External
 			n.RoutedPrefixes, err = spec.RoutedPrefixes, spec.addIPv6(n)
 		}

@@ -134,6 +134,7 @@ func (s *ProviderNetworkSpec) validate() error {
 	if model.ValidateGrantedMACs(s.grantedMACs(), &faults); s.External && len(s.GrantedMACs) > 0 {
 		faults.Add("grantedMacs is for VMs, and a network with external: true has none")
 	}
+	s.validateGrantedAddresses(&faults)
 	if s.External && (s.ClusterIngress || s.DNSDomain != nil && *s.DNSDomain != "") {
 		faults.Add("clusterIngress and dnsDomain are for VMs, and a network with external: true has none")
 	}
@@ -147,6 +148,22 @@ func (s *ProviderNetworkSpec) validate() error {
 		err = cmp.Or(s.addIPv6(n), faultsOf(n))
 	}
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))
+}
+
+const maxGrantedAddresses = 64
+
+func (s *ProviderNetworkSpec) validateGrantedAddresses(faults *model.Faults) {
+	if s.External && len(s.GrantedAddresses) > 0 {
+		faults.Add("grantedAddresses is for VMs, and a network with external: true has none")
+	}
+	if len(s.GrantedAddresses) > maxGrantedAddresses {
+		faults.Add("grantedAddresses has more than %d entries", maxGrantedAddresses)
+	}
+	for i, p := range s.GrantedAddresses {
+		if !p.IsValid() || p.Addr().Is4In6() || p != p.Masked() {
+			faults.Add("grantedAddresses[%d] must be a prefix without host bits", i)
+		}
+	}
 }
 
 func (s *RouterSpec) validate() error {
@@ -193,8 +210,8 @@ func (s *SecurityGroupSpec) validate() error {
 func (r Rule) validate() error {
 	hasPorts := r.Protocol == "TCP" || r.Protocol == "UDP" || r.Protocol == "SCTP"
 	switch {
-	case !hasPorts && r.Protocol != "" && r.Protocol != "ICMP":
-		return errors.New("protocol must be TCP, UDP, SCTP or ICMP")
+	case !hasPorts && r.Protocol != "" && r.Protocol != "ICMP" && r.Protocol != "VRRP":
+		return errors.New("protocol must be TCP, UDP, SCTP, ICMP or VRRP")
 	case r.Port != 0 && !hasPorts:
 		return errors.New("port needs the protocol TCP, UDP or SCTP")
 	case r.Port < 0 || max(r.Port, r.EndPort) > 65535 || r.EndPort != 0 && (r.Port == 0 || r.EndPort < r.Port):

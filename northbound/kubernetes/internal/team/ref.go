@@ -90,3 +90,9 @@ func (r Ref) Owns(o model.Object) bool { return o != nil && origin(o).Kind == r.
 func origin(o model.Object) *model.Origin {
 	return o.(interface{ WrittenBy() *model.Origin }).WrittenBy()
 }
+
+// IsProvider reports whether the id of a network is that of a ProviderNetwork.
+func IsProvider(network string) bool {
+	ref, ok := RefOf(Key{model.KindNetwork, network})
+	return ok && ref.Kind == KindProviderNetwork
+}

@@ -200,6 +200,7 @@ type MACRange struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.clusterIngress) || !self.clusterIngress || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".clusterIngress"
 // +kubebuilder:validation:XValidation:rule="!has(self.dnsDomain) || size(self.dnsDomain) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".dnsDomain"
 // +kubebuilder:validation:XValidation:rule="!has(self.grantedMacs) || size(self.grantedMacs) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".grantedMacs"
+// +kubebuilder:validation:XValidation:rule="!has(self.grantedAddresses) || size(self.grantedAddresses) == 0 || !self.external",message="is for VMs, and a network with external: true has none",fieldPath=".grantedAddresses"
 // +kubebuilder:validation:XValidation:rule="has(self.vlan) == has(oldSelf.vlan)",message="is immutable",fieldPath=".vlan"
 // +kubebuilder:validation:XValidation:rule="!has(self.routedPrefixes) || size(self.routedPrefixes) == 0 || self.external",message="needs external: true",fieldPath=".routedPrefixes"
 // +kubebuilder:validation:XValidation:rule="!has(self.floatingPool) || self.external",message="needs external: true",fieldPath=".floatingPool"
@@ -217,6 +218,13 @@ type ProviderNetworkSpec struct {
 	// The ranges, inside which VMs may have allowedMacs. No host of the physical network may have a MAC there. At most 64. Defaults to none.
 	// +kubebuilder:validation:MaxItems=64
 	GrantedMACs []MACRange `json:"grantedMacs"`
+	// The prefixes, inside which VMs may have allowedAddresses. Each address goes to the first namespace that asks for it.
+	// No host of the physical network may have an address there. At most 64. Defaults to none.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.16/28"
+	GrantedAddresses []netip.Prefix `json:"grantedAddresses"`
 	// Adds IPv6: the network's /64. A change renumbers its VMs and routers.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
@@ -377,8 +385,8 @@ type SecurityGroupSpec struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.cluster) || !self.cluster || !has(self.cidr) && !has(self.network) && !has(self.securityGroup)",message="excludes cidr, network and securityGroup: the guest does not see the client's address",fieldPath=".cluster"
 // +kubebuilder:validation:XValidation:rule="!has(self.cluster) || !self.cluster || !has(self.protocol) || self.protocol in ['TCP', 'UDP']",message="needs the protocol TCP or UDP, or none",fieldPath=".cluster"
 type Rule struct {
-	// The protocol. Defaults to all.
-	// +kubebuilder:validation:Enum=TCP;UDP;SCTP;ICMP
+	// The protocol. VRRP includes CARP. Defaults to all.
+	// +kubebuilder:validation:Enum=TCP;UDP;SCTP;ICMP;VRRP
 	Protocol string `json:"protocol"`
 	// The destination port. Defaults to all.
 	// +kubebuilder:validation:Minimum=1

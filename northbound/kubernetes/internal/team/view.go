@@ -74,11 +74,16 @@ type PortStatus struct {
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=17
 	MAC model.MAC `json:"mac,omitzero"`
-	// The MACs of machines inside the VM that kvnet has accepted.
+	// The virtual MACs, and those of machines inside the VM, that kvnet has accepted.
 	// +kubebuilder:validation:MaxItems=32
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=17
 	AllowedMACs []model.MAC `json:"allowedMacs,omitempty"`
+	// In a ProviderNetwork: the allowedAddresses that kvnet has accepted.
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	GrantedAddresses []netip.Prefix `json:"grantedAddresses,omitempty"`
 	// The node that runs the VM.
 	// +kubebuilder:validation:MaxLength=253
 	Node string `json:"node,omitempty"`
@@ -98,6 +103,9 @@ func VMPort(db state.View, p *model.Port) PortStatus {
 	if p.IP.IsValid() {
 		s.Addresses = []netip.Addr{p.IP}
 		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)
+	}
+	if IsProvider(p.NetworkID) {
+		s.GrantedAddresses = p.AllowedAddresses
 	}
 	s.DNSName = dns.NameOf(db, p)
 	if db.PortStatus(p).Declines(p) {
@@ -200,6 +208,11 @@ type AvailableNetworkStatus struct {
 	// The ranges, inside which VMs may have allowedMacs.
 	// +kubebuilder:validation:MaxItems=64
 	GrantedMACs []MACRange `json:"grantedMacs,omitempty"`
+	// The prefixes, inside which VMs may have allowedAddresses.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:Type=string
+	// +kubebuilder:validation:items:MaxLength=49
+	GrantedAddresses []netip.Prefix `json:"grantedAddresses,omitempty"`
 }
 
 // AvailableSubnet is a prefix of an AvailableNetwork.
@@ -257,5 +270,5 @@ func (t Translator) Available(namespace, name string, usedPercent int) (s Availa
 	for _, r := range n.GrantedMACs {
 		macs = append(macs, MACRange(r))
 	}
-	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes, orNil(Pool(n.FloatingPool)), spec.IPv4Mode, macs}, true
+	return AvailableNetworkStatus{spec.External, n.MTU, subnets, n.RoutedPrefixes, orNil(Pool(n.FloatingPool)), spec.IPv4Mode, macs, n.GrantedAddresses}, true
 }

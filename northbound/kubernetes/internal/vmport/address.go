@@ -174,17 +174,21 @@ func (r *request) addressesOf() source.Addressing {
 	vm, current := r.vm.VM, r.current()
 	asked := r.asked
 	if r.restoring { // what else it requests may be another's
-		return source.Addressing{IP: asked.IP, MACs: r.grantedMACs}
+		granted, _ := grantedAddresses(r.in, r.vm, r.attachment, r.shown.Allowed, nil)
+		return source.Addressing{IP: asked.IP, MACs: r.shown.MACs, Allowed: r.exclusiveOnWire(granted)}
 	}
 	allowed, refused := grantedAddresses(r.in, r.vm, r.attachment, asked.Allowed, current)
 	for _, p := range refused {
-		if r.attachment.legacy {
+		switch {
+		case r.attachment.legacy:
 			r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: it is not within the %s of network %s, which belongs to another namespace", p, source.GrantKey, r.attachment.network)
-		} else {
+		case team.IsProvider(r.attachment.network):
+			r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: it is not within the grantedAddresses of ProviderNetwork %s", p, r.Network)
+		default:
 			r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: network %s does not belong to this namespace", p, r.attachment.network)
 		}
 	}
-	out := source.Addressing{IP: asked.IP, Allowed: r.availableAllowed(allowed), MACs: asked.MACs}
+	out := source.Addressing{IP: asked.IP, Allowed: r.availableAllowed(r.exclusiveOnWire(allowed)), MACs: asked.MACs}
 	// A running guest keeps using its lease, and port security would drop its packets.
 	edited := vm.Running && asked.IP != vm.Started.For(r.entry).IP
 	if ip, err := netip.ParseAddr(asked.IP); err == nil && edited && current != nil && current.IP.IsValid() && current.IP != ip {

@@ -12,6 +12,7 @@ import (
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/kubernetes/internal/legacy"
 	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // This file decides which further addresses and MACs a port may use.
@@ -26,6 +27,11 @@ func grantedAddresses(in source.Input, vm *source.Object, a attachment, asked []
 	grant := definition.Terms().Granted
 	if definition != nil && definition.Err != nil && old != nil {
 		grant = old.AllowedAddresses // a typo in the definition revokes nothing, and grants nothing new
+	}
+	if team.IsProvider(a.network) {
+		if n := in.DB.Network(a.network); n != nil {
+			grant = n.GrantedAddresses
+		}
 	}
 	grants := make(map[netip.Prefix]bool, len(grant))
 	for _, g := range grant {
@@ -101,12 +107,12 @@ func (r *request) allowedMACsOf(next *model.Port, asked []model.MAC) []model.MAC
 			asker.MAC = r.old.MAC // a port that is being replaced passes its MACs on
 		}
 		why := handlers.WhyNotAllowed(db, &asker, mac)
-		if why == "" && !isStored && r.awaitsOtherVM(mac) {
+		if why == "" && (!isStored || r.current() == nil) && r.awaitsOtherVM(mac, db.Network(next.NetworkID)) {
 			why = "is in use by another VM"
 		}
 		if why != "" {
 			r.warn(diagnosis.RequestRefused, "allowedMacs: %s is refused: it %s", mac, why)
 		}
-		return why != ""
+		return why != "" || !isStored && r.sharesFromNextStart(mac)
 	})
 }

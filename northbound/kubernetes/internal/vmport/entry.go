@@ -41,3 +41,16 @@ func (r *request) qualifiedApplies(current *model.Port) bool {
 func (r *request) wouldChange(p *model.Port) bool {
 	return r.asked.IP != "" && r.asked.IP != p.IP.String() || len(r.asked.Allowed)+len(r.asked.MACs) > 0 || r.asked.Bandwidth != (model.Bandwidth{})
 }
+
+// sharesFromNextStart reports whether a new allowed MAC must wait likewise. Those releases refuse one that another port
+// lists, and nothing tells such an old entry from a new one.
+func (r *request) sharesFromNextStart(mac model.MAC) bool {
+	current := r.current()
+	if current == nil || r.vm.IsStarted() && r.vm.VM.IsNewStart(current.InterfaceIDs) || r.in.DB.PortWithMAC(mac) == nil {
+		return false
+	}
+	if r.vm.IsStarted() {
+		r.warn(diagnosis.NeedsRestart, "allowedMacs: %s takes effect at the VM's next start, because another VM lists it too", mac)
+	}
+	return true
+}

@@ -44,7 +44,7 @@ func (r *request) chooseMAC() model.MAC {
 
 // checkFreeMAC says why an interface without a port cannot get a MAC.
 func (r *request) checkFreeMAC(mac model.MAC) error {
-	if r.infrastructureWith(mac) != "" || r.awaitsOtherVM(mac) {
+	if r.infrastructureWith(mac) != "" || r.awaitsOtherVM(mac, nil) {
 		return errors.New("it is in use")
 	}
 	return nil
@@ -52,8 +52,9 @@ func (r *request) checkFreeMAC(mac model.MAC) error {
 
 // awaitsOtherVM reports whether a MAC belongs to another VM that has no port now, as while its Network is deleted.
 // Within a namespace a running VM goes first. Across namespaces that would let anybody take the MAC of a stopped one.
-func (r *request) awaitsOtherVM(mac model.MAC) bool {
-	if !r.restoring && r.claims.IsMACReserved(r.vm, mac) {
+// allowedIn is the network in which it is to be an allowed MAC, or nil.
+func (r *request) awaitsOtherVM(mac model.MAC, allowedIn *model.Network) bool {
+	if !r.restoring && r.claims.IsMACReserved(r.vm, mac, allowedIn) {
 		return true
 	}
 	if !r.restoring && !r.vm.IsStarted() && slices.ContainsFunc(r.in.By(source.Instances, source.ByMAC, mac.String()), func(o *source.Object) bool {
@@ -79,7 +80,7 @@ func (r *request) claimMAC() (ok bool, inherited *model.Port, err error) {
 		if holder := r.infrastructureWith(r.MAC); holder != "" {
 			return false, nil, fmt.Errorf("its MAC %s is in use by %s", r.MAC, holder)
 		}
-		if r.awaitsOtherVM(r.MAC) {
+		if r.awaitsOtherVM(r.MAC, nil) {
 			return false, nil, fmt.Errorf("its MAC %s is in use by another VM", r.MAC)
 		}
 		return true, nil, nil
@@ -119,8 +120,10 @@ func (r *request) infrastructureWith(mac model.MAC) string {
 	if r.in.DB.HolderOfMAC(mac) != nil {
 		return "a router"
 	}
-	if p := r.in.DB.PortWithMAC(mac); p != nil && p.MAC != mac && p != r.old {
-		return "a machine inside a VM"
+	for p := range r.in.DB.PortsAllowingMACAnywhere(mac) {
+		if p != r.old {
+			return "a machine inside a VM"
+		}
 	}
 	if r.attachment.legacy && r.in.Legacy.Has(r.vm.Namespace) {
 		return ""

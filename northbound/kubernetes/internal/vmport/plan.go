@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"kvnet/cluster/store"
@@ -28,7 +29,8 @@ type Claims interface {
 	IsOutranked(*source.Object, team.Claim) bool
 	CheckRequest(*source.Object, team.Claim) error
 	HasReserved(*source.Object, team.Claim) bool
-	IsMACReserved(*source.Object, model.MAC) bool
+	IsMACReserved(*source.Object, model.MAC, *model.Network) bool
+	IsPrefixReserved(*source.Object, netip.Prefix, *model.Network) bool
 	OtherHolders(*source.Object, team.Claim) []*source.Object
 }
 

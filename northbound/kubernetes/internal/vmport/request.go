@@ -36,8 +36,8 @@ type request struct {
 	// former is what the interface has had. restoring says that its Port shows that, and not only the VM's annotation.
 	former    team.Interface
 	restoring bool
-	// grantedMACs are the allowed MACs that the Port shows.
-	grantedMACs []model.MAC
+	// shown has the allowed MACs and granted addresses that the Port shows.
+	shown source.Addressing
 
 	// notes say what the VM asks for and does not get, although it has a port.
 	notes []error

@@ -19,7 +19,7 @@ func (r *request) restoreShown() bool {
 	r.restoring = true
 	r.former.Network = r.attachment.network
 	r.former.Address = shown.Address()
-	r.grantedMACs = shown.AllowedMACs
+	r.shown = source.Addressing{MACs: shown.AllowedMACs, Allowed: shown.GrantedAddresses}
 	if !shown.MAC.IsZero() { // releases up to v0.5.0 show none for a stopped VM
 		r.former.MAC = shown.MAC
 		r.former.MACRequested = false

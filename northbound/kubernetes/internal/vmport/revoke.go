@@ -11,8 +11,11 @@ import (
 
 // A VM whose request is invalid or refused keeps its ports. This file sees to it that they keep no grant that way.
 
-// withoutRevoked returns a stored port without what the owner of its ONOS-style network no longer grants.
+// withoutRevoked returns a stored port without what the owner of its ProviderNetwork or ONOS-style network no longer grants.
 func withoutRevoked(in source.Input, p *model.Port) *model.Port {
+	if len(p.AllowedAddresses) > 0 && team.IsProvider(p.NetworkID) {
+		return withoutRevokedByProvider(in, p)
+	}
 	definition := legacy.DefinitionOf(in, p.NetworkID)
 	if definition == nil || len(p.AllowedAddresses)+len(p.SecurityGroups) == 0 { // without a definition nothing was granted
 		return p
@@ -25,6 +28,16 @@ func withoutRevoked(in source.Input, p *model.Port) *model.Port {
 	next := *p
 	next.AllowedAddresses, _ = grantedAddresses(in, vm, a, p.AllowedAddresses, p)
 	next.SecurityGroups = slices.DeleteFunc(slices.Clone(p.SecurityGroups), func(id string) bool { return mayJoin(in, vm, a, id, p) != nil })
+	return &next
+}
+
+func withoutRevokedByProvider(in source.Input, p *model.Port) *model.Port {
+	vm := in.VMOf(p)
+	if vm == nil || in.DB.Network(p.NetworkID) == nil {
+		return p
+	}
+	next := *p
+	next.AllowedAddresses, _ = grantedAddresses(in, vm, attachment{network: p.NetworkID}, p.AllowedAddresses, p)
 	return &next
 }
 

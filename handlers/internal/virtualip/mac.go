@@ -1,0 +1,102 @@
+package virtualip
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// A virtual MAC belongs to the port that last sent from it, as on a switch. The leader learns that: with a learn action,
+// two VMs that fight over a MAC would have the switch revalidate the flows of all tenants.
+
+// ReportSender turns the rule that classifies a port's frames into one that also copies those from a virtual MAC to the
+// leader. The copy has the port's own MAC as its destination.
+func ReportSender(classify flow.Rule, p *model.Port, mac model.MAC) flow.Rule {
+	r := classify
+	r.Priority++
+	r.Match.EthSrc = mac
+	// The frame goes on first: a meter that refuses it ends what follows.
+	r.Actions = append(slices.Clone(r.Actions), flow.Clone{flow.Resubmit{Table: r.Goto}}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC})
+	r.Goto = flow.TableMetered
+	return r
+}
+
+// macReports sends those copies through the port's meter. They have not passed port security, so no other handler may get them.
+func macReports(db state.View, p *model.Port, give handlers.Give) {
+	var set flow.Set
+	for _, mac := range handlers.VirtualMACs(db, p) {
+		for _, b := range handlers.BridgesOf(db, p) {
+			r := handlers.ToController(b, p.MAC, flow.Match{EthDst: p.MAC})
+			r.Priority = flow.PriorityException
+			r.Match.EthSrc = mac
+			set.Rules = append(set.Rules, r)
+		}
+	}
+	if len(set.Rules) > 0 {
+		give(handlers.OwnerOf(name, "mac", p.Key()), set, nil)
+	}
+}
+
+// macRecorder is a Recorder that can tell apart the ports that list one MAC.
+type macRecorder interface {
+	// SentFrom says that a port has sent from an allowed MAC. ip is the address that it has claimed, or invalid.
+	SentFrom(ctx context.Context, port, mac model.MAC, ip netip.Addr) error
+}
+
+// handleMACReport reports whether a frame is such a copy, and queues the move of the MAC.
+func (l *Listener) handleMACReport(db state.Snapshot, sw model.DPID, inPort uint32, frame []byte) bool {
+	if len(frame) < 12 {
+		return false
+	}
+	p := db.Port(model.MAC(frame[:6]))
+	mac := model.MAC(frame[6:12])
+	if p == nil || !slices.Contains(p.AllowedMACs, mac) || senderOf(db, mac, sw, inPort) != p {
+		return false
+	}
+	if len(decide.SentFrom(db, p, mac)) > 0 && l.macLimits.Allow(sw, inPort, time.Now()) {
+		select {
+		case l.queue <- announcement{port: p.MAC, mac: mac}:
+		default: // the next frame repeats it
+		}
+	}
+	return true
+}
+
+// senderOf returns the port that may have sent a frame from a MAC, or nil.
+func senderOf(db state.Snapshot, mac model.MAC, sw model.DPID, inPort uint32) (sender *model.Port) {
+	if p := db.Port(mac); p != nil && handlers.SentBy(db.View, p, sw, inPort) {
+		return p
+	}
+	view := db.CacheFacts()
+	for p := range view.PortsAllowingMACAnywhere(mac) {
+		if !handlers.SentBy(view, p, sw, inPort) {
+			continue
+		}
+		sender = p
+		if st := view.PortStatus(p); st != nil && st.Interface != "" {
+			break // an unbound port only may be behind the interface
+		}
+	}
+	if sender == nil || !slices.Contains(handlers.AllowedMACs(view, sender), mac) {
+		return nil
+	}
+	return sender
+}
+
+// store writes an announcement.
+func (l *Listener) store(ctx context.Context, a announcement) error {
+	if r, ok := l.recorder.(macRecorder); ok && a.mac != a.port {
+		return r.SentFrom(ctx, a.port, a.mac, a.ip)
+	}
+	if p := l.db.Snapshot().PortWithMAC(a.mac); p == nil || p.MAC != a.port || !a.ip.IsValid() {
+		return nil // Announced would take it for another port's
+	}
+	return l.recorder.Announced(ctx, a.mac, a.ip)
+}
