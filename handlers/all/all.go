@@ -168,7 +168,7 @@ var features = []feature{
 	},
 	{
 		rules:  virtualip.New,
-		owners: []owner{{kind: model.KindPort, pattern: "port/="}, {kind: model.KindRouter, pattern: "router/="}},
+		owners: []owner{{kind: model.KindPort, pattern: "port/="}, {kind: model.KindPort, pattern: "mac/="}, {kind: model.KindRouter, pattern: "router/="}},
 		service: func(e env) service {
 			l := virtualip.NewListener(e.DB, e.Recorder, e.Logger)
 			r := virtualip.NewResolver(e.DB, e.Sender, e.Logger)

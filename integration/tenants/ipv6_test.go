@@ -50,6 +50,7 @@ func TestIPv6(t *testing.T) {
 		{"a silent neighbour is found", silentHolder, long, common},
 		{"a neighbour that moves silently is found", silentMove, long, common},
 		{"allowed MACs", nestedMachinesIn, long, common},
+		{"two tenants fail over with one virtual MAC", firewallPairsIn, long, common[1:]},
 		{"the LAN's router", lanRouter6, long, []layoutPair{{flat, flat}}},
 		{"a network gets IPv6 when its owner asks", optInToIPv6, long, common},
 		{"a router takes IPv6 only from dual-stack networks", onlyFromDualStack, long, []layoutPair{{flat, vxlan}, {flat, vlan}}},

@@ -15,7 +15,7 @@ const name = "virtualip"
 
 // New makes the handler. It has an owner for each port with allowed addresses, and for its routers.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port), handlers.ForFamilies(unheld)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port), handlers.ForFamilies(unheld), handlers.For(macReports)}}
 }
 
 // port sends the controller a copy of each claim to one of a port's allowed addresses.
