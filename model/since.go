@@ -71,5 +71,9 @@ func versionedFields(o Object) (set []versionedField) {
 		}
 	}
 	walk(reflect.ValueOf(o), "")
+	if n, ok := o.(*Network); ok && n.ExternalIPv4 && n.Type.IsTunnel() {
+		const onTeamNetworks = 20 // an older leader would reset it, and give the VMs addresses
+		set = append(set, versionedField{"externalIpv4", onTeamNetworks})
+	}
 	return set
 }

@@ -211,6 +211,15 @@ spec:
                 x-kubernetes-validations:
                 - message: is immutable
                   rule: self == oldSelf
+              ipv4Mode:
+                description: |-
+                  How VMs get their IPv4 addresses. Defaults to DHCP, from kvnet. With External they have static ones, or get them from a VM that serves
+                  DHCP, and can take each other's. A VM that has or requests an address from kvnet keeps it, and is held to it. External excludes
+                  namespaceSelector, and turns the default of dnsDomain off.
+                enum:
+                - DHCP
+                - External
+                type: string
               ipv6Mode:
                 description: How VMs get their IPv6 addresses. Defaults to DHCPv6,
                   which keeps an address when the MAC changes.
@@ -305,6 +314,10 @@ spec:
             - fieldPath: .ipv6Mode
               message: needs cidr6 or cidr6From
               rule: '!has(self.ipv6Mode) || has(self.cidr6) || has(self.cidr6From)'
+            - fieldPath: .ipv4Mode
+              message: External excludes namespaceSelector, because VMs can take each
+                other's addresses
+              rule: '!has(self.ipv4Mode) || self.ipv4Mode != ''External'' || !has(self.namespaceSelector)'
             - fieldPath: .gateway
               message: is immutable
               rule: has(self.gateway) == has(oldSelf.gateway)

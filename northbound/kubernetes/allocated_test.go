@@ -268,3 +268,19 @@ func TestExternalIPv4LeavesAddressesToGuests(t *testing.T) {
 		}
 	}
 }
+
+func TestANetworkWithExternalIPv4IsNotShared(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, ipv4Mode: External}"), stoppedYAML("own", "app"))
+	if p := l.port("blue", "own"); !p.Addressless() {
+		t.Errorf("the VM has the address %s", p.IP)
+	}
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, ipv4Mode: External, namespaceSelector: {}}"))
+	l.wantStatus(team.KindNetwork, "blue/app", "excludes namespaceSelector")
+	l.apply("red", stoppedYAML("guest", "blue/app"))
+	for p := range l.db.Snapshot().Ports() {
+		if p.Origin.Namespace != "blue" {
+			t.Errorf("%s has a port", p.VMName)
+		}
+	}
+}

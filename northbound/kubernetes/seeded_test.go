@@ -39,7 +39,7 @@ var seededValues = map[string][]string{
 	"SELECT": {"{}", "{}", "{matchLabels: {team: blue}}"},
 	"PEER":   {"", "network: app", "securityGroup: web", "securityGroup: second", "cidr: 10.10.0.0/24", "cluster: true", "cluster: false", "cidr: 0.0.0.0/32"},
 	"OF_NETWORK": {"", "dnsDomain: corp", "namespaceSelector: {}", "cidr6: 'fd00:1::/64'", "defaultRoute: false", "clusterIngress: true", "mtu: 1450",
-		"namespaceSelector: {matchLabels: {team: red}}", "dnsServers: [127.0.0.53]", "ipv6Mode: typo"},
+		"namespaceSelector: {matchLabels: {team: red}}", "dnsServers: [127.0.0.53]", "ipv6Mode: typo", "ipv4Mode: External"},
 	"OF_ROUTER": {"", "external: outside", "external: outside", "external: outside, routeExternal: true",
 		"external: outside, routes: [{destination: 10.99.0.0/24, nextHop: 10.10.0.9}]"},
 	"OF_SERVICE": {"", `kvnet.io/internal: "true"`, "kvnet.io/network: db", "kvnet.io/share-address: router", "kvnet.io/internal: typo"},

@@ -160,6 +160,13 @@ func Groups(n *model.Network) (ingress, egress *model.SecurityGroup) {
 		}
 		out = append(out, model.SecurityGroupRule{Direction: Egress, EtherType: ipv6})
 	}
+	if n.ExternalIPv4 && n.Type.IsTunnel() { // the DHCP server is a VM, and its clients have no address yet
+		const dhcpServerPort int32 = 67
+		in = append(in, model.SecurityGroupRule{
+			Direction: Ingress, RemoteIPPrefix: netip.MustParsePrefix("0.0.0.0/8"),
+			Protocol: new("udp"), PortRangeMin: new(dhcpServerPort), PortRangeMax: new(dhcpServerPort),
+		})
+	}
 	return Group(IngressGroupID(n.ID), in...), Group(EgressGroupID(n.ID), out...)
 }
 

@@ -57,7 +57,7 @@ const defaultDNSDomain = "internal"
 func (t Translator) addDNSDefaults(n *model.Network, spec *NetworkSpec, decided Allocated) {
 	n.DNSDomainByDefault = decided.DNSDomain
 	n.InheritsDNS = decided.InheritsDNS
-	if decided.DNSDomain && spec.DNSDomain == nil {
+	if decided.DNSDomain && spec.DNSDomain == nil && !n.ExternalIPv4 { // there kvnet knows neither addresses nor DNS servers
 		n.DNSDomain = defaultDNSDomain
 	}
 	if !decided.InheritsDNS || len(spec.DNSServers) > 0 {
@@ -123,6 +123,7 @@ func (t Translator) translateNetwork(r *Result, o *Object) {
 			n.HostNameByDefault, n.DHCPOptions.HostName = true, spec.DHCPOptions.HostName == nil || *spec.DHCPOptions.HostName
 		}
 		if err == nil {
+			n.ExternalIPv4 = spec.IPv4Mode == IPv4External
 			t.addDNSDefaults(n, spec, decided)
 			err = spec.addIPv6(n)
 		}
@@ -172,6 +173,9 @@ func (t Translator) access(network Ref, namespace string, u use, inUse bool) *mo
 	o := t.Cluster.Get(network)
 	if spec := specOf[*NetworkSpec](o); spec != nil {
 		selector = spec.NamespaceSelector
+		if n := stored[*model.Network](t.DB, network.ID()); n != nil && n.ExternalIPv4 { // a spec that is invalid for having both shares nothing
+			selector = Selector{}
+		}
 	} else if spec := specOf[*ProviderNetworkSpec](o); spec != nil {
 		switch selector = spec.NamespaceSelector; {
 		case spec.External && u == forVMs:

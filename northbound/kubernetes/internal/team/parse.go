@@ -107,6 +107,12 @@ func (s Selector) Selects(vm Labels) bool { return s.compiled != nil && vm.match
 // The API server checks all of this too, unless a cluster has definitions of its own.
 
 func (s *NetworkSpec) validate() error {
+	switch {
+	case s.IPv4Mode != "" && s.IPv4Mode != IPv4DHCP && s.IPv4Mode != IPv4External:
+		return errors.New("ipv4Mode must be DHCP or External")
+	case s.IPv4Mode == IPv4External && s.NamespaceSelector.compiled != nil:
+		return errors.New("ipv4Mode External excludes namespaceSelector, because VMs can take each other's addresses")
+	}
 	n, err := defaults.TunnelNetwork("-", s.subnet(s.MTU))
 	if err == nil {
 		err = s.addIPv6(n)

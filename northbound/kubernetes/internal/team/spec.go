@@ -150,8 +150,14 @@ type DHCPOptions struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.cidr6From) || !has(self.cidr6)",message="excludes cidr6",fieldPath=".cidr6From"
 // +kubebuilder:validation:XValidation:rule="!has(self.ipv6Mode) || has(self.cidr6) || has(self.cidr6From)",message="needs cidr6 or cidr6From",fieldPath=".ipv6Mode"
+// +kubebuilder:validation:XValidation:rule="!has(self.ipv4Mode) || self.ipv4Mode != 'External' || !has(self.namespaceSelector)",message="External excludes namespaceSelector, because VMs can take each other's addresses",fieldPath=".ipv4Mode"
 type NetworkSpec struct {
 	SubnetSpec `json:",inline"`
+	// How VMs get their IPv4 addresses. Defaults to DHCP, from kvnet. With External they have static ones, or get them from a VM that serves
+	// DHCP, and can take each other's. A VM that has or requests an address from kvnet keeps it, and is held to it. External excludes
+	// namespaceSelector, and turns the default of dnsDomain off.
+	// +kubebuilder:validation:Enum=DHCP;External
+	IPv4Mode IPv4Mode `json:"ipv4Mode"`
 	// Adds IPv6: a /64, or auto for a unique local one. A change renumbers the VMs.
 	// +kubebuilder:validation:MaxLength=49
 	// +kubebuilder:validation:XValidation:rule="self == 'auto' || isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()",message="must be auto or an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
