@@ -135,6 +135,7 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 			if err := os.WriteFile(filepath.Join(r.dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
+		case "conf": // for a guest, which runs no programs here. Package tenants runs keepalived
 		case "sh":
 			r.typed += text
 			for line := range strings.Lines(text) {

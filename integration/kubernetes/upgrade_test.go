@@ -40,6 +40,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 		`"network":"default/app","ipAddress":"10.10.0.7"`,
 		`"network":"app","ipAddress":"10.10.0.6","bandwith":{"egress":"1M"}`,
 		`"network":"app","allowedMacs":["52:54:00:00:00:01"],"allowedAddresses":["2001:db8::1"]`,
+		`"network":"app","allowedMacs":["52:54:00:00:00:01"],"allowedAddresses":["2001:db8::1"]`, // that release gives the MAC to one of the two
 	} {
 		machine, instance := machineAndInstance(n, "default/app", "interfaces: '[{"+entry+"}]'")
 		restarted = cmp.Or(restarted, strings.Replace(instance, "pod-", "next-", 1))
@@ -49,7 +50,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 		}
 	}
 	w.refuses("kubectl apply -f -", manifests+"---\n"+teamManifest("SecurityGroup", "open", "{vmSelector: {}, ingress: [{protocol: TCP, port: 22, cluster: false}]}"), "")
-	w.awaitPorts(3, "Running")
+	w.awaitPorts(4, "Running")
 	stored := func() (out string) {
 		for _, kind := range []string{"network", "router", "floating-ip", "loadbalancer", "security-group", "port"} {
 			var objects any
@@ -69,7 +70,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 	if err = errors.Join(err, w.kvnet.Stop(), w.kvnet.Start(w.ctx)); err != nil {
 		t.Fatal(err)
 	}
-	w.prints("kubectl get events", "takes effect at the VM's next start", "bandwith is not read", "RuleWithoutPeer", "IdleIPv6")
+	w.prints("kubectl get events", "takes effect at the VM's next start", "bandwith is not read", "because another VM lists it too", "RuleWithoutPeer", "IdleIPv6")
 	if after := stored(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/cluster/store"
 	"kvnet/handlers"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -81,6 +82,22 @@ func TestGrantsOnAWireStayWithOneNamespace(t *testing.T) {
 		l.wantGrants("red", "b", "["+vrrpMAC+"] [10.77.0.0/24 198.51.100.20/32]", "")
 		l.wantGrants("blue", "old", "[] []", "in another namespace or network")
 	}
+}
+
+// Later it would race with the requests of other namespaces.
+func TestARestoredPortHasItsGrantsBeforeAnyRequestIsRead(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("", officeYAML(officeGrants))
+	l.apply("red", vmYAML("a", "office", 1, virtualMAC+`,"allowedAddresses":["198.51.100.20"]`))
+	l.writeStatuses()
+	if err := l.writer.put(t.Context(), store.Write{Old: l.port("red", "a")}); err != nil {
+		t.Fatal(err)
+	}
+	if err := runPhases(t.Context(), l.restorer().portSteps(true)); err != nil {
+		t.Fatal(err)
+	}
+	wantEqual(t, "the MACs", l.port("red", "a").AllowedMACs, "["+vrrpMAC+"]")
+	wantEqual(t, "the addresses", l.port("red", "a").AllowedAddresses, "[198.51.100.20/32]")
 }
 
 func TestAProviderNetworkGrantsFreeAddresses(t *testing.T) {
