@@ -92,9 +92,9 @@ func (c *checker) guestAddress(x *tap.Experiment, p *model.Port) evaluation {
 		if !ok {
 			return
 		}
-		remedy := "let the guest use DHCP and its port's MAC; or correct the port, or add the address to its allowedAddresses"
+		remedy := "let the guest use DHCP and its port's MAC; or correct the port, or add the address to its allowedAddresses, and a further MAC to its allowedMacs"
 		if t.InPod() {
-			remedy = "let the guest use DHCP and its port's MAC; or put the address into the VM's annotation interfaces: " + c.edit(model.RefOf(p))
+			remedy = "let the guest use DHCP and its port's MAC; or put the address, and a further MAC as allowedMacs, into the VM's annotation interfaces: " + c.edit(model.RefOf(p))
 		}
 		switch mismatch := t.Mismatch(seen); {
 		case mismatch != "" && t.Responds(seen):

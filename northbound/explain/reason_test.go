@@ -82,6 +82,11 @@ func TestTraceSaysWhereAPacketEndsAndWhy(t *testing.T) {
 		}, "b", true, "arrives at VM b on w2"},
 		{"virtual address", vxlan, func(s *site) { virtual(s); s.bound[1].VirtualIPs = []netip.Addr{ip(10, 0, 1, 100)} }, "10.0.1.100", true, "arrives at VM b"},
 		{"unannounced virtual address", vxlan, virtual, "10.0.1.100", false, "VM b has it in allowedAddresses, but has not announced it"},
+		{"silent holder", vxlan, virtual, "10.0.1.100", false, "Real traffic finds it by ARP"},
+		{"learned address", vxlan, func(s *site) {
+			s.bound[1].VirtualIPs = []netip.Addr{s.b.IP}
+			s.b.IP = netip.Addr{}
+		}, "b", true, "arrives at VM b"},
 		{"substitute MAC", vlan, func(s *site) { s.add(&model.Router{Name: "older", MAC: model.MAC{0xfa, 0, 0, 0, 0, 1}}) }, "10.0.1.1", true, "Router r uses the MAC 6a:"},
 		{"taken address", vlan, func(s *site) { s.add(&model.Port{NetworkID: "n", MAC: model.MAC{2}, IP: s.a.IP}) }, "b", false, "(port security): VM a may not send from 10.0.1.11"},
 		{"egress group", vlan, func(s *site) { s.a.SecurityGroups = []string{"none"} }, "b", false, "(egress groups): no rule of security group none lets ICMP out"},

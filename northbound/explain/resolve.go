@@ -197,6 +197,9 @@ func addressOf(db state.Snapshot, field string, p *model.Port, family model.Fami
 	case in == nil:
 		return netip.Addr{}, invalid("%s: %s has no IPv6 address: network %s has no cidr6", field, vmName(p), p.NetworkID)
 	case !family.Has(in.IP):
+		if learned := handlers.VirtualAddresses(db.In(family), in); len(learned) > 0 {
+			return learned[len(learned)-1], nil
+		}
 		return netip.Addr{}, invalid("%s: port %s of %s has no IPv4 address", field, p.MAC, vmName(p))
 	default:
 		return in.IP, nil

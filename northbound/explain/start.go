@@ -143,7 +143,11 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 func (f *fabric) unowned(id string, ip netip.Addr) string {
 	text := fmt.Sprintf("no port of network %s has address %s", id, ip)
 	for p := range f.DB.PortsWithOtherAddresses(id) {
-		if p.Allows(ip) && !p.Addressless() {
+		if !p.Allows(ip) {
+			continue
+		}
+		f.note("A guest may have %s without having announced it. Real traffic finds it by %s, so ping it from a VM, and trace again.", ip, resolution(ip))
+		if !p.Addressless() {
 			return fmt.Sprintf("%s: %s has it in allowedAddresses, but has not announced it", text, vmName(p))
 		}
 	}

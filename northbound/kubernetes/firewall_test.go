@@ -109,6 +109,7 @@ func TestAProviderNetworkGrantsFreeAddresses(t *testing.T) {
 		"10.78.0.1":                  "is not within the grantedAddresses of ProviderNetwork office",
 		"198.51.100.1":               "reserved for a gateway",
 		"198.51.100.100":             "in use by a VM in another namespace",
+		"198.51.100.255":             "not a host address",
 		"198.51.100.16/28":           "only single ones",
 		"2001:db8:7::/80":            "only single ones",
 		"2001:db8:7::198.51.100.100": "in use by a VM in another namespace",

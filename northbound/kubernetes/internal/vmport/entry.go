@@ -50,7 +50,7 @@ func (r *request) sharesFromNextStart(mac model.MAC) bool {
 		return false
 	}
 	if r.vm.IsStarted() {
-		r.warn(diagnosis.NeedsRestart, "allowedMacs: %s takes effect at the VM's next start, because another VM lists it too", mac)
+		r.warn(diagnosis.NeedsRestart, "allowedMacs: %s takes effect at the VM's next start, because another VM lists it too, in this or another network", mac)
 	}
 	return true
 }

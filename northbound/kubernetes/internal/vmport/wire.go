@@ -36,7 +36,7 @@ func (r *request) exclusiveOnWire(granted []netip.Prefix) []netip.Prefix {
 		case p.IsSingleIP():
 			why = r.whyNotFree(n, wire, p)
 		case slices.ContainsFunc(wire, func(id string) bool { return assignsFrom(r.in.DB.Network(id), p) }):
-			why = "overlaps addresses that kvnet assigns, of which a VM can list only single ones"
+			why = "overlaps a subnet or routed prefix of the wire, of whose addresses a VM can list only single ones"
 		}
 		if why != "" {
 			r.warn(diagnosis.RequestRefused, "allowedAddresses: %s is refused: it %s", p, why)
@@ -78,6 +78,9 @@ func (r *request) whyNotFree(n *model.Network, wire []string, p netip.Prefix) st
 	}
 	for _, id := range wire {
 		other := db.Network(id)
+		if other.Prefix().Contains(ip) && !ipam.Hosts(other.Prefix()).Contains(ip) {
+			return "is not a host address of " + other.Prefix().String()
+		}
 		if slices.ContainsFunc(other.RoutedPrefixes, p.Overlaps) && !n.Prefix().Contains(ip) && !n.CIDR6.Contains(ip) {
 			return "is reserved for routed networks"
 		}
