@@ -39,6 +39,10 @@ guest:
 	@integration/guest/build bin/guest
 	@integration/guest/resolved bin/resolved
 
+.PHONY: samba
+samba:
+	@integration/guest/samba bin/samba
+
 ##@ Build
 
 # The targets that help lists first.
@@ -145,7 +149,7 @@ test-long: RACE := rest
 test-long: PARALLEL := -p 1 -parallel 3
 test-long: ALONE := -p 1 -parallel 1
 test-long: export ONLY_SHARD := $(SHARD)
-test-long: valid-shard root guest $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test ## Run vet, and test with all cases and repetitions (SHARD=3/16: a part of that and of test-kubernetes)
+test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test ## Run vet, and test with all cases and repetitions (SHARD=3/16: a part of that and of test-kubernetes)
 
 valid-shard:
 	@[ -z "$$ONLY_SHARD" ] || GO='$(GO)' .ci/shard "$$ONLY_SHARD" >/dev/null
@@ -323,6 +327,11 @@ SEEDS   ?= 1,2,3
 test-changes: root deps build ## Make random changes under running guests and flows (CHANGES=500, SEEDS=1,2,3)
 	$(GOTEST) -timeout 60m -v -parallel 3 ./integration/changes -changes $(CHANGES) -seed $(SEEDS) $(DATAPATH_FLAGS) $(TESTFLAGS)
 
+.PHONY: test-lan
+test-lan: root deps samba build ## Compare with a Linux bridge and router, and join a Samba domain (SEEDS=1,2,3)
+	@.ci/deps dnsmasq
+	$(GOTEST) -timeout 60m -v ./integration/lan -seed $(SEEDS) $(DATAPATH_FLAGS) $(TESTFLAGS)
+
 OVERLAYS ?= VXLAN GRE GENEVE
 
 .PHONY: test-overlay
@@ -382,7 +391,7 @@ test-filter: root deps build ## Test the tunnel filter; in the kernel also with 
 		KERNEL_SUITE=$$suite $(GOTEST) -v ./integration/agent -run '^TestFilter' $(DATAPATH_FLAGS) $(TESTFLAGS); done
 
 DATAPATH       ?= userspace
-BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent firewalls filter packets isolation changes)
+BOTH_DATAPATHS := $(addprefix test-,overlay tenants router faults connections guest ipv6 agent firewalls filter packets isolation changes lan)
 # The others run in User-Mode Linux. These load a distribution's modules, in QEMU.
 NEED_MODULES   := test-firewalls test-filter
 IN_MACHINE     := $(CURDIR)/integration/kernel/run

@@ -1,0 +1,5 @@
+package lan
+
+import "kvnet/internal/testns"
+
+func init() { testns.Enter() }
