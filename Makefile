@@ -412,6 +412,8 @@ test-agent test-guest bench-ovn: export CLOCK = real
 test-faults: CASES = -kills 0 -faults '$(if $(filter-out all,$(FAULTS)),$(FAULTS),gateway: )'
 test-agent: CASES = -run 'Tunnel|Conntrack|Cleanup|Uplink|Egress|Switch|PodNetwork|DNS'
 test-agent: export KERNEL_SETUP = sysctl -w net.netfilter.nf_conntrack_max=2000
+# Samba needs POSIX ACLs, which the machine's file system lacks.
+test-lan: CASES = -skip Samba
 test-firewalls: CASES = -run '^TestBesideAFirewall$$/ufw'
 test-filter: export KERNEL_SETUP = modprobe -a br_netfilter ip_vs ip_vs_rr
 bench-ovn: BENCHOVN = -exec $(IN_MACHINE) ./integration/cmd/benchovn -only paths

@@ -123,10 +123,12 @@ func (m *machine) run(args ...string) (string, error) {
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return "", fmt.Errorf("in %s: %w: %.2000q", m.name, err, stderr.String()+stdout.String())
+		return "", fmt.Errorf("in %s: %w: %q", m.name, err, tail(stdout.String()+stderr.String()))
 	}
 	return strings.TrimSpace(stdout.String()), nil
 }
+
+func tail(output string) string { return output[max(0, len(output)-1500):] }
 
 func (m *machine) runConfined(args ...string) (string, error) { return m.run(m.confined(args...)...) }
 
@@ -153,7 +155,7 @@ func startDaemon(t *testing.T, name string, cmd *exec.Cmd) (kill func()) {
 		if strings.Contains(log.String(), "DATA RACE") {
 			t.Errorf("output of %s:\n%s", name, &log)
 		} else if t.Failed() {
-			t.Logf("end of the output of %s:\n%s", name, log.Bytes()[max(0, log.Len()-1500):])
+			t.Logf("end of the output of %s:\n%s", name, tail(log.String()))
 		}
 	})
 	return kill
