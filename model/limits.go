@@ -18,6 +18,8 @@ const (
 	MaxDNSServers  = 64  // of a network
 	MaxGrantedMACs = 64  // ranges of a network
 
+	MaxGrantedAddresses = 64 // prefixes of a network
+
 	MaxRoutedPrefixes  = 256 // of a network
 	MaxBlockedPrefixes = 256 // of a network, and as many allowed ones
 
@@ -106,6 +108,7 @@ func Sizes(o Object) (sizes []Size) {
 		list("blockedPrefixes", len(o.BlockedPrefixes), MaxBlockedPrefixes)
 		list("allowedPrefixes", len(o.AllowedPrefixes), MaxBlockedPrefixes)
 		list("grantedMacs", len(o.GrantedMACs), MaxGrantedMACs)
+		list("grantedAddresses", len(o.GrantedAddresses), MaxGrantedAddresses)
 		list("hostRoutes", len(o.HostRoutes), MaxHostRoutes)
 		list("dnses", len(o.DNSes), MaxDNSServers)
 		list("dhcpOptions.searchDomains", len(o.DHCPOptions.SearchDomains), MaxSearchDomains)

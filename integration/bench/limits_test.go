@@ -35,8 +35,9 @@ func TestEveryListOfTheSceneHasACaseAtItsLimit(t *testing.T) {
 	cases := limitCases(testseed.Get(t))
 	for _, o := range scene() {
 		for _, s := range model.Sizes(o) {
-			// REST can't write interfaceIds and foreignInterfaces, and no rule depends on them.
-			if !strings.HasPrefix(s.Unit, "bytes") && s.Field != "interfaceIds" && s.Field != "foreignInterfaces" &&
+			// REST can't write these, and no rule depends on them.
+			kubernetesOnly := slices.Contains([]string{"interfaceIds", "foreignInterfaces", "grantedAddresses"}, s.Field)
+			if !strings.HasPrefix(s.Unit, "bytes") && !kubernetesOnly &&
 				!slices.ContainsFunc(cases, func(c limitCase) bool { return c.kind == o.Kind() && c.field == s.Field && c.unit == s.Unit }) {
 				t.Fatalf("no case for the %s in %s of a %s", s.Unit, s.Field, o.Kind())
 			}

@@ -147,7 +147,7 @@ func (t Translator) withoutRevoked(o *Object) *model.Network {
 	n := *old
 	n.RoutedPrefixes = commonPrefixes(old.RoutedPrefixes, spec.RoutedPrefixes)
 	n.GrantedAddresses = commonPrefixes(old.GrantedAddresses, spec.GrantedAddresses)
-	n.GrantedAddresses = n.GrantedAddresses[:min(len(n.GrantedAddresses), maxGrantedAddresses)]
+	n.GrantedAddresses = n.GrantedAddresses[:min(len(n.GrantedAddresses), model.MaxGrantedAddresses)]
 	n.FloatingPool = model.IPPool(spec.FloatingPool)
 	if faultsOf(&n) == nil {
 		n.FloatingPool = n.FloatingPool.Intersect(old.FloatingPool)

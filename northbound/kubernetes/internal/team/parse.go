@@ -156,14 +156,12 @@ func (s *ProviderNetworkSpec) validate() error {
 	return cmp.Or(err, s.Bandwidth.validate("bandwidth"), s.RouterBandwidth.validate("routerBandwidth"))
 }
 
-const maxGrantedAddresses = 64
-
 func (s *ProviderNetworkSpec) validateGrantedAddresses(faults *model.Faults) {
 	if s.External && len(s.GrantedAddresses) > 0 {
 		faults.Add("grantedAddresses is for VMs, and a network with external: true has none")
 	}
-	if len(s.GrantedAddresses) > maxGrantedAddresses {
-		faults.Add("grantedAddresses has more than %d entries", maxGrantedAddresses)
+	if len(s.GrantedAddresses) > model.MaxGrantedAddresses {
+		faults.Add("grantedAddresses has more than %d entries", model.MaxGrantedAddresses)
 	}
 	for i, p := range s.GrantedAddresses {
 		if !p.IsValid() || p.Addr().Is4In6() || p != p.Masked() {
