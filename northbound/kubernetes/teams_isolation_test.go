@@ -27,13 +27,16 @@ var upstreamMAC = model.MAC{0x52, 0x54, 0, 0, 0, 1}
 func TestNothingThatOneTeamDoesAffectsAnother(t *testing.T) {
 	l := newTeamLab(t)
 	l.inputs.Legacy = source.LegacyNamespaces{"kvnet"}
-	l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: {}}"),
+	l.apply("", teamYAML(team.KindProviderNetwork, "lan", `{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: {},
+	  grantedAddresses: [192.168.7.0/24, 10.0.0.0/8], grantedMacs: [{start: "00:00:5e:00:01:00", end: "00:00:5e:00:01:ff"}]}`),
 		strings.Replace(example(t, "provider-network.yaml"), "physicalNetwork: outside", "physicalNetwork: external", 1))
 	for _, node := range recorded(t, "nodes.yaml") {
 		l.set(node)
 	}
 	l.populate("blue", 1)
-	l.apply("blue", instanceYAML("printer", "lan", "02:00:00:00:01:04", true, webLabel))
+	l.apply("blue", instanceYAML("printer", "lan", "02:00:00:00:01:04", true,
+		webLabel+`, annotations: {interfaces: '[{"network":"lan","allowedAddresses":["10.77.0.0/24","192.168.7.250"],`+virtualMAC+`}]'}`))
+	l.wantGrants("blue", "printer", "["+vrrpMAC+"] [10.77.0.0/24 192.168.7.250/32]", "")
 	objects, shared, rules, step := l.dump("blue"), l.dump(""), l.rulesOfBlue(t), l.hostileStep()
 	if len(rules) < 100 {
 		t.Fatalf("blue has only %d rules", len(rules))
@@ -46,6 +49,7 @@ func TestNothingThatOneTeamDoesAffectsAnother(t *testing.T) {
 		defer l.empty("red")
 		for range steps {
 			step(r)
+			l.requireOwnGrants(r, l.port("blue", "printer"))
 			if got := l.dump("blue"); !maps.Equal(got, objects) || !maps.Equal(l.dump(""), shared) {
 				r.Fatalf("blue or the cluster has changed:\n got %v\nwant %v", got, objects)
 			}
@@ -70,6 +74,18 @@ func TestNothingThatOneTeamDoesAffectsAnother(t *testing.T) {
 	wantEqual(t, "left of red", l.dump("red"), "map[]")
 }
 
+// requireOwnGrants fails if another port of a port's network may use its addresses or its allowed MAC.
+func (l *teamLab) requireOwnGrants(t rapid.TB, own *model.Port) {
+	for p := range l.db.Snapshot().PortsByNetwork(own.NetworkID) {
+		overlaps := slices.ContainsFunc(own.AllowedAddresses, func(a netip.Prefix) bool {
+			return a.Contains(p.IP) || slices.ContainsFunc(p.AllowedAddresses, a.Overlaps)
+		})
+		if p.MAC != own.MAC && (overlaps || p.Allows(own.IP) || slices.Contains(p.AllowedMACs, own.AllowedMACs[0])) {
+			t.Fatalf("%s has %s, %v and %v", p.Origin.Path(), p.IP, p.AllowedAddresses, p.AllowedMACs)
+		}
+	}
+}
+
 // hostileStep returns a function that makes one random change in the namespace red.
 func (l *teamLab) hostileStep() func(*rapid.T) {
 	db := l.db.Snapshot()
@@ -80,10 +96,12 @@ func (l *teamLab) hostileStep() func(*rapid.T) {
 		"GROUP":   {"web", "app", "blue/web", "app:ingress"},
 		"VM":      {"web-1", "web-2", "printer", "blue/web-1"},
 		"CIDR":    {"10.10.0.0/24", "10.20.0.0/24", "10.0.0.0/8", "203.0.113.0/24", "192.168.7.0/24", "0.0.0.0/0"},
-		"MAC":     {"02:00:00:00:02:01", "02:00:00:00:02:07", web.Key(), printer.Key(), router.MAC.String(), router.SubstituteMAC().String(), upstreamMAC.String()},
+		"MAC":     {"02:00:00:00:02:01", "02:00:00:00:02:07", web.Key(), printer.Key(), router.MAC.String(), router.SubstituteMAC().String(), upstreamMAC.String(), vrrpMAC},
+		"GRANT":   {"192.168.7.250", "192.168.7.251", printer.IP.String(), "10.77.0.9", "10.0.0.0/8", "10.78.0.0/24"},
+		"WIRE":    {"app", "lan"},
 		"SEGMENT": {db.Network("blue/app").SegmentID, "7"},
 	}
-	for _, ip := range []netip.Addr{web.IP, printer.IP, router.SNATIP(), router.Peer.IP, db.Network("kvnet.io/lan").GatewayIP,
+	for _, ip := range []netip.Addr{web.IP, printer.IP, printer.AllowedAddresses[1].Addr(), router.SNATIP(), router.Peer.IP, db.Network("kvnet.io/lan").GatewayIP,
 		db.LoadBalancer("blue/web").VIP, db.FloatingIP("blue/web-1").FloatingIP, db.FloatingIP("blue/web:service").FloatingIP} {
 		values["ADDRESS"] = append(values["ADDRESS"], ip.String())
 	}
@@ -100,6 +118,8 @@ func (l *teamLab) hostileStep() func(*rapid.T) {
 		serviceYAML("$NAME", `kvnet.io/internal: "true"`, "selector: {app: web}, ports: [{port: 80}], loadBalancerIP: $ADDRESS"),
 		instanceYAML("$NAME", "$NETWORK", "$MAC", true, forged),
 		instanceYAML("web-1", "app", "$MAC", true, forged),
+		instanceYAML("firewall", "$WIRE", "02:00:00:00:02:0a", true, forged+`, annotations: {
+		  interfaces: '[{"network":"app",`+virtualMAC+`},{"network":"lan","allowedAddresses":["$GRANT"],`+virtualMAC+`}]'}`),
 		instanceYAML("guest", "blue/app", "02:00:00:00:02:09", true, forged),
 		instanceYAML("printer", "$NETWORK", "$MAC", true, forged+`, annotations: {securityGroups: '["$GROUP"]',
 		  interfaces: '[{"network":"$NAME","ipAddress":"$ADDRESS"},{"network":"lan","ipAddress":"$ADDRESS","allowedAddresses":["$CIDR"]}]'}`),
