@@ -10,11 +10,27 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// allowedIn are the prefixes of both families that the ports of a network may use besides their own addresses.
-var allowedIn = state.NewFact(state.NewUnion(state.WithOtherAddresses,
-	func(_ state.View, _ string, p *model.Port) []netip.Prefix {
-		return dedup.List(append(handlers.AllowedPrefixes(p), handlers.AllowedPrefixesIn(model.IPv6, p)...))
-	}, netip.Prefix.Compare).Of)
+// blockBits bounds the rules of a subnet, and so the work for a port: it is divided into at most 256 blocks.
+const blockBits = 8
+
+// allowedIn are the blocks of a network, in both families, of which some port may use an address besides its own.
+var allowedIn = state.NewFact(state.NewUnion(state.WithOtherAddresses, blocksOf, netip.Prefix.Compare).Of)
+
+func blocksOf(db state.View, network string, p *model.Port) (blocks []netip.Prefix) {
+	n := handlers.NetworkOf(db, network)
+	if n == nil {
+		return nil
+	}
+	subnets := []netip.Prefix{n.Prefix(), db.Addressing6(network).Prefix}
+	for _, a := range append(handlers.AllowedPrefixes(p), handlers.AllowedPrefixesIn(model.IPv6, p)...) {
+		for _, subnet := range subnets {
+			if a.Overlaps(subnet) {
+				blocks = append(blocks, netip.PrefixFrom(a.Addr(), min(a.Bits(), subnet.Bits()+blockBits)).Masked())
+			}
+		}
+	}
+	return dedup.List(blocks)
+}
 
 // unheld reports a router's packets for allowed addresses without a holder to the Resolver. The router still drops them.
 func unheld(db state.View, r *model.Router, give handlers.Give) {
