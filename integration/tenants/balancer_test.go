@@ -131,7 +131,9 @@ func (s *site) writeBalancer(b *balancer, fields object) {
 	if name := fmt.Sprint(b.body["name"]); b.written {
 		s.write(http.MethodPut, server.ObjectPath("loadbalancer", name), b.body)
 	} else {
-		s.expectNoWarning("the load balancer", s.create("loadbalancer", name, b.body))
+		// Some cases close a member's other ports on purpose.
+		isClosedPort := func(warning string) bool { return strings.Contains(warning, "members' security groups allow no") }
+		s.expectNoWarning("the load balancer", slices.DeleteFunc(s.create("loadbalancer", name, b.body), isClosedPort))
 	}
 	b.written = true
 	s.settle()

@@ -105,6 +105,15 @@ func portForward(s *site, l layout) {
 func (s *site) expectPortForward(vm launcher) {
 	s.t.Helper()
 	s.must(vm.pod.service.Close())
-	s.expectSeenAs(vm.pod, localhost, tcpPort, model.ClusterIngressSource)
+	// A process that another test is just starting has a copy of the socket until it executes its program.
+	s.eventually("the pod stops listening", func() error {
+		if out := s.output(vm.pod, "ss", "-Hltn", fmt.Sprint("sport = :", tcpPort)); strings.Contains(out, "LISTEN") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	for range 20 {
+		s.expectSeenAs(vm.pod, localhost, tcpPort, model.ClusterIngressSource)
+	}
 	s.expectTransfer("from the pod's localhost", vm.pod, localhost)
 }
