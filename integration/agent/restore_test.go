@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
@@ -84,6 +85,8 @@ func TestAdoptTakesHostsAndAgentsAlong(t *testing.T) {
 			for _, a := range s.agents {
 				a.setToken("expired")
 			}
+			// The certificates must be older than the new store, and both times are in whole seconds.
+			time.Sleep(time.Second)
 			s.must(s.Server.Stop())
 			s.must(os.RemoveAll(s.DataDir()))
 			s.Server.Args = append(s.Server.Args, flags...)

@@ -21,7 +21,8 @@ func (l *teamLab) wantGrants(namespace, vm, want, event string) {
 	l.t.Helper()
 	p := l.port(namespace, vm)
 	if p == nil {
-		l.t.Fatalf("%s/%s has no port: %s", namespace, vm, l.events())
+		l.t.Errorf("%s/%s has no port: %s", namespace, vm, l.events())
+		return
 	}
 	if got := fmt.Sprint(handlers.AllowedMACs(l.db.Snapshot().View, p), p.AllowedAddresses); got != want || !strings.Contains(l.events(), event) {
 		l.t.Errorf("%s/%s has %s and the events %s, want %s and %q", namespace, vm, got, l.events(), want, event)
