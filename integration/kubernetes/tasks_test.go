@@ -236,7 +236,9 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 		}
 		harness.Eventually(t, 3*time.Minute, "kvnet check", func() error {
 			out, err := r.Sh(ctx, r.prelude+"kvnet check")
-			if err == nil && !checkup.Healthy(0).MatchString(out) {
+			// This lab has no agents, and so no node egress, which the README's Router names until a page changes it.
+			expected := strings.Count(out, "ProviderNetwork node-egress: it does not exist")
+			if err == nil && !checkup.Healthy(expected).MatchString(out) {
 				return fmt.Errorf("it has findings:\n%s", out)
 			}
 			return err
