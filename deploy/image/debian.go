@@ -14,7 +14,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"pault.ag/go/debian/deb"
 )
 
@@ -25,7 +27,13 @@ const switchPath = "PATH=/:/usr/bin:/usr/sbin:/usr/lib/openvswitch-switch"
 var wantedFiles = regexp.MustCompile(`^usr/(s?bin/ovs(-(app|dp|of|vs)ctl|db-[a-z]+)|lib/openvswitch-switch/[^/]+|` +
 	`lib(64|/[^/]+-linux-gnu)?/[^/]+\.so[.0-9]*|share/openvswitch/vswitch\.ovsschema|share/doc/[^/]+/copyright)$`)
 
-const maxPackageSize = 64 << 20
+const (
+	maxPackageSize = 64 << 20
+	// Debian's archive of former versions throttles its clients, so the pauses between attempts add up to about a minute.
+	maxAttempts     = 6
+	firstPause      = 2 * time.Second
+	downloadTimeout = 3 * time.Minute
+)
 
 // debianPackage is a line of the lock file.
 type debianPackage struct {
@@ -73,14 +81,14 @@ func (p debianPackage) matches(content []byte) bool {
 }
 
 // fetch returns the package from a cache directory, or downloads it there.
-func (p debianPackage) fetch(ctx context.Context, cache string) ([]byte, error) {
+func (p debianPackage) fetch(ctx context.Context, cache string, pause time.Duration) ([]byte, error) {
 	file := filepath.Join(cache, path.Base(p.path))
 	if content, err := os.ReadFile(file); err == nil && p.matches(content) {
 		return content, nil
 	}
 	var failures error
 	for _, mirror := range p.mirrors {
-		content, err := download(ctx, mirror+"/"+p.path)
+		content, err := downloadWithRetries(ctx, mirror+"/"+p.path, pause)
 		if err == nil && p.matches(content) {
 			return content, errors.Join(os.MkdirAll(cache, 0o755), os.WriteFile(file, content, 0o644))
 		}
@@ -92,20 +100,35 @@ func (p debianPackage) fetch(ctx context.Context, cache string) ([]byte, error) 
 	return nil, failures
 }
 
+// downloadWithRetries doubles the pause after each failure that may be temporary.
+func downloadWithRetries(ctx context.Context, url string, pause time.Duration) ([]byte, error) {
+	return backoff.Retry(ctx, func() ([]byte, error) { return download(ctx, url) },
+		backoff.WithBackOff(&backoff.ExponentialBackOff{InitialInterval: pause, Multiplier: 2, MaxInterval: time.Minute}),
+		backoff.WithMaxTries(maxAttempts),
+		backoff.WithNotify(func(err error, next time.Duration) {
+			fmt.Fprintf(os.Stderr, "image: %s: %v; retrying in %s\n", url, err, next)
+		}))
+}
+
 func download(ctx context.Context, url string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
+	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return nil, err
+		return nil, backoff.Permanent(err)
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
+	switch code := response.StatusCode; {
+	case code == http.StatusOK:
+		return io.ReadAll(io.LimitReader(response.Body, maxPackageSize))
+	case code == http.StatusTooManyRequests, code == http.StatusRequestTimeout, code >= http.StatusInternalServerError:
 		return nil, errors.New(response.Status)
 	}
-	return io.ReadAll(io.LimitReader(response.Body, maxPackageSize))
+	return nil, backoff.Permanent(errors.New(response.Status))
 }
 
 // debianArchive returns the wanted files of the locked packages as a tar archive.
@@ -117,9 +140,10 @@ func debianArchive(ctx context.Context, o options) ([]byte, error) {
 	var files bytes.Buffer
 	w := tar.NewWriter(&files)
 	for _, p := range packages {
-		content, err := p.fetch(ctx, filepath.Join(filepath.Dir(o.out), "debian"))
+		content, err := p.fetch(ctx, filepath.Join(filepath.Dir(o.out), "debian"), o.retryPause)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w\nTry again later, or with MIRROR=URL. If Debian has replaced the package, renew the lock file:\n"+
+				"  deploy/image/lock > new.lock && mv new.lock %s", err, o.lock)
 		}
 		if err := unpack(w, content); err != nil {
 			return nil, fmt.Errorf("unpack %s: %w", p.path, err)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -85,6 +86,43 @@ func TestSecurityUpdatesComeFromTheirOwnArchive(t *testing.T) {
 		want := []string{"http://mirror.example.net/" + archive, "https://snapshot.debian.org/archive/" + archive + "/DATE"}
 		if got := mirrorsOf(file, "http://mirror.example.net/debian/", "DATE"); !slices.Equal(got, want) {
 			t.Errorf("%s comes from %q, want %q", file, got, want)
+		}
+	}
+}
+
+func TestADownloadIsRetriedUnlessThePackageIsGone(t *testing.T) {
+	served := debianFile(t, "usr/sbin/ovsdb-server")
+	for _, c := range []struct {
+		status             int
+		failures, requests int32
+	}{
+		{http.StatusTooManyRequests, 2, 3},
+		{http.StatusOK, 1, 2}, // with a truncated body
+		{http.StatusServiceUnavailable, maxAttempts, maxAttempts},
+		{http.StatusNotFound, 1, 1},
+	} {
+		var requests atomic.Int32
+		mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", fmt.Sprint(len(served)))
+			if requests.Add(1) <= c.failures {
+				w.WriteHeader(c.status)
+				return
+			}
+			_, _ = w.Write(served)
+		}))
+		t.Cleanup(mirror.Close)
+		o := testOptions(t, "localhost/kvnet:v1", false)
+		o.lock = filepath.Join(t.TempDir(), "lock")
+		o.mirror = mirror.URL
+		if err := os.WriteFile(o.lock, fmt.Appendf(nil, "arm64 %x pool/switch.deb\n", sha256.Sum256(served)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err := run(t.Context(), o)
+		if requests.Load() != c.requests || (err == nil) != (c.requests > c.failures) {
+			t.Errorf("%+v: %d requests, %v", c, requests.Load(), err)
+		}
+		if err != nil && !strings.Contains(err.Error(), "deploy/image/lock >") {
+			t.Errorf("the error does not say how to renew the lock: %v", err)
 		}
 	}
 }

@@ -40,6 +40,7 @@ type options struct {
 	licenses              string // the directory with licenseFiles
 	push                  bool
 	lock, mirror          string // of Debian's packages; no lock file: the image has none
+	retryPause            time.Duration
 }
 
 const archPlaceholder = "{arch}"
@@ -57,7 +58,7 @@ func (o options) forArch(arch string) options {
 var licenseFiles = []string{"LICENSE", "NOTICE"}
 
 func main() {
-	var o options
+	o := options{retryPause: firstPause}
 	flag.StringVar(&o.binary, "binary", "", "the static binary")
 	flag.StringVar(&o.plugin, "plugin", "", "the static kvnet-cni; without it the agent installs the binary as the CNI plugin")
 	flag.StringVar(&o.arch, "arch", "", "its architecture, as GOARCH has it, or several with commas; each replaces {arch} in -binary, -plugin and -out")
