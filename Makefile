@@ -30,7 +30,7 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) conntrack dhclient dig frr git iptables-nft keepalived mount openssl time
+	@.ci/deps $(LAB) conntrack dhclient dig frr git iptables-nft jq keepalived mount openssl time
 
 # The long cases boot guests in QEMU, one by PXE, and run BIRD and DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
@@ -60,9 +60,11 @@ build: ## Build the static binaries bin/kvnet and bin/kvnet-cni
 	$(GOBUILD) -o bin/ $(COMMANDS)
 
 # A pushed tag serves both architectures, unless ARCH names one.
-IMAGE_ARCHES := $(or $(ARCH),$(if $(filter-out 0 false,$(PUSH)),amd64 arm64,$(shell $(GO) env GOARCH)))
+PUSHED_ARCHES := $(or $(ARCH),amd64 arm64)
+IMAGE_ARCHES  := $(if $(filter-out 0 false,$(PUSH)),$(PUSHED_ARCHES),$(or $(ARCH),$(shell $(GO) env GOARCH)))
 ARCH  ?= $(shell $(GO) env GOARCH)
 IMAGE ?= localhost/kvnet:latest
+ARCHIVE := image
 MAKEIMAGE = $(GO) run ./deploy/image -binary 'bin/{arch}/kvnet' -plugin 'bin/{arch}/kvnet-cni' -arch $(shell echo $(IMAGE_ARCHES) | tr ' ' ,) \
 	-version '$(VERSION)' -name '$(IMAGE)' -push=$(or $(PUSH),false)
 
@@ -70,8 +72,8 @@ MAKEIMAGE = $(GO) run ./deploy/image -binary 'bin/{arch}/kvnet' -plugin 'bin/{ar
 .PHONY: image
 image: ## Build reproducible container images in bin/, one with Open vSwitch (ARCH=arm64, IMAGE=name:tag, PUSH=1)
 	set -e; for arch in $(IMAGE_ARCHES); do GOOS=linux GOARCH=$$arch $(GOBUILD) -o bin/$$arch/ $(COMMANDS); done
-	$(MAKEIMAGE) -out 'bin/kvnet-openvswitch-image-{arch}.tar' -openvswitch deploy/image/openvswitch.lock $(if $(MIRROR),-mirror '$(MIRROR)')
-	$(MAKEIMAGE) -out 'bin/kvnet-image-{arch}.tar'
+	$(MAKEIMAGE) -out 'bin/kvnet-openvswitch-$(ARCHIVE)-{arch}.tar' -openvswitch deploy/image/openvswitch.lock $(if $(MIRROR),-mirror '$(MIRROR)')
+	$(MAKEIMAGE) -out 'bin/kvnet-$(ARCHIVE)-{arch}.tar'
 
 PREFIX     ?= /usr/local
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/etc
@@ -87,7 +89,11 @@ uninstall: ## Remove what install has installed, except for the settings
 .PHONY: package
 package: build ## Build a .deb and an .rpm in bin/ (ARCH=arm64)
 	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/ $(COMMANDS)
-	GO='$(GO)' deploy/package/build $(ARCH)
+	GO='$(GO)' VERSION='$(VERSION)' deploy/package/build $(ARCH)
+
+.PHONY: release
+release: ## Build a release in bin/release, and push its images and charts (REGISTRY=host/path, VERSION=v1.2.3)
+	@REGISTRY='$(REGISTRY)' VERSION='$(VERSION)' deploy/release/publish $(PUSHED_ARCHES)
 
 .PHONY: build-race
 build-race:
@@ -162,9 +168,14 @@ vet: ## Run go vet
 lint: vet ## Run vet, golangci-lint on new code, and the import rules
 	.ci/lint
 
+.PHONY: lint-workflows
+lint-workflows: ## Check the GitHub workflows with actionlint
+	@dir=$${XDG_CACHE_HOME:-$$HOME/.cache}/kvnet-actionlint; .ci/conda "$$dir" actionlint && "$$dir/bin/actionlint"
+
 .PHONY: vulncheck
 vulncheck: ## Look for known vulnerabilities in what the binaries call (needs the internet)
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -tags nomsgpack $(COMMANDS)
+	@.ci/deps jq
+	GO='$(GO)' .ci/vulncheck -tags nomsgpack $(COMMANDS)
 
 FUZZTIME ?= 1m
 
@@ -242,8 +253,9 @@ kubelets: root deps image
 BEFORE_CHART := 5e669ac
 
 # The releases' manifests are unpacked without Go files, which ./... would take for packages of this module.
+# A test runs make release without a network, so package fetches its tool before.
 .PHONY: test-kubelets
-test-kubelets: kubelets ## Test the Helm chart under real kubelets
+test-kubelets: kubelets package ## Test the Helm chart under real kubelets
 	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
 		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'

@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -15,7 +16,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     # The tests run as root on Debian, and create network namespaces, mounts and switches.
     container:
       image: golang:1.26-trixie
@@ -25,13 +26,7 @@ jobs:
         with:
           fetch-depth: 0 # the linter and the version need the history
           persist-credentials: false
-      - name: Install what the micromamba action unpacks with
-        run: apt-get update && apt-get install -y --no-install-recommends bzip2
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/setup
       - run: .ci/run
 
   vulnerabilities:

@@ -1,7 +1,7 @@
 image:
   # `make image` builds this name; `make image IMAGE=REGISTRY/kvnet:TAG PUSH=1` pushes another.
   repository: localhost/kvnet
-  # The tag of that image.
+  # The tag of that image. A published chart leaves it empty, which means the chart's own version.
   tag: latest
   # When the kubelets pull it.
   pullPolicy: IfNotPresent

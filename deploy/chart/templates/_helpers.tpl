@@ -26,7 +26,7 @@ imagePullSecrets:
 {{- end }}
 
 {{- define "kvnet.image" -}}
-image: {{ include "kvnet.imageReference" (list .Values.image.repository .Values.image.tag) | quote }}
+image: {{ include "kvnet.imageReference" (list .Values.image.repository (.Values.image.tag | default .Chart.AppVersion)) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 

@@ -21,7 +21,7 @@ OnDelete. So under Helm 4 the template keeps its image, and a DaemonSet with out
 {{- define "kvnet.switchImage" -}}
 {{- $repository := dig "image" "repository" "" .Values.openvswitch }}
 {{- $tag := dig "image" "tag" "" .Values.openvswitch }}
-{{- $inherited := .Values.image.tag }}
+{{- $inherited := .Values.image.tag | default .Chart.AppVersion }}
 {{- if include "kvnet.unpinnedSwitches" . }}
 {{- $inherited = splitList "@" $inherited | first }}
 {{- end }}

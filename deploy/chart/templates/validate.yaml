@@ -16,6 +16,9 @@ Helm renders templates in the reverse order of their names, so no other has used
 {{- end }}
 
 {{- include "kvnet.requireForm" (list "/image/repository" .Values.image.repository `(^|/)[^/:]*$|@` "a repository without a tag; put the tag into image.tag") }}
+{{- if not (or .Values.image.tag .Chart.AppVersion) }}
+{{- fail "at '/image/tag': it is empty, and the chart of a clone has no image of its own. Set it, or use the published chart from which kvnet was installed: helm get notes names it" }}
+{{- end }}
 
 {{- $directories := dict "/servers/dataDir" .Values.servers.dataDir "/agents/ovsRunDir" .Values.agents.ovsRunDir "/agents/stateDir" .Values.agents.stateDir }}
 {{- with .Values.agents.cniBinDir }}

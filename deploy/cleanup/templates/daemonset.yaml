@@ -41,7 +41,7 @@ spec:
       {{- range $field, $name := dict "initContainers" "cleanup" "containers" "done" }}
       {{ $field }}:
       - name: {{ $name }}
-        image: {{ printf "%s:%s" $.Values.image.repository $.Values.image.tag | quote }}
+        image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
         imagePullPolicy: {{ $.Values.image.pullPolicy }}
         args:
         - agent
