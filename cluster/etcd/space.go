@@ -98,7 +98,9 @@ func (e *Server) upkeep(ctx context.Context) {
 func (e *Server) makeRoom(ctx context.Context, forced bool) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	hard := e.c.Quota + e.c.Headroom
+	// Both marks lie above the quota, so that a full store gets out of the alarm. Under it, even deletions fail if they store hold-downs.
+	high := e.c.Quota + e.c.Headroom*3/4
+	shrinkable := e.c.Quota + e.c.Headroom/2
 	alarms := e.alarms()
 	refuses := len(alarms) > 0
 	free, known := e.c.free()
@@ -109,7 +111,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 	if low {
 		defer e.releaseLog(ctx)
 	}
-	if !refuses && !forced && !low && e.used() < e.c.Quota && e.size() < hard-hard/10 && !e.fragmented(low) {
+	if !refuses && !forced && !low && e.used() < e.c.Quota && e.size() < high && !e.fragmented(low) {
 		return
 	}
 	defer func() { e.reclaimedSize.Store(e.size()) }()
@@ -126,7 +128,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 		return
 	}
 	e.etcd.Server.Backend().ForceCommit() // counts the pages that are free now
-	if e.size() >= hard-hard/10 && e.used() < hard-hard/5 || e.fragmented(low) {
+	if e.size() >= high && e.used() < shrinkable || e.fragmented(low) {
 		if known && free < e.used()+segment {
 			e.log.Warn("the disk is too full to defragment the store", "free", free, "needed", e.used()+segment)
 			return
@@ -137,7 +139,7 @@ func (e *Server) makeRoom(ctx context.Context, forced bool) {
 		}
 		e.log.Info("the store has dropped its history to free disk space", "size", e.size())
 	}
-	if refuses && e.size() < hard-hard/10 {
+	if refuses && e.size() < high {
 		for _, id := range alarms {
 			_, err := e.client.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: id, Alarm: etcdserverpb.AlarmType_NOSPACE})
 			if err != nil {

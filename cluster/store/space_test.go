@@ -132,6 +132,30 @@ func TestAnEngineThatRefusesWritesIsPutRight(t *testing.T) {
 	}
 }
 
+func TestAStoreAtItsQuotaDeletesNetworksAfterAnAlarm(t *testing.T) {
+	t.Parallel()
+	c := config(t)
+	c.Quota = 16 << 20
+	c.HoldDowns = true
+	c.tuning.headroom = 2 << 20
+	c.tuning.upkeep = time.Hour
+	f := open(t, c)
+	n := network("n")
+	n.Type = model.NetworkVXLAN
+	n.SegmentID = "7"
+	f.at(f.Create(ctx(t), n))
+	for i := range 60 {
+		if _, err := f.client.Put(ctx(t), fmt.Sprint(prefix, "filler", i), strings.Repeat("x", 256<<10)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.overfill()
+	f.eventually(func() error { _, err := f.Delete(ctx(t), model.KindNetwork, "n"); return err })
+	if f.db.Snapshot().Len(model.KindHoldDown) == 0 {
+		t.Error("the deletion has stored no hold-down")
+	}
+}
+
 func TestAFullStoreIsPutRightWhenItIsOpened(t *testing.T) {
 	t.Parallel()
 	c := smallQuota(t)
