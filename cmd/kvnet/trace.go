@@ -19,6 +19,9 @@ func traceCommand() *cobra.Command {
 of all switches. Nothing is sent. -o wide shows every rule. From outside, the name of a
 VM or load balancer means its floating IP. The exit code is 0 even for a dropped packet.
 
+Of a VM's interfaces, the one nearest to the other end is traced. To choose one, name its
+Port, such as vm1.app. "cluster" stands for the client of an ordinary Service.
+
 With --live the trace uses the rules that are installed on the switches. Then it injects
 a real packet on behalf of the sender, and reports how far it and its reply get.`,
 		Example: `  kvnet trace --from vm1 --to 203.0.113.5 --tcp 443
@@ -30,7 +33,7 @@ a real packet on behalf of the sender, and reports how far it and its reply get.
 	}, cli.Table, cli.Wide, cli.JSON, cli.YAML)
 	q := api.TraceQuery{Protocol: model.ProtocolICMP}
 	f := c.Flags()
-	f.StringVar(&q.From, "from", "", `name of a VM, MAC of a port, IP address, or "outside"`)
+	f.StringVar(&q.From, "from", "", `name of a VM, MAC of a port, IP address, "outside" or "cluster"`)
 	f.StringVar(&q.To, "to", "", "IP address, or name of a VM, a load balancer or a floating IP")
 	f.StringVarP(&c.namespace, "namespace", "n", "", "namespace of the names in --from and --to")
 	f.Uint16Var(&q.Port, "tcp", 0, "trace a TCP packet to this `port`")

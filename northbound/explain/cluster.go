@@ -31,7 +31,7 @@ func resolveCluster(db state.Snapshot, to string, p trace.Packet) (machine, trac
 		st := db.PortStatus(p)
 		return st != nil && st.ClusterIngress != ""
 	})
-	if forwarded >= 0 && !slices.ContainsFunc(ports, func(p *model.Port) bool { return vmName(p) != vmName(ports[0]) }) {
+	if forwarded >= 0 && vmname.OfOneVM(ports) {
 		ports = ports[forwarded : forwarded+1]
 	}
 	if len(ports) == 0 {

@@ -46,7 +46,7 @@ func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) 
 	if q.Live { // conntrack may still know an earlier trace
 		q.SourcePort = cmp.Or(q.SourcePort, uint16(61000+rand.IntN(4000)))
 	}
-	from, p, err := resolve(s.DB, q)
+	from, p, err := resolve(s.DB, withInterfaces(s.DB, q))
 	if err != nil {
 		return api.Trace{}, err
 	}
@@ -81,7 +81,7 @@ func (f *fabric) wrongReceiver(name string, request leg) string {
 		return ""
 	}
 	if ports := vmname.Ports(f.DB, name); len(ports) > 0 {
-		if ports[0].MAC != got.MAC {
+		if !slices.ContainsFunc(ports, func(p *model.Port) bool { return p.MAC == got.MAC }) {
 			return fmt.Sprintf("in network %s, not at %s in network %s", got.NetworkID, vmName(ports[0]), ports[0].NetworkID)
 		}
 	} else if lb := f.DB.LoadBalancer(name); lb != nil && lb.NetworkID != got.NetworkID {

@@ -49,3 +49,35 @@ func TestTraceTakesAMACInAnyForm(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestTraceChoosesTheInterfaceThatFits(t *testing.T) {
+	s := newSite(model.NetworkVXLAN)
+	s.network.DefaultRoute = true
+	s.b.Origin = model.Origin{Kind: "VirtualMachine", Namespace: "blue", Part: "app"}
+	s.add(&model.Network{ID: "storage", Type: model.NetworkVXLAN, SegmentID: "102", CIDR: "10.0.2.0/24"})
+	for i, part := range []string{"disk1", "disk2"} { // their MACs sort first
+		origin := s.b.Origin
+		origin.Part = part
+		p := &model.Port{VMName: "b", NetworkID: "storage", MAC: model.MAC{2, 0, 0, 0, 0, byte(i)}, IP: ip(10, 0, 2, 11+i)}
+		p.Origin = origin
+		s.add(p)
+	}
+	sources := s.sources(t)
+	for _, c := range []struct {
+		from, to, refusal string
+		works             bool
+	}{
+		{from: "a", to: "b", works: true},
+		{from: "a", to: "blue/b.app", works: true},
+		{from: "b", to: "a", works: true},
+		{from: "b", to: "10.0.1.11", works: true},
+		{from: "b", to: "198.51.100.7"},
+		{from: "a", to: "b.disk1"},
+		{from: "b", to: "10.0.2.99", refusal: "(blue/b.disk2)"},
+	} {
+		got, err := Trace(t.Context(), sources, api.TraceQuery{From: c.from, To: c.to, Protocol: model.ProtocolICMP})
+		if got.Works != c.works || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%+v: %s, %v", c, got.Request.End, err)
+		}
+	}
+}

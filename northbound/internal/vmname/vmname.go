@@ -32,7 +32,7 @@ func portsOf(db state.Snapshot, name string) []*model.Port {
 	ports := slices.Collect(db.PortsByVM(name))
 	if namespace, vm, ok := strings.Cut(name, "/"); ok && namespace != "" {
 		for p := range db.PortsByVM(vm) {
-			if defaults.VMPath(p.Origin.Namespace, vm, p.NetworkID) == name {
+			if pathOf(p) == name {
 				ports = append(ports, p)
 			}
 		}
@@ -66,6 +66,13 @@ func WithLinkLocal(db state.Snapshot, ip netip.Addr) *model.Port {
 	return nil
 }
 
+// OfOneVM reports whether ports have the same VM name and namespace.
+func OfOneVM(ports []*model.Port) bool {
+	return !slices.ContainsFunc(ports, func(p *model.Port) bool { return pathOf(p) != pathOf(ports[0]) })
+}
+
+func pathOf(p *model.Port) string { return defaults.VMPath(p.Origin.Namespace, p.VMName, p.NetworkID) }
+
 // One returns the only one of the ports that a name in a field matches. For several, a *model.InvalidError lists them.
 func One(field, name string, ports []*model.Port) (*model.Port, error) {
 	if len(ports) == 1 {
@@ -78,7 +85,11 @@ func One(field, name string, ports []*model.Port) (*model.Port, error) {
 	ways := "by its MAC"
 	for _, p := range ports[:min(len(ports), 8)] {
 		choice := fmt.Sprintf("%s in network %s", p.MAC, p.NetworkID)
-		if path := defaults.VMPath(p.Origin.Namespace, p.VMName, p.NetworkID); path != p.VMName && path != name {
+		switch path := pathOf(p); {
+		case p.Origin.Part != "" && OfOneVM(ports):
+			choice += " (" + path + "." + model.Shown(p.Origin.Part) + ")"
+			ways = "by its MAC or as VM.INTERFACE"
+		case path != p.VMName && path != name:
 			choice += " (VM " + path + ")"
 			ways = "by its MAC or as namespace/name"
 		}
