@@ -103,7 +103,7 @@ func (c *checker) guestAddress(x *tap.Experiment, p *model.Port) evaluation {
 			c.addFor(problem, "guest", model.RefOf(p), mismatch, remedy)
 		case !t.Responds(seen) && t.InPod(): // every launcher pod causes drops, so they prove nothing
 			c.addFor(skipped, "guest", model.RefOf(p), t.Silence()+": its guest is still booting, or has not asked for a lease",
-				"nothing, if it is booting; else look at its console")
+				"nothing, if it is booting. If its address has changed, renew the guest's lease or restart it; else look at its console")
 		case !t.Responds(seen):
 			c.addFor(warning, "guest", model.RefOf(p), t.Silence()+", and port security has dropped packets of it within the last hour", remedy)
 		}

@@ -149,3 +149,26 @@ func TestAVMHearsOfACardMeshOrBindingThatDoesNotFitItsNetwork(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARunningGuestIsToldToRenewAChangedAddress(t *testing.T) {
+	const running = "phase: Running, nodeName: w1, activePods: {source: w1}"
+	const mac = `macAddress: "02:00:00:00:00:01"`
+	web := guest{name: "web", network: "app", iface: mac}
+	for name, change := range map[string]string{
+		"gateway and prefix": teamYAML(team.KindNetwork, "app", "{cidr: 10.30.0.0/24}"),
+		"networkName":        guest{name: "web", network: "db", iface: mac}.instance("phase: Running, nodeName: w2, activePods: {target: w2}"),
+	} {
+		l := newTeamLab(t)
+		l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindNetwork, "db", "{cidr: 10.20.0.0/24}"),
+			web.machine(), guest{name: "stopped", network: "app"}.machine(), web.instance(running))
+		former := l.port("blue", "web").IP.String()
+		l.apply("blue", change)
+		var told []string
+		for _, e := range l.session.events.Queued() {
+			if strings.Contains(e.Text, "renew its DHCP lease") {
+				told = append(told, fmt.Sprintf("%s %t", e.Name, strings.Contains(e.Text, former)))
+			}
+		}
+		wantEqual(t, name, told, "[web true]")
+	}
+}

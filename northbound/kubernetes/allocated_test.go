@@ -169,6 +169,9 @@ func TestARestoredVMGetsItsValuesAndACloneDoesNot(t *testing.T) {
 	if got := l.annotations["VirtualMachine blue/clone"]; !strings.Contains(got, `"name":"clone"`) || l.identity("blue", "clone") == before {
 		t.Errorf("the clone of %s has %s", record, got)
 	}
+	if events := fmt.Sprint(l.session.events.Queued()); strings.Contains(events, reasonValueChanged) {
+		t.Errorf("the clone has events: %s", events)
+	}
 	l.apply("red", withRecord(stoppedYAML("vm", "app"), record), example(t, "team.yaml"))
 	l.wantIdentity("restored into another namespace", "red", "vm", before)
 	if !l.port("red", "vm").IPGiven {

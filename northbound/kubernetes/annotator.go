@@ -103,7 +103,7 @@ func (a *annotator) annotate(ctx context.Context, o *source.Object, text []byte)
 	defer cancel()
 	_, err = a.client.Resource(o.Kind.Resource).Namespace(o.Namespace).Patch(request, o.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: "kvnet"})
 	if err == nil && o.Allocated.IsZero() && o.AllocatedSum != [sha256.Size]byte{} {
-		a.events.Add(eventAbout(o, reasonValueChanged, "the annotation "+team.AllocatedAnnotation+" had no effect and is replaced: it was invalid, or named another object"))
+		a.events.Add(eventAbout(o, reasonValueChanged, "the annotation "+team.AllocatedAnnotation+" had no effect and is replaced: it was invalid"))
 	}
 	warn := func() {
 		a.log.Warn("cannot write the annotation "+team.AllocatedAnnotation+", so a restore from a backup of Kubernetes would change addresses; "+

@@ -72,15 +72,22 @@ func (a *adviser) advise(path string, vm *source.Object, events []kubeevent.Even
 // left to podNetworkAdvice, because its route does no harm until a client from outside connects.
 func defaultRouteAdvice(db state.View, ports []*model.Port) string {
 	var names []string
+	networks := map[string]bool{}
 	for _, p := range ports {
 		if n := db.Network(p.NetworkID); n != nil && n.DefaultRoute && n.ServesDHCP() && !p.Addressless() {
 			names = append(names, model.Shown(p.Origin.Part))
+			networks[n.ID] = true
 		}
 	}
 	if len(names) < 2 {
 		return ""
 	}
 	slices.Sort(names)
+	if len(networks) < len(names) {
+		return "the interfaces " + strings.Join(names, " and ") + " each get a default route, and some share a network. Port security drops what the guest " +
+			"sends with another interface's address. Give each its own network, or let the guest route by source address and " +
+			howToIgnore(diagnosis.SeveralDefaultRoutes)
+	}
 	return "the interfaces " + strings.Join(names, " and ") + " each get a default route, and the guest may use one that leads nowhere. " +
 		"Set defaultRoute: false in all of their networks but one. If the guest chooses its routes itself, " +
 		howToIgnore(diagnosis.SeveralDefaultRoutes)

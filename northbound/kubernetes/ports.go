@@ -86,6 +86,10 @@ func (p *portReconciler) write(ctx context.Context, w vmport.Write) error {
 
 func (p *portReconciler) reportLost(values []vmport.Lost) {
 	for _, lost := range values {
-		p.writer.reportLost(lost.VM, lost.Value.String(), lost.Why)
+		why := lost.Why
+		if lost.Value.Address.IsValid() && lost.VM.VM != nil && lost.VM.VM.Phase == source.PhaseRunning {
+			why = fmt.Errorf("%w. A guest that still uses it is cut off: renew its DHCP lease, or restart the VM", why)
+		}
+		p.writer.reportLost(lost.VM, lost.Value.String(), why)
 	}
 }

@@ -49,6 +49,10 @@ var (
 		Name: "UncoveredInterface", Severity: lint.Advisory, Field: "vmSelector",
 		Summary: "A SecurityGroup selects a VM with an interface to which it does not apply.",
 	}
+	ClosedInterface = &lint.Check{
+		Name: "ClosedInterface", Severity: lint.Advisory, Field: "networks",
+		Summary: "The SecurityGroups of an interface admit another of the VM's networks, but not its own.",
+	}
 	NotServed = &lint.Check{
 		Name: "NotServed", Severity: lint.Degraded, Field: "ports",
 		Summary: "kvnet does not serve a port, a source range or an address of a Service.",
@@ -101,6 +105,6 @@ var (
 
 var kubernetesChecks = lint.Table{
 	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
-	SelectsNoVM, UnmatchedPeer, UncoveredInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
+	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
 }

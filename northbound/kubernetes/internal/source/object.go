@@ -55,7 +55,7 @@ type Object struct {
 	Written time.Time
 	// Service is set for a Service that is not of kvnet's class.
 	Service *OrdinaryService
-	// Allocated is what counts of team.AllocatedAnnotation, and AllocatedSum the hash of its text.
+	// Allocated is what counts of team.AllocatedAnnotation, and AllocatedSum the hash of its text. A copy of another object's counts as none.
 	Allocated    team.Allocated
 	AllocatedSum [sha256.Size]byte
 }
@@ -116,7 +116,9 @@ func lastWrite(entries []metav1.ManagedFieldsEntry) (last time.Time) {
 func (o *Object) ReadAllocated(annotations map[string]string) {
 	if text, ok := annotations[team.AllocatedAnnotation]; ok {
 		o.Allocated = team.ParseAllocated(text, o.Kind.Name, o.Namespace, o.Name)
-		o.AllocatedSum = sha256.Sum256([]byte(text))
+		if !o.Allocated.IsZero() || !team.IsCopied(text, o.Kind.Name, o.Name) {
+			o.AllocatedSum = sha256.Sum256([]byte(text))
+		}
 	}
 }
 

@@ -117,6 +117,12 @@ func ParseAllocated(text, kind, namespace, name string) Allocated {
 	return a
 }
 
+// IsCopied reports whether an annotation names another object, as that of a clone does.
+func IsCopied(text, kind, name string) bool {
+	var a Allocated
+	return len(text) <= maxAllocatedSize && json.Unmarshal([]byte(text), &a) == nil && !a.IsZero() && (a.Kind != kind || a.Name != name)
+}
+
 func (c Claim) wellFormed() bool {
 	if c.CIDR6.IsValid() {
 		return !c.Address.IsValid() && c.CIDR6.Bits() == model.Prefix6Bits && c.CIDR6 == c.CIDR6.Masked()

@@ -1,7 +1,10 @@
 package vmport
 
 import (
+	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -36,6 +39,52 @@ func (r *request) noteObstacles(p *model.Port) {
 	for _, id := range readiness.MissingGroups(db, p) {
 		r.notes = append(r.notes, source.Transient(warning.New(missingReference, "security group %s does not exist, so what it would allow is dropped", model.Shown(id))))
 	}
+}
+
+// noteClosedInterface notes a port whose groups admit another of the VM's networks, but not its own. They were
+// probably written before the VM got this interface.
+func (r *request) noteClosedInterface(p *model.Port) {
+	db := r.in.DB
+	own := db.Network(p.NetworkID)
+	if len(r.vm.VM.Interfaces) < 2 || r.attachment.legacy || own == nil {
+		return
+	}
+	var admitted []netip.Prefix
+	for _, id := range p.SecurityGroups {
+		g := db.SecurityGroup(id)
+		if g == nil {
+			return
+		}
+		for _, rule := range g.Rules {
+			switch list, _ := rule.List(); {
+			case list.Egress:
+			case list.Group != "", rule.RemoteIPPrefix.Overlaps(own.Prefix()), !rule.RemoteIPPrefix.IsValid() && rule.Protocol == nil:
+				return
+			default:
+				admitted = append(admitted, rule.RemoteIPPrefix)
+			}
+		}
+	}
+	for _, other := range r.in.PortsOf(r.vm) {
+		if n := db.Network(other.NetworkID); n != nil && slices.Contains(admitted, n.Prefix()) {
+			r.notes = append(r.notes, source.Transient(warning.New(diagnosis.ClosedInterface, "its SecurityGroups admit the network of interface %q, but not its own. "+
+				"A group applies to all interfaces of a VM: add an ingress rule such as {cidr: %s}", other.Origin.Part, own.Prefix())))
+			return
+		}
+	}
+}
+
+// noteRenumbering notes that a running guest loses the address of its lease. next may be nil.
+func (r *request) noteRenumbering(next *model.Port) {
+	if r.restoring || r.old == nil || next == nil || !r.old.IP.IsValid() || next.IP == r.old.IP || r.vm.VM.Phase != source.PhaseRunning {
+		return
+	}
+	former := team.Claim{Network: r.old.NetworkID, Address: r.old.IP}
+	why := errors.New("its network or its request has changed")
+	if next.NetworkID != r.old.NetworkID {
+		why = fmt.Errorf("interface %q is in network %s now", r.Name, next.NetworkID)
+	}
+	r.lost = append(r.lost, Lost{r.vm, former, why})
 }
 
 // noteHosts notes the nodes of a VM on which no port works.

@@ -200,6 +200,7 @@ func (p *planner) unplug(ports []*model.Port) {
 // update plans the port of an interface.
 func (p *planner) update(r *request) {
 	next, refusal := r.decide()
+	r.noteRenumbering(next)
 	failure := p.add(toUpdate, Write{Old: r.old, New: next, Lost: r.lost})
 	switch {
 	case errors.As(failure, new(*store.NoAddressError)):

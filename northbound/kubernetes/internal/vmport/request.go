@@ -126,6 +126,7 @@ func (r *request) decide() (*model.Port, error) {
 		return nil, noPort(err)
 	}
 	r.noteObstacles(next)
+	r.noteClosedInterface(next)
 	return next, nil
 }
 

@@ -298,6 +298,18 @@ examples:
   - {<<: *router, spec: {networks: [app], external: outside}}
   - {<<: *app, kind: FloatingIP, spec: {vm: web}}
   - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {domain: {devices: {interfaces: [{name: pod}, {name: net}]}}, networks: [{name: pod, pod: {}}, {name: net, multus: {networkName: app}}]}}}}
+- check: ClosedInterface
+  says: 'add an ingress rule such as {cidr: 10.20.0.0/24}'
+  objects:
+  - *app
+  - {<<: *app, metadata: {name: db}, spec: {cidr: 10.20.0.0/24, defaultRoute: false}}
+  - {<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: 22}, {network: app}]}}
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {domain: {devices: {interfaces: [{name: a}, {name: b}]}}, networks: [{name: a, multus: {networkName: app}}, {name: b, multus: {networkName: db}}]}}}}
+- check: SeveralDefaultRoutes
+  says: 'Give each its own network'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {domain: {devices: {interfaces: [{name: a}, {name: b}]}}, networks: [{name: a, multus: {networkName: app}}, {name: b, multus: {networkName: app}}]}}}}
 - check: SeveralDefaultRoutes
   says: 'each get a default route'
   objects:
