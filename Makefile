@@ -232,6 +232,7 @@ test-kubernetes: test-apiserver test-kubelets ## Run test-apiserver and test-kub
 
 .PHONY: test-apiserver
 test-apiserver: root kubernetes build ## Test against a real kube-apiserver
+	@set -e; for release in v0.5.0 v0.6.0; do GO='$(GO)' .ci/earlier $$release; done # the tests have no network to build them
 	$(GOTEST) -timeout 60m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
 
 # These tests cover most of the Kubernetes code in under five minutes.

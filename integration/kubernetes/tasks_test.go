@@ -24,7 +24,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
-		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
+		{"security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the next seven. restore_test.go makes Velero's writes.
@@ -33,6 +33,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
 	followed = append(followed, "without-helm", "alerts")
+	followed = append(followed, "downgrade") // by downgrade_test.go
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)
@@ -55,8 +56,8 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pages := range tasks {
-		t.Run(pages[len(pages)-1], func(t *testing.T) {
+	fromFirstVM := func(name string, follow func(*testing.T, *taskRun)) {
+		t.Run(name, func(t *testing.T) {
 			r := &taskRun{Cluster: k, dir: t.TempDir(), vms: map[string]*kubevirt.VM{}}
 			r.prelude = fmt.Sprintf("cd %q; export KVNET_URL=http://%s; binary=%q external=%q office=%q\n%s",
 				r.dir, k.Servers[0].REST, k.Servers[0].Binary, k.Host(lab.External).NS.Name, office.NS.Name, taskCommands)
@@ -64,11 +65,19 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 			r.must(t, ctx, "kubectl delete events --all -A") // of the last task's deletions
 			r.run(ctx, t, fmt.Sprintf("ln -s %q/../../deploy .; echo ssh-ed25519 AAAA >id_ed25519.pub", here))
 			r.run(ctx, t, "kubectl apply -f deploy/examples/first-vm.yaml")
+			follow(t, r)
+			r.expectNoWarnings(ctx, t)
+		})
+	}
+	for i, pages := range tasks {
+		if i == len(tasks)-2 { // the last two change the lab
+			fromFirstVM("together", func(t *testing.T, r *taskRun) { r.followTogether(ctx, t) })
+		}
+		fromFirstVM(pages[len(pages)-1], func(t *testing.T, r *taskRun) {
 			for _, page := range pages {
 				r.follow(ctx, t, page)
 				r.prepareSite(ctx, t, page)
 			}
-			r.expectNoWarnings(ctx, t)
 		})
 	}
 }
@@ -85,7 +94,7 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 	case "ipv6":
 		nextHop := r.must(t, ctx, "kubectl get krouter edge -o 'jsonpath={.status.upstreamRoutes[0].nextHop}'")
 		r.run(ctx, t, "ip netns exec $external sysctl -w net.ipv6.conf.all.disable_ipv6=0")
-		err = r.Host(lab.External).NS.Batch(ctx, "address add 2001:db8::1/64 dev eth0 nodad\nroute add 2001:db8:100::/64 via "+nextHop+"\n")
+		err = r.Host(lab.External).NS.Batch(ctx, "address replace 2001:db8::1/64 dev eth0 nodad\nroute replace 2001:db8:100::/64 via "+nextHop+"\n")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -94,6 +103,9 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 
 // throughANode is the section of ssh.md that needs kube-proxy. TestTheREADMEOnBareNodes follows it.
 var throughANode = regexp.MustCompile(`(?s)## Through a node.*?\n## `)
+
+// clientPod is the command of ordinary-service.md that needs a kubelet. That test follows it too.
+var clientPod = regexp.MustCompile(`(?m)^\$ kubectl run .*\n`)
 
 // taskCommands adapts the pages' commands to the lab. Its nodes have their uplinks already, so helm only checks the
 // values. Its guests run no real servers, so ssh and curl only connect and wait for a response.
@@ -125,6 +137,7 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 	}
 	page := throughANode.ReplaceAllString(string(raw), "## ")
 	page, _, _ = strings.Cut(page, "## Argo CD") // which does not run here, nor does Flux
+	page = clientPod.ReplaceAllString(page, "")
 	server := r.Servers[0]
 	page = strings.NewReplacer("\\\n", "", "--name node1", "--name "+server.Name, "node1", "w1", "node2", "w2", "/var/lib/kvnet", server.DataDir(),
 		"~/.ssh/", "", "patch vm ", "patch virtualmachine ").Replace(page)
@@ -283,7 +296,7 @@ func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
 	for _, v := range r.vms {
 		finish(ctx, t, v.Stop())
 	}
-	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet --all; kubectl delete service/web secret/ssh-key --ignore-not-found")
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet --all; kubectl delete service/web service/metrics secret/ssh-key --ignore-not-found")
 	r.expect(ctx, t, "kvnet get networks,ports,routers 2>&1", "No objects found.")
 }
 

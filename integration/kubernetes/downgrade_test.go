@@ -1,0 +1,79 @@
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"kvnet/integration/server"
+)
+
+// Each rule but those for port 443 has a field or a value that an earlier release does not know.
+const groupsToDowngrade = `---
+{apiVersion: kvnet.io/v1alpha1, kind: Network, metadata: {name: app}, spec: {cidr: 10.10.0.0/24, clusterIngress: true}}
+---
+{apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: emptied}, spec: {vmSelector: {},
+  ingress: [{protocol: TCP, port: 22, cluster: true}], egress: [{protocol: VRRP}]}}
+---
+{apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: mixed}, spec: {vmSelector: {matchLabels: {app: db}},
+  ingress: [{cluster: true}, {protocol: TCP, port: 443, cidr: 192.0.2.0/24}, {protocol: VRRP}]}}
+---
+{apiVersion: kubevirt.io/v1, kind: SecurityGroup, metadata: {name: onos}, spec: {id: onos, name: onos,
+  rules: [{id: inline, securityGroupId: onos, direction: ingress, cluster: true}]}}
+---
+{apiVersion: kubevirt.io/v1, kind: SecurityGroupRule, metadata: {name: apart}, spec: {id: apart, securityGroupId: onos, direction: ingress, protocol: TCP, cluster: true}}
+`
+
+// allowances returns a line for each stored rule, and one for each group of a port.
+func (w *world) allowances() string {
+	return w.sh(fmt.Sprintf(`set -o pipefail; get() { curl -fsS -u onos:rocks http://%s%s/$1; }
+		get security-group | jq -c '.[][] | select(.id | contains("marker") | not) | .rules[]? |
+			[.securityGroupId, .direction, .protocol, .portRangeMin, .portRangeMax, (if .cluster then "198.19.255.1/32" else .remoteIpPrefix end), .remoteGroupId]'
+		get port | jq -c '.[][] | {vmName, group: .securityGroups[]}'`, w.kvnet.REST, networking))
+}
+
+// The test follows docs/tasks/downgrade.md with each release's own CRDs, which prune the fields that it does not know.
+func TestUndoingUpgradesWidensNoRule(t *testing.T) {
+	w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
+	machine, instance := machineAndInstance(0, "app", "")
+	w.refuses("kubectl apply -f -", groupsToDowngrade+machine+instance, "")
+	w.sh(fmt.Sprintf(`echo 'security-groups: [{name: file, rules: [{direction: ingress, cluster: true}]}]' |
+		KVNET_PASSWORD=rocks %s apply --url http://%s -f -`, w.kvnet.Binary, w.kvnet.REST))
+	w.until(networking+"/security-group", "default/emptied", "default/mixed", "default/app:ingress", "default/app:egress", "inline", "apart")
+	w.until(networking+"/port", "default/emptied", "!default/app:")
+	before := w.allowances()
+
+	page, err := os.ReadFile("../../docs/tasks/downgrade.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := strings.Split(string(page), "\n## ")[1:]
+	for i, release := range []string{"v0.6.0", "v0.5.0"} {
+		for _, block := range codeBlock.FindAllStringSubmatch(sections[i], -1) {
+			w.sh("set -o pipefail\n" + block[2])
+		}
+		w.sh(fmt.Sprintf(`cd ../..; git archive $(awk '$2 == %q {print $1}' integration/compat/releases.txt) deploy/chart/files/crds | tar -x -C %s
+			kubectl replace -f %[2]s/deploy/chart/files/crds`, release, t.TempDir()))
+		w.kvnet.Binary = releasedBinary(t, release)
+		if err := errors.Join(w.kvnet.Stop(), w.kvnet.Start(w.ctx)); err != nil {
+			t.Fatal(err)
+		}
+		// The first marker may be listed with the other objects, and the second is queued behind them.
+		for j := range 2 {
+			marker := fmt.Sprint("marker-", i, "-", j)
+			w.refuses("kubectl apply -f -", teamManifest("SecurityGroup", marker, "{vmSelector: {matchLabels: {app: none}}, ingress: []}"), "")
+			w.until(networking+"/security-group", marker)
+		}
+		after := w.allowances()
+		for line := range strings.Lines(after) {
+			if !strings.Contains(before, strings.TrimSpace(line)) {
+				t.Errorf("%s also allows %s", release, line)
+			}
+		}
+		if !strings.Contains(after, "443") || !strings.Contains(after, `"group":"default/emptied"`) {
+			t.Errorf("%s has lost a rule or a port's group:\n%s", release, after)
+		}
+	}
+}
