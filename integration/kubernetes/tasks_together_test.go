@@ -9,7 +9,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
-	"kvnet/model"
 )
 
 // tasksOfOneVM are the pages about the first VM, in the order of the manual's index.
@@ -49,8 +48,8 @@ func (r *taskRun) followTogether(ctx context.Context, t *testing.T) {
 	reaches("second-interface", peer.NS(), address("kport/vm1.storage", ".status.addresses[0]"))
 	r.expect(ctx, t, "ip netns exec "+peer.NS().Name+" dig +short +tries=1 @10.20.0.53 vm1.internal", "10.10.0.50")
 	r.expect(ctx, t, "kvnet trace --from cluster --to default/vm1 --tcp 8080", "=> arrives at VM default/vm1 on w2 …")
-	harness.Eventually(t, limit, "a connection from the VM's pod", func() error {
-		_, err := probe.AskTCP(harness.Context(t, 3*time.Second), vm.Pod().NS, 0, netip.AddrPortFrom(model.ClusterIngressTarget, 8080))
+	harness.Eventually(t, limit, "a connection as from kubectl port-forward", func() error {
+		_, err := probe.AskTCP(harness.Context(t, 3*time.Second), vm.Pod().NS, 0, netip.MustParseAddrPort("127.0.0.1:8080"))
 		return err
 	})
 
