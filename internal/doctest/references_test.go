@@ -79,6 +79,17 @@ func TestLinksResolve(t *testing.T) {
 	eachReference(t, localLink, func(page, link string) { checkLink(t, page, path.Dir(page), link) })
 }
 
+// deploy/package/files installs these with the manual.
+var installedFile = regexp.MustCompile(`^(docs/|deploy/examples/|integration/compat/releases.txt$|\w+\.md$|LICENSE$|NOTICE$)`)
+
+func TestLinksResolveInThePackages(t *testing.T) {
+	eachReference(t, localLink, func(page, link string) {
+		if file, _, _ := strings.Cut(link, "#"); file != "" && !installedFile.MatchString(path.Join(path.Dir(page), file)) {
+			t.Errorf("%s links to %s, which the packages lack", page, link)
+		}
+	})
+}
+
 func TestTheIndexListsEveryPage(t *testing.T) {
 	const index = "docs/README.md"
 	text := prose(t, index)
