@@ -10,6 +10,7 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -23,6 +24,7 @@ import (
 var vmChecks = slices.DeleteFunc(slices.Clone(diagnosis.Checks), func(c *lint.Check) bool { return c.NotInKubernetes != "" })
 
 var (
+	closedToIPv6        = diagnosis.Checks.Named("ClosedToIPv6")
 	idleIPv6            = diagnosis.Checks.Named("IdleIPv6")
 	needsSecurityGroups = diagnosis.Checks.Named("NeedsSecurityGroups")
 )
@@ -61,6 +63,10 @@ func isDefaultGroup(ref team.Ref, key team.Key) bool {
 	return key.Kind == model.KindSecurityGroup && ref.Kind != team.KindSecurityGroup
 }
 
+func hasDefaultGroup(p *model.Port) bool {
+	return slices.Contains(p.SecurityGroups, defaults.IngressGroupID(p.NetworkID)) || slices.Contains(p.SecurityGroups, defaults.EgressGroupID(p.NetworkID))
+}
+
 func teamWarnings(o *source.Object, in statusInput) warning.List {
 	var found lint.Findings
 	for _, key := range o.Spec.Keys() {
@@ -79,7 +85,10 @@ func teamWarnings(o *source.Object, in statusInput) warning.List {
 func vmWarnings(in source.Input, vm *source.Object) (out warning.List) {
 	for _, p := range in.PortsOf(vm) {
 		for _, f := range vmChecks.Run(in.DB, p, lint.Advisory).Renamed(func(path string) string { return vmFieldName(vm.VM, p, path) }) {
-			if f.Check != needsSecurityGroups || len(vm.VM.Groups) > 0 { // no VM has asked for its default groups
+			switch {
+			case f.Check == needsSecurityGroups && len(vm.VM.Groups) == 0: // no VM has asked for its default groups
+			case f.Check == closedToIPv6 && hasDefaultGroup(p): // which gets IPv6 in the write after its network's
+			default:
 				out.Add(f.Check, "interface %q: %s", p.Origin.Part, f)
 			}
 		}
