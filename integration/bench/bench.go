@@ -20,6 +20,8 @@ import (
 type Bench struct {
 	Out    io.Writer
 	Binary string // of kvnet
+	// Earlier is a binary that case u compares Binary with. Empty: none.
+	Earlier string
 	// Child makes a command that runs this program again and has it print what it
 	// measures as JSON, by RunChild with these arguments.
 	Child func(ctx context.Context, args ...string) *exec.Cmd
@@ -64,7 +66,7 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("t"), func(ctx context.Context) ([]figure, error) { return one(b.measureLargeGroup(ctx)) }},
 		{wants("v"), func(ctx context.Context) ([]figure, error) { return one(b.measureFairness(ctx)) }},
 		{wants("r"), func(ctx context.Context) ([]figure, error) { return one(b.measureGrowth(ctx)) }},
-		{wants("u"), func(ctx context.Context) ([]figure, error) { return one(b.measureRoutedFleet(ctx)) }},
+		{wants("u"), b.measureRoutedFleet},
 		{wants("w"), func(ctx context.Context) ([]figure, error) { return one(b.measureChurn(ctx)) }},
 	} {
 		if !s.wanted {

@@ -2,6 +2,8 @@ package bench
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"kvnet/integration/bench/internal/sim"
@@ -21,13 +23,15 @@ type simulation struct {
 }
 
 // cost is what a server needs to program empty switches, to audit them, and to take them over after a restart.
+// What was not measured is zero.
 type cost struct {
-	rules               int
+	rules, auditedRules int
+	programming         time.Duration
 	programmed, audited usage
 	restart             takeover
 }
 
-func (c cost) peak() int64 { return max(c.audited.peak, c.restart.usage.peak) }
+func (c cost) peak() int64 { return max(c.programmed.peak, c.audited.peak, c.restart.usage.peak) }
 
 func (b *Bench) simulate(ctx context.Context, of simulation) (c cost, err error) {
 	err = b.withSite(func(s *site) error {
@@ -48,51 +52,75 @@ func (b *Bench) simulate(ctx context.Context, of simulation) (c cost, err error)
 
 // measureCost measures the only server, which has all objects. connect brings it together with the switches.
 func (s *site) measureCost(ctx context.Context, name string, minRules int, connect func() error) (c cost, err error) {
-	var programmed, audited totals
-	began := time.Now()
-	c.programmed, err = s.measurePhase(ctx, name+"-program", s.servers, func() (err error) {
-		if err = connect(); err == nil {
-			programmed, err = s.settle(ctx, minRules, settleTime)
-		}
-		return err
-	})
-	if err != nil {
-		return c, err
+	if err := s.measureProgramming(ctx, name, &c, minRules, connect); err != nil {
+		return c, s.failed("programming", err)
 	}
-	s.report("empty switches programmed in %s: %d rules, %d flow-mods; %s",
-		short(programmed.written.Sub(began)), programmed.rules, programmed.flowMods, c.programmed)
-
-	before, err := usageOf(ctx, s.leader)
-	if err != nil {
-		return c, err
-	}
-	c.audited, err = s.measurePhase(ctx, name+"-audit", s.servers, func() (err error) {
-		if err = pause(ctx, auditPeriod); err == nil {
-			audited, err = s.settle(ctx, minRules, settleTime)
-		}
-		return err
-	})
-	if err != nil {
-		return c, err
-	}
-	c.rules = audited.rules
-	s.report("%s of audits: %d flow-mods; %s", auditPeriod, audited.flowMods-programmed.flowMods, c.audited.since(before))
-
-	if err := s.leader.Stop(); err != nil {
-		return c, err
-	}
-	if c.restart, err = s.measureTakeover(ctx, name+"-restart", s.servers, s.leader.Launch); err != nil {
-		return c, err
-	}
-	s.report("takeover after a restart: %s", c.restart)
-	return c, nil
+	auditErr := s.failed("audits", s.measureAudits(ctx, name, &c))
+	stopErr := s.failed("shutdown", s.leader.Stop())
+	c.restart, err = s.measureTakeover(ctx, name+"-restart", s.servers, s.leader.Launch, nil)
+	return c, errors.Join(auditErr, stopErr, s.failed("restart", err))
 }
 
-// measurePhase calls f while it profiles the servers that may lead, and returns the leader's usage at its end.
-func (s *site) measurePhase(ctx context.Context, name string, servers []*server.Server, f func() error) (u usage, err error) {
-	err = s.profiled(ctx, name, servers, func() (err error) {
+// failed reports the error of a phase at once, because later phases still run.
+func (b *Bench) failed(phase string, err error) error {
+	if err == nil {
+		return nil
+	}
+	b.report("%s failed: %v", phase, err)
+	return fmt.Errorf("%s: %w", phase, err)
+}
+
+func (s *site) measureProgramming(ctx context.Context, name string, c *cost, minRules int, connect func() error) (err error) {
+	var after totals
+	began := time.Now()
+	c.programmed, err = s.measurePhase(ctx, name+"-program", func() (err error) {
+		if err = connect(); err == nil {
+			after, err = s.settle(ctx, minRules, settleTime)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.rules = after.rules
+	c.programming = after.written.Sub(began)
+	s.report("empty switches programmed in %s: %d rules, %d flow-mods; %s", short(c.programming), after.rules, after.flowMods, c.programmed)
+	return nil
+}
+
+func (s *site) measureAudits(ctx context.Context, name string, c *cost) error {
+	all, err := s.statuses()
+	if err != nil {
+		return err
+	}
+	before := totalsOf(all)
+	cpu, err := cpuTimeOf(s.leader)
+	if err != nil {
+		return err
+	}
+	used, err := s.measurePhase(ctx, name+"-audit", func() (err error) {
+		if err = pause(ctx, auditPeriod); err == nil {
+			all, err = s.statuses()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	after := totalsOf(all)
+	used.cpu -= cpu
+	c.audited = used
+	c.rules = after.rules
+	c.auditedRules = after.dumped - before.dumped
+	s.report("%s of audits: %d rules read, %d flow-mods; %s", auditPeriod, c.auditedRules, after.flowMods-before.flowMods, used)
+	return nil
+}
+
+// measurePhase calls f while it profiles the only server, and returns its usage at the end.
+func (s *site) measurePhase(ctx context.Context, name string, f func() error) (u usage, err error) {
+	err = s.profiled(ctx, name, s.servers, func() (err error) {
 		if err = f(); err == nil {
-			u, err = usageOf(ctx, s.leader)
+			u, err = usageOf(s.leader)
 		}
 		return err
 	})

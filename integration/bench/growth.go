@@ -47,7 +47,7 @@ func (b *Bench) measureGrowth(ctx context.Context) (figure, error) {
 	}
 	tenth, whole := costs[0], costs[1]
 	f.ratio = fmt.Sprintf("%d workers need %d MiB at peak (goal 1536); %.1f times the CPU time of a tenth (goal 12); takeover in %s (goal 30 s)",
-		largeFleet, whole.peak()>>20, whole.programmed.cpu/tenth.programmed.cpu, short(whole.restart.switches))
+		largeFleet, whole.peak()>>20, over(whole.programmed.cpu, tenth.programmed.cpu), short(whole.restart.all.wall))
 	return f, nil
 }
 

@@ -3,26 +3,70 @@ package bench
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"runtime/debug"
+	"strings"
 	"time"
+
+	"kvnet/integration/internal/ratios"
 )
 
 // Case u is case r with tenants, two gateways, OVSDB and scattered node addresses.
 const (
 	networksPerTenant = 5
 	membersPerTenant  = 3
+	// newVMs start during the takeover.
+	newVMs = 3
 )
 
-func (b *Bench) measureRoutedFleet(ctx context.Context) (f figure, err error) {
+// memoryLimit is the servers' GOMEMLIMIT: that of a container of 3 GiB for the large fleet, and in proportion for others.
+// With more room, a small fleet would hide what garbage costs a large one.
+func memoryLimit(workers int) string {
+	const empty, large = 64, 2611 // MiB
+	return cmp.Or(os.Getenv("GOMEMLIMIT"), fmt.Sprintf("%dMiB", empty+(large-empty)*workers/largeFleet))
+}
+
+// routedCost is the result of case u for one binary.
+type routedCost struct {
+	cost
+	follower usage
+	takeover takeover
+}
+
+// measureRoutedFleet returns the figures that it has got, even with an error.
+func (b *Bench) measureRoutedFleet(ctx context.Context) ([]figure, error) {
 	workers := cmp.Or(b.Workers, DefaultWorkers)
 	if workers%networksPerTenant != 0 || workers < portsPerNetwork {
-		return f, fmt.Errorf("%d workers: case u needs a multiple of %d, and at least %d", workers, networksPerTenant, portsPerNetwork)
+		return nil, fmt.Errorf("%d workers: case u needs a multiple of %d, and at least %d", workers, networksPerTenant, portsPerNetwork)
 	}
+	c, err := b.runRoutedFleet(ctx, "u", workers)
+	var earlier []ratios.Figure
+	if b.Earlier != "" && ctx.Err() == nil {
+		debug.FreeOSMemory()
+		other := *b
+		other.Binary = b.Earlier
+		otherCost, otherErr := other.runRoutedFleet(ctx, "u-earlier", workers)
+		earlier = otherCost.figures()
+		err = errors.Join(err, otherErr)
+	}
+	table := ratios.Table(c.figures(), earlier, routedGoals)
+	return []figure{{part: "u", ratio: fmt.Sprintf("the leader of %d workers:", workers), details: strings.Split(table, "\n")}}, err
+}
+
+func (b *Bench) runRoutedFleet(ctx context.Context, name string, workers int) (c routedCost, err error) {
 	ports := workers * networksPerWorker * portsPerNetwork
-	fmt.Fprintf(b.Out, "(u) %d workers with %d ports behind routers:\n", workers, ports)
+	limit := "GOMEMLIMIT=" + memoryLimit(workers)
+	fmt.Fprintf(b.Out, "(u) %d workers with %d ports behind routers, %s with %s:\n", workers, ports, b.Binary, limit)
 	err = b.withSite(func(s *site) error {
+		s.env = []string{limit, "GOGC="} // each binary paces its own collector
 		began := time.Now()
 		if err := s.writeRoutedFleet(ctx, workers, ports); err != nil {
+			return err
+		}
+		guests, err := s.writeSmallTenant(ctx, workers)
+		if err != nil {
 			return err
 		}
 		s.report("objects written in %s", short(time.Since(began)))
@@ -30,20 +74,45 @@ func (b *Bench) measureRoutedFleet(ctx context.Context) (f figure, err error) {
 			return err
 		}
 		s.leader.ManageBridges = true
-		c, err := s.measureCost(ctx, "u", rulesOfPort*portsPerNetwork*ports, s.leader.Launch)
-		if err != nil {
+		c.cost, err = s.measureCost(ctx, name, rulesOfPort*portsPerNetwork*ports, s.leader.Launch)
+		if c.rules == 0 { // there is nothing to take over
 			return err
 		}
-		t, followerPeak, err := s.measureLeaderFailure(ctx, "u")
-		if err != nil {
-			return err
-		}
-		f = figure{part: "u", ratio: fmt.Sprintf("%d rules, %d MiB at peak (goal 2048), %d on a follower; "+
-			"a takeover serves gateways after %s (goal 2 s), all after %s (goal 30 s), and writes %d rules (goal 0)",
-			c.rules, max(c.peak(), t.usage.peak)>>20, followerPeak>>20, short(t.gateways), short(t.switches), t.flowMods)}
-		return s.reportOwnUsage()
+		return errors.Join(err, s.failed("takeover", s.measureLeaderFailure(ctx, name, &c, guests)), s.reportOwnUsage())
 	})
-	return f, err
+	return c, err
+}
+
+// measureLeaderFailure adds followers, kills the leader, and starts VMs.
+func (s *site) measureLeaderFailure(ctx context.Context, name string, c *routedCost, guests []guest) (err error) {
+	if err := s.addFollowers(ctx); err != nil {
+		return err
+	}
+	for _, m := range s.followers() {
+		u, err := usageOf(m)
+		if err != nil {
+			return err
+		}
+		if u.live, err = s.liveHeap(ctx, name+"-follower", m); err != nil {
+			return err
+		}
+		s.report("follower %s: %s", m.Name, u)
+		if u.peak > c.follower.peak {
+			c.follower = u
+		}
+	}
+	c.takeover, err = s.measureTakeover(ctx, name+"-takeover", s.followers(), s.leader.Kill, guests)
+	return err
+}
+
+// writeSmallTenant starts a tenant's VMs on a few workers across the fleet, and returns a further VM for each of those.
+func (s *site) writeSmallTenant(ctx context.Context, workers int) ([]guest, error) {
+	t := tenant{number: workers * networksPerWorker / networksPerTenant, prefix: sharedPrefix, networks: 1}
+	guests := listOf(2*newVMs, func(i int) guest { return t.guest(0, i, (1+i%newVMs)*workers/(1+newVMs)) })
+	if err := s.create(ctx, t.resources()...); err != nil {
+		return nil, err
+	}
+	return guests[newVMs:], s.startGuests(ctx, newVMs, func(i int) guest { return guests[i] })
 }
 
 func (s *site) writeRoutedFleet(ctx context.Context, workers, ports int) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"net/netip"
@@ -24,6 +25,7 @@ import (
 type site struct {
 	*Bench
 	dir      string
+	env      []string // of the servers
 	leader   *server.Server
 	servers  []*server.Server
 	schema   *sim.Schema
@@ -49,7 +51,9 @@ func (b *Bench) withSite(f func(*site) error) error {
 	if err != nil {
 		return fmt.Errorf("make a folder: %w", err)
 	}
-	s := &site{Bench: b, dir: dir, hosts: map[string]*sim.Host{}}
+	shared := *b
+	shared.Out = &lockedWriter{to: b.Out}
+	s := &site{Bench: &shared, dir: dir, hosts: map[string]*sim.Host{}}
 	if err = f(s); err != nil && s.leader != nil {
 		err = fmt.Errorf("%w\nthe log of %s ends with:\n%s", err, s.leader.Name, s.leader.LogTail())
 	}
@@ -67,7 +71,7 @@ func (b *Bench) withSite(f func(*site) error) error {
 
 func (s *site) newServer() (*server.Server, error) {
 	name := fmt.Sprint("server-", len(s.servers)+1)
-	member, err := server.New(server.Config{Binary: s.Binary, Dir: filepath.Join(s.dir, name), Name: name, SecurityGroups: server.Default})
+	member, err := server.New(server.Config{Binary: s.Binary, Dir: filepath.Join(s.dir, name), Name: name, SecurityGroups: server.Default, Env: s.env})
 	if err == nil {
 		s.servers = append(s.servers, member)
 	}
@@ -173,3 +177,15 @@ func (s *site) statuses() (all []sim.Status, err error) {
 
 // report prints a detail at once, because these cases take minutes.
 func (b *Bench) report(format string, args ...any) { fmt.Fprintf(b.Out, "      "+format+"\n", args...) }
+
+// lockedWriter lets concurrent waits report to a writer that is not made for that.
+type lockedWriter struct {
+	mu sync.Mutex
+	to io.Writer
+}
+
+func (w *lockedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(p)
+}

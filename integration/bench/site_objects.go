@@ -16,6 +16,8 @@ import (
 
 const fleetGateways = 2
 
+var gatewayNames = listOf(fleetGateways, func(i int) string { return lab.GatewayName(1 + i) })
+
 // startHost starts the i-th host, and returns the body of its node.
 func (s *site) startHost(ctx context.Context, i int) (map[string]any, error) {
 	name, ip := worker(i-fleetGateways), hostAddress(i)

@@ -10,31 +10,28 @@ import (
 	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/model"
 	"kvnet/northbound/api"
 )
 
 const (
 	pollInterval = 50 * time.Millisecond
+	// finePollInterval is for waits that look at a few switches.
+	finePollInterval = 10 * time.Millisecond
 	// settleTime without a write means that the leader has finished.
 	settleTime = 5 * time.Second
 	// waitLimit bounds each wait for a site.
 	waitLimit = 10 * time.Minute
 )
 
-// poll calls check until nothing is missing. During a long wait it reports what is.
-func (s *site) poll(ctx context.Context, interval time.Duration, check func([]sim.Status) (missing string, err error)) error {
+// waitFor calls check until nothing is missing. During a long wait it reports what is.
+func (s *site) waitFor(ctx context.Context, interval time.Duration, check func() (missing string, err error)) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	for reported := time.Now(); ; {
 		if !slices.ContainsFunc(s.servers, (*server.Server).Running) {
 			return errors.New("no server is running")
 		}
-		all, err := s.statuses()
-		if err != nil {
-			return err
-		}
-		missing, err := check(all)
+		missing, err := check()
 		if missing == "" || err != nil {
 			return err
 		}
@@ -48,17 +45,29 @@ func (s *site) poll(ctx context.Context, interval time.Duration, check func([]si
 	}
 }
 
+// poll is waitFor with the status of all switches.
+func (s *site) poll(ctx context.Context, interval time.Duration, check func([]sim.Status) (missing string, err error)) error {
+	return s.waitFor(ctx, interval, func() (string, error) {
+		all, err := s.statuses()
+		if err != nil {
+			return "", err
+		}
+		return check(all)
+	})
+}
+
 // totals are about all switches.
 type totals struct {
-	rules, flowMods int
-	unread          int // switches whose rules no master has read
-	written         time.Time
+	rules, flowMods, dumped int
+	unread                  int // switches whose rules no master has read
+	written                 time.Time
 }
 
 func totalsOf(all []sim.Status) (t totals) {
 	for _, st := range all {
 		t.rules += st.Rules
 		t.flowMods += st.FlowMods
+		t.dumped += st.Dumped
 		if st.FirstDump.IsZero() {
 			t.unread++
 		}
@@ -86,75 +95,57 @@ func (s *site) settle(ctx context.Context, minRules int, quiet time.Duration) (t
 	return t, err
 }
 
-func isGatewaySwitch(st sim.Status) bool { return gatewaySwitches[st.DPID] }
-
-func anySwitch(sim.Status) bool { return true }
-
-// waitServed waits until a new leader has read some switches and compared their rules, which it shows by counting them.
-// It returns the time since began.
-func (s *site) waitServed(ctx context.Context, began time.Time, selected func(sim.Status) bool) (time.Duration, error) {
-	err := s.poll(ctx, pollInterval, func(all []sim.Status) (string, error) {
-		pending, unread := map[string]bool{}, 0
-		all = slices.DeleteFunc(all, func(st sim.Status) bool { return !selected(st) })
-		for _, st := range all {
-			if !st.FirstDump.After(began) {
-				unread++
-			}
+// waitGateways waits until a new leader serves the gateways' switches.
+func (s *site) waitGateways(ctx context.Context, began time.Time) error {
+	return s.waitFor(ctx, finePollInterval, func() (string, error) {
+		var switches []sim.Status
+		for _, name := range gatewayNames {
+			h := s.hosts[name]
+			switches = append(switches, h.Switch(lab.BrInt).Status(), h.Switch(lab.BrTun).Status())
 		}
-		if unread > 0 {
-			return fmt.Sprintf("a new leader to read %d more switches", unread), nil
-		}
-		for _, st := range all {
-			pending[st.DPID.String()] = st.Rules > 0
-		}
-		s.followMaster(all[0])
-		var list struct{ Switches []api.SwitchView }
-		if err := whileBusy(ctx, func() error { return s.leader.Read(ctx, "/kvnet/v1/switches", &list) }); err != nil {
-			return "", err
-		}
-		for _, sw := range list.Switches {
-			if sw.Flows > 0 {
-				delete(pending, sw.ID)
-			}
-		}
-		for id, hasRules := range pending {
-			if hasRules {
-				return "the leader to compare switch " + id, nil
-			}
-		}
-		return "", nil
+		return s.unserved(ctx, began, switches)
 	})
-	return time.Since(began), err
 }
 
-// followMaster takes the master of a switch for the leader.
-func (s *site) followMaster(st sim.Status) {
-	for _, m := range s.servers {
-		if m.OpenFlow == st.Master {
-			s.leader = m
-		}
-	}
-}
-
-// waitClaimed waits until a new leader has written to the OVSDB of all hosts, and returns how long after began that was.
-func (s *site) waitClaimed(ctx context.Context, began time.Time) (took time.Duration, err error) {
-	err = s.poll(ctx, pollInterval, func([]sim.Status) (string, error) {
+// waitAll waits until a new leader has written to the OVSDB of all hosts, and serves all switches.
+func (s *site) waitAll(ctx context.Context, began time.Time) error {
+	return s.poll(ctx, pollInterval, func(all []sim.Status) (string, error) {
 		for name, h := range s.hosts {
 			if h.Claimed().Before(began) {
 				return "a new leader to claim the OVSDB of " + name, nil
 			}
-			took = max(took, h.Claimed().Sub(began))
 		}
-		return "", nil
+		return s.unserved(ctx, began, all)
 	})
-	return took, err
 }
 
-var gatewaySwitches = func() map[model.DPID]bool {
-	all := map[model.DPID]bool{}
-	for i := range fleetGateways {
-		all[lab.BridgeDPID(lab.GatewayName(1+i), lab.BrInt)] = true
-		all[lab.BridgeDPID(lab.GatewayName(1+i), lab.BrTun)] = true
+// unserved says what is missing until a new leader has read some switches and compared their rules, which it shows by counting them.
+func (s *site) unserved(ctx context.Context, began time.Time, switches []sim.Status) (string, error) {
+	if i := slices.IndexFunc(switches, func(st sim.Status) bool { return !st.FirstDump.After(began) }); i >= 0 {
+		return "a new leader to read switch " + switches[i].DPID.String(), nil
 	}
-	return all
-}()
+	var list struct{ Switches []api.SwitchView }
+	if err := whileBusy(ctx, func() error { return s.masterOf(switches[0]).Read(ctx, "/kvnet/v1/switches", &list) }); err != nil {
+		return "", err
+	}
+	compared := map[string]bool{}
+	for _, sw := range list.Switches {
+		compared[sw.ID] = sw.Flows > 0
+	}
+	for _, st := range switches {
+		if st.Rules > 0 && !compared[st.DPID.String()] {
+			return "the leader to compare switch " + st.DPID.String(), nil
+		}
+	}
+	return "", nil
+}
+
+// masterOf returns the master of a switch, or else the last known leader.
+func (s *site) masterOf(st sim.Status) *server.Server {
+	for _, m := range s.servers {
+		if m.OpenFlow == st.Master {
+			return m
+		}
+	}
+	return s.leader
+}

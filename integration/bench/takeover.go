@@ -2,158 +2,175 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"kvnet/integration/bench/internal/sim"
+	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/northbound/api"
 )
 
-const (
-	clusterSize = 3
-	// deleteHold is a little longer than a new leader may postpone deletions.
-	deleteHold = 11 * time.Second
-	// A follower is idle if it uses less than idleShare of a core for idleWindow. The wait for that ends after idleLimit.
-	idleShare  = 0.1
-	idleWindow = 3 * time.Second
-	idleLimit  = 3 * time.Minute
-)
+// deleteHold is a little longer than a new leader may postpone deletions.
+const deleteHold = 11 * time.Second
 
-// takeover is how a new leader took over programmed switches. A site without hosts has no times for gateways and hosts.
+// elapsed is the time until something happened, and the leader's CPU time meanwhile.
+type elapsed struct{ wall, cpu time.Duration }
+
+// takeover is how a new leader took over programmed switches. What was not measured is zero.
 type takeover struct {
-	gateways, switches, hosts time.Duration
-	flowMods                  int
-	usage                     usage
+	gateways, guests, all elapsed
+	settled               bool // written is known
+	written               int  // flow-mods, except those for new VMs
+	usage                 usage
 }
 
-func (t takeover) String() string {
-	text := "all switches served after " + short(t.switches)
-	if t.hosts > 0 {
-		text += fmt.Sprintf(", the gateways' after %s, OVSDB after %s", short(t.gateways), short(t.hosts))
+// stopwatch times a takeover before it is known who leads.
+type stopwatch struct {
+	began time.Time
+	cpu   map[*server.Server]time.Duration
+}
+
+func startStopwatch(candidates []*server.Server) (w stopwatch, err error) {
+	w = stopwatch{began: time.Now(), cpu: map[*server.Server]time.Duration{}}
+	for _, m := range candidates {
+		if !m.Running() {
+			continue
+		}
+		if w.cpu[m], err = cpuTimeOf(m); err != nil {
+			return w, err
+		}
 	}
-	return fmt.Sprintf("%s; %d flow-mods; %s", text, t.flowMods, t.usage)
+	return w, nil
 }
 
-// measureTakeover calls trigger, after which one of the candidates becomes the leader.
-func (s *site) measureTakeover(ctx context.Context, name string, candidates []*server.Server, trigger func() error) (t takeover, err error) {
+func (w stopwatch) read(leader *server.Server) (elapsed, error) {
+	cpu, err := cpuTimeOf(leader)
+	if err != nil {
+		return elapsed{}, err
+	}
+	return elapsed{wall: time.Since(w.began), cpu: cpu - w.cpu[leader]}, nil
+}
+
+// measureTakeover calls trigger, after which one of the candidates becomes the leader, and starts VMs at once.
+func (s *site) measureTakeover(ctx context.Context, name string, candidates []*server.Server, trigger func() error, guests []guest) (t takeover, err error) {
 	before, err := s.statuses()
 	if err != nil {
 		return t, err
 	}
-	var served time.Time
-	t.usage, err = s.measurePhase(ctx, name, candidates, func() (err error) {
-		began := time.Now()
-		if err := trigger(); err != nil {
-			return err
-		}
-		if len(s.hosts) > 0 {
-			if t.gateways, err = s.waitServed(ctx, began, isGatewaySwitch); err != nil {
-				return err
-			}
-		}
-		if t.switches, err = s.waitServed(ctx, began, anySwitch); err != nil {
-			return err
-		}
-		t.hosts, err = s.waitClaimed(ctx, began)
-		served = time.Now()
-		return err
-	})
-	if err != nil {
-		return t, err
-	}
-	if err := pause(ctx, deleteHold-time.Since(served)); err != nil {
-		return t, err
-	}
-	after, err := s.settle(ctx, 0, settleTime)
-	t.flowMods = after.flowMods - totalsOf(before).flowMods
-	return t, err
-}
-
-// measureLeaderFailure adds followers and kills the leader. It also returns the larger peak memory of a follower.
-func (s *site) measureLeaderFailure(ctx context.Context, name string) (t takeover, followerPeak int64, err error) {
-	if err := s.addFollowers(ctx); err != nil {
-		return t, 0, err
-	}
-	before := map[*server.Server]usage{}
-	for _, m := range s.followers() {
-		if _, err := s.liveHeap(ctx, name+"-follower", m); err != nil {
-			return t, 0, err
-		}
-		if before[m], err = usageOf(ctx, m); err != nil {
-			return t, 0, err
-		}
-		followerPeak = max(followerPeak, before[m].peak)
-		s.report("follower %s: %s", m.Name, before[m])
-	}
-	if t, err = s.measureTakeover(ctx, name+"-takeover", s.followers(), s.leader.Kill); err != nil {
-		return t, 0, err
-	}
-	t.usage = t.usage.since(before[s.leader])
-	s.report("takeover by %s from a killed leader: %s", s.leader.Name, t)
-	return t, followerPeak, nil
-}
-
-func (s *site) followers() []*server.Server {
-	return slices.DeleteFunc(slices.Clone(s.servers), func(m *server.Server) bool { return m == s.leader })
-}
-
-// addFollowers completes the cluster, and waits until the new servers vote, have all switches and are idle.
-func (s *site) addFollowers(ctx context.Context) error {
-	began := time.Now()
-	for len(s.servers) < clusterSize {
-		m, err := s.newMember()
+	err = s.profiled(ctx, name, candidates, func() error {
+		watch, err := startStopwatch(candidates)
 		if err != nil {
 			return err
 		}
-		m.ManageBridges, m.Args = true, append(m.Args, "--join", s.leader.Gossip)
-		if err := m.Launch(); err != nil {
+		if err := trigger(); err != nil {
 			return err
 		}
-	}
-	if err := s.poll(ctx, time.Second, func(all []sim.Status) (string, error) { return s.missingForCluster(ctx, all) }); err != nil {
-		return err
-	}
-	joined := time.Now()
-	used := map[*server.Server]time.Duration{}
-	var share float64
-	err := s.poll(ctx, idleWindow, func(all []sim.Status) (string, error) {
-		s.followMaster(all[0])
-		share = 0
-		for _, m := range s.followers() {
-			cpu, err := cpuTimeOf(m)
-			if err != nil {
-				return "", err
-			}
-			share, used[m] = max(share, over(cpu-used[m], idleWindow)), cpu
-		}
-		waited := time.Since(joined)
-		if waited < idleWindow || share > idleShare && waited < idleLimit || totalsOf(all).unread > 0 {
-			return fmt.Sprintf("idle followers: one uses %.0f %% of a core", 100*share), nil
-		}
-		return "", nil
+		return s.timeTakeover(ctx, name, &t, watch, guests)
 	})
-	if err == nil {
-		s.report("followers joined in %s; %s later each uses at most %.0f %% of a core, and %s leads",
-			short(joined.Sub(began)), short(time.Since(joined)), 100*share, s.leader.Name)
+	if err := errors.Join(err, s.findLeader(), pause(ctx, deleteHold)); err != nil {
+		return t, err
 	}
-	return err
+	if _, err := s.settle(ctx, 0, settleTime); err != nil {
+		return t, err
+	}
+	after, err := s.statuses()
+	if err != nil {
+		return t, err
+	}
+	t.written = writesBeside(guests, after) - writesBeside(guests, before)
+	t.settled = true
+	if t.usage, err = usageOf(s.leader); err != nil {
+		return t, err
+	}
+	t.usage.live, err = s.liveHeap(ctx, name, s.leader)
+	s.report("%s: %s wrote %d rules; %s", name, s.leader.Name, t.written, t.usage.memory())
+	return t, err
 }
 
-func (s *site) missingForCluster(ctx context.Context, all []sim.Status) (string, error) {
-	for _, m := range s.servers {
-		if !m.Running() {
-			return "", fmt.Errorf("%s has ended:\n%s", m.Name, m.LogTail())
+// timeTakeover waits for the gateways, the new VMs and all switches side by side, since they may be served in any order.
+func (s *site) timeTakeover(ctx context.Context, name string, t *takeover, watch stopwatch, guests []guest) error {
+	record := func(what string, into *elapsed, served *sim.Switch) (err error) {
+		if *into, err = watch.read(s.masterOf(served.Status())); err == nil {
+			s.report("%s: %s served after %s, with %s of CPU", name, what, short(into.wall), short(into.cpu))
+		}
+		return err
+	}
+	if len(s.hosts) == 0 {
+		if err := s.waitAll(ctx, watch.began); err != nil {
+			return err
+		}
+		return record("all", &t.all, s.switches[0])
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	gateway := s.hosts[gatewayNames[0]].Switch(lab.BrInt)
+	var running sync.WaitGroup
+	var gatewaysErr, guestsErr error
+	running.Go(func() {
+		if gatewaysErr = s.waitGateways(ctx, watch.began); gatewaysErr == nil {
+			gatewaysErr = record("gateways", &t.gateways, gateway)
+		}
+	})
+	if len(guests) > 0 {
+		running.Go(func() {
+			if guestsErr = s.startLeaderless(ctx, watch.began, guests); guestsErr == nil {
+				guestsErr = record("new VMs", &t.guests, s.hosts[guests[0].worker].Switch(lab.BrInt))
+			}
+		})
+	}
+	err := s.waitAll(ctx, watch.began)
+	if err == nil {
+		err = record("all", &t.all, gateway)
+	}
+	defer time.AfterFunc(time.Minute, cancel).Stop() // the leader has nothing else to do now
+	running.Wait()
+	return errors.Join(err, gatewaysErr, guestsErr)
+}
+
+// startLeaderless starts VMs through a follower, and waits until both bridges of their workers have got rules.
+func (s *site) startLeaderless(ctx context.Context, began time.Time, guests []guest) error {
+	var running sync.WaitGroup
+	errs := make([]error, len(guests))
+	for i, g := range guests {
+		running.Go(func() {
+			s.attach(g)
+			created := false
+			errs[i] = s.waitFor(ctx, finePollInterval, func() (string, error) {
+				h := s.hosts[g.worker]
+				if h.Switch(lab.BrInt).Status().Written.After(began) && h.Switch(lab.BrTun).Status().Written.After(began) && s.hasRules(g) {
+					return "", nil
+				}
+				if created {
+					return "the rules of port " + g.port.key, nil
+				}
+				// The store may be electing its leader too. A write that fails then may still take effect.
+				err := s.followers()[0].Write(ctx, http.MethodPost, server.NetworkingPath+"/port", g.port.body)
+				created = err == nil
+				return fmt.Sprintf("port %s (error: %v)", g.port.key, err), nil
+			})
+		})
+	}
+	running.Wait()
+	return errors.Join(errs...)
+}
+
+// writesBeside counts flow-mods without those that new VMs may cause: any on their workers, and additional rules on gateways.
+func writesBeside(guests []guest, all []sim.Status) (flowMods int) {
+	for _, st := range all {
+		isOn := func(node string) bool {
+			return st.DPID == lab.BridgeDPID(node, lab.BrInt) || st.DPID == lab.BridgeDPID(node, lab.BrTun)
+		}
+		switch {
+		case slices.ContainsFunc(guests, func(g guest) bool { return isOn(g.worker) }):
+		case len(guests) > 0 && slices.ContainsFunc(gatewayNames, isOn):
+			flowMods += st.FlowMods - st.Rules
+		default:
+			flowMods += st.FlowMods
 		}
 	}
-	if slices.ContainsFunc(all, func(st sim.Status) bool { return st.Controllers < clusterSize }) {
-		return "all switches to connect to all servers", nil
-	}
-	var cluster struct{ Members []api.Member }
-	err := whileBusy(ctx, func() error { return s.leader.Read(ctx, "/kvnet/v1/members", &cluster) })
-	if len(cluster.Members) < clusterSize || slices.ContainsFunc(cluster.Members, func(m api.Member) bool { return !m.Voter }) {
-		return "all servers to vote", err
-	}
-	return "", err
+	return flowMods
 }

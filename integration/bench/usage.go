@@ -14,28 +14,21 @@ import (
 
 // usage is what a server has used since it was started.
 type usage struct {
-	cpu  float64 // seconds
+	cpu  time.Duration
 	peak int64   // bytes of resident memory
-	live float64 // bytes of the heap after the last collection
-	gc   float64 // seconds of cpu that the garbage collector has taken
+	live float64 // bytes of the heap after a collection
 }
 
-func (u usage) String() string {
-	return fmt.Sprintf("%.1f s of CPU (%.0f %% for the collector), %d MiB at peak, %.0f MiB live", u.cpu, 100*u.gc/u.cpu, u.peak>>20, u.live/(1<<20))
+func (u usage) String() string { return short(u.cpu) + " of CPU, " + u.memory() }
+
+func (u usage) memory() string {
+	return fmt.Sprintf("%d MiB at peak, %.0f MiB live", u.peak>>20, u.live/(1<<20))
 }
 
-func usageOf(ctx context.Context, s *server.Server) (u usage, err error) {
-	cpu, err := cpuTimeOf(s) // first, because the metrics of many switches cost time
-	if err != nil {
+// usageOf costs the server nothing, and so leaves out the live heap.
+func usageOf(s *server.Server) (u usage, err error) {
+	if u.cpu, err = cpuTimeOf(s); err != nil {
 		return u, err
-	}
-	u.cpu = cpu.Seconds()
-	for name, to := range map[string]*float64{
-		"go_gc_heap_live_bytes": &u.live, "go_cpu_classes_gc_total_cpu_seconds_total": &u.gc,
-	} {
-		if *to, err = metricOf(ctx, s, name); err != nil {
-			return u, err
-		}
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
 	if err != nil {
@@ -59,13 +52,6 @@ func metricOf(ctx context.Context, s *server.Server, name string) (value float64
 		return err
 	})
 	return value, err
-}
-
-// since leaves out the CPU time up to an earlier usage.
-func (u usage) since(earlier usage) usage {
-	u.cpu -= earlier.cpu
-	u.gc -= earlier.gc
-	return u
 }
 
 // cpuTimeOf reads the CPU clock of a server, which costs the server nothing.

@@ -34,6 +34,8 @@ type Config struct {
 	SecurityGroups string
 	// Args are further flags.
 	Args []string
+	// Env overrides variables of this process's environment, as NAME=value.
+	Env []string
 	// NS is the namespace that the server runs in, and Host its address there. The
 	// ports are the usual ones then. nil: this process's own namespace, loopback,
 	// and free ports.
@@ -133,6 +135,7 @@ func (s *Server) Launch() error {
 		// ip(8) becomes the server, so signals reach the server itself.
 		cmd = s.NS.Command(context.Background(), name, args...)
 	}
+	cmd.Env = append(cmd.Environ(), s.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := netns.Spawn(cmd); err != nil {
 		return fmt.Errorf("start %s: %w", s.Binary, err)

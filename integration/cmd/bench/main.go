@@ -28,6 +28,7 @@ func main() {
 	only := flag.String("only", strings.TrimSuffix(bench.Parts, "ruw"), "letters of the figures to measure; r, u and w are the slowest")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")
 	b := &bench.Bench{Out: os.Stdout}
+	flag.StringVar(&b.Earlier, "earlier", "", "the `path` of an earlier kvnet binary to compare with in case u")
 	flag.IntVar(&b.Workers, "workers", 0, "simulated workers of cases q and u (default 50), and v (default 100)")
 	flag.IntVar(&b.Ports, "ports", bench.DefaultPorts, "ports of case q")
 	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, t, u, v and w")
@@ -52,7 +53,7 @@ func run(b *bench.Bench, binary, only string, child bool, args []string) error {
 		return bench.RunChild(ctx, os.Stdout, args)
 	}
 	if unknown := strings.Trim(only, bench.Parts); unknown != "" || len(args) > 0 || b.Churn < time.Minute {
-		return fmt.Errorf("usage: bench [-binary file] [-only letters of %s] [-workers n] [-ports n] [-profiles directory] [-churn 1m or more]", bench.Parts)
+		return fmt.Errorf("usage: bench [-binary file] [-earlier file] [-only letters of %s] [-workers n] [-ports n] [-profiles directory] [-churn 1m or more]", bench.Parts)
 	}
 	binary, err := filepath.Abs(binary)
 	if err != nil {

@@ -141,6 +141,7 @@ func (s *Switch) multipart(c *controller, xid uint32, typ uint16, request []byte
 		var entry []byte
 		now := uint32(time.Now().Unix())
 		s.query(request, func(r rule) {
+			s.dumped++
 			entry = r.appendStats(entry[:0], now)
 			add(entry)
 		})

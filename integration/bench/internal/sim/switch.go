@@ -24,6 +24,7 @@ type Status struct {
 	DPID        model.DPID
 	Rules       int
 	FlowMods    int // applied so far
+	Dumped      int // rules in all dumps so far
 	Controllers int // connected now
 	// Master is the address of the master controller; empty if there is none.
 	Master string
@@ -46,6 +47,7 @@ type Switch struct {
 	flows          flowTable
 	groups, meters map[uint32][]byte // entries of multipart replies, by id
 	flowMods       int
+	dumped         int
 	written        time.Time
 	err            error
 }
@@ -63,7 +65,7 @@ func NewSwitch(d model.DPID, ports ...string) *Switch {
 func (s *Switch) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := Status{DPID: s.dpid, Rules: s.flows.live, FlowMods: s.flowMods, Controllers: len(s.controllers), Written: s.written, Err: s.err}
+	st := Status{DPID: s.dpid, Rules: s.flows.live, FlowMods: s.flowMods, Dumped: s.dumped, Controllers: len(s.controllers), Written: s.written, Err: s.err}
 	for _, c := range s.controllers {
 		if c.role == wire.RoleMaster {
 			st.Master, st.FirstDump, st.LastDump = c.conn.RemoteAddr().String(), c.firstDump, c.lastDump

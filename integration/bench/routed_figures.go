@@ -1,0 +1,55 @@
+package bench
+
+import (
+	"cmp"
+	"math"
+
+	"kvnet/integration/internal/ratios"
+)
+
+// routedGoals are the ratios to v0.6.0 that case u should not exceed.
+var routedGoals = map[string]float64{
+	"programming: CPU s":            0.8,
+	"audits: CPU s":                 0.7,
+	"restart, all: CPU s":           1.2,
+	"takeover, gateways: CPU s":     0.5,
+	"takeover, new VMs: CPU s":      0.25,
+	"takeover, all: CPU s":          0.6,
+	"live heap after audits: MiB":   1.05,
+	"live heap after takeover: MiB": 1.05,
+}
+
+func (c routedCost) figures() (all []ratios.Figure) {
+	const mib = 1 << 20
+	add := func(name string, value float64) {
+		all = append(all, ratios.Figure{Name: name, Value: cmp.Or(value, math.NaN())})
+	}
+	addTimes := func(name string, e elapsed) {
+		add(name+": CPU s", e.cpu.Seconds())
+		add(name+": wall s", e.wall.Seconds())
+	}
+	addWrites := func(name string, t takeover) {
+		f := ratios.Figure{Name: name + ": rules written", Value: math.NaN()}
+		if t.settled {
+			f.Value = float64(t.written)
+		}
+		all = append(all, f)
+	}
+	add("rules", float64(c.rules))
+	addTimes("programming", elapsed{wall: c.programming, cpu: c.programmed.cpu})
+	add("audits: CPU s", c.audited.cpu.Seconds())
+	add("audits: CPU s for a million rules", c.audited.cpu.Seconds()*1e6/float64(c.auditedRules))
+	addTimes("restart, gateways", c.restart.gateways)
+	addTimes("restart, all", c.restart.all)
+	addWrites("restart", c.restart)
+	addTimes("takeover, gateways", c.takeover.gateways)
+	addTimes("takeover, new VMs", c.takeover.guests)
+	addTimes("takeover, all", c.takeover.all)
+	addWrites("takeover", c.takeover)
+	add("live heap after audits: MiB", c.audited.live/mib)
+	add("live heap after takeover: MiB", c.takeover.usage.live/mib)
+	add("peak resident: MiB", float64(max(c.peak(), c.takeover.usage.peak))/mib)
+	add("a follower's live heap: MiB", c.follower.live/mib)
+	add("a follower's peak resident: MiB", float64(c.follower.peak)/mib)
+	return all
+}

@@ -1,0 +1,52 @@
+// Package ratios prints the figures of a benchmark beside those of an earlier binary.
+package ratios
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+)
+
+// Figure is one measurement of one binary.
+type Figure struct {
+	Name  string  // with the unit
+	Value float64 // NaN if it was not measured
+}
+
+// Table returns a row for each figure. earlier has the same figures in the same order, or is nil.
+// goals has the highest wanted ratios, by name.
+func Table(current, earlier []Figure, goals map[string]float64) string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	if earlier != nil {
+		fmt.Fprintln(w, "\tthis binary\tearlier\tratio\tgoal")
+	}
+	for i, f := range current {
+		fmt.Fprintf(w, "%s\t%s", f.Name, format(f.Value))
+		if earlier != nil {
+			ratio := f.Value / earlier[i].Value
+			fmt.Fprintf(w, "\t%s\t%s\t", format(earlier[i].Value), format(ratio))
+			if goal, ok := goals[f.Name]; ok {
+				fmt.Fprint(w, goal)
+				if ratio > goal {
+					fmt.Fprint(w, " missed")
+				}
+			}
+		}
+		fmt.Fprintln(w)
+	}
+	_ = w.Flush() // a strings.Builder does not fail
+	return strings.TrimSuffix(text.String(), "\n")
+}
+
+func format(v float64) string {
+	switch {
+	case math.IsNaN(v) || math.IsInf(v, 0):
+		return "-"
+	case v >= 100:
+		return strconv.FormatFloat(v, 'f', 0, 64)
+	}
+	return strconv.FormatFloat(v, 'g', 3, 64)
+}
