@@ -29,20 +29,21 @@ func limitMemory(cgroup memlimit.Provider, log *slog.Logger) {
 	}
 }
 
-// Go lets the heap grow to twice what is live. A large fleet's may grow by less, at the price of more collections.
+// Go lets the heap grow to twice what is live, or to the memory limit. Without a limit nobody has said how much
+// memory there is, so a large fleet's heap grows by less, at the price of more collections.
 const (
 	maxHeapGrowth    = 400 << 20 // bytes
 	minGrowthPercent = 30
 )
 
-// growthPercent is the GOGC for a live heap.
+// growthPercent is the GOGC for a live heap without a memory limit.
 func growthPercent(live uint64) int {
 	return int(min(100, max(minGrowthPercent, 100*maxHeapGrowth/max(live, 1))))
 }
 
-// paceCollector applies growthPercent now and after each collection, unless GOGC is set.
+// paceCollector applies growthPercent now and after each collection, unless GOGC or a memory limit is set.
 func paceCollector() {
-	if os.Getenv("GOGC") != "" {
+	if os.Getenv("GOGC") != "" || debug.SetMemoryLimit(-1) != math.MaxInt64 {
 		return
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}

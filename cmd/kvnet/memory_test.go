@@ -39,3 +39,14 @@ func TestALargeHeapGrowsByLess(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemoryLimitAloneSetsTheCollectorsPace(t *testing.T) {
+	const percent = 123 // growthPercent never returns it
+	t.Setenv("GOGC", "")
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(100 << 30))
+	before := debug.SetGCPercent(percent)
+	paceCollector()
+	if got := debug.SetGCPercent(before); got != percent {
+		t.Errorf("under a memory limit, GOGC has changed from %d to %d", percent, got)
+	}
+}
