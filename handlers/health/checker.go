@@ -91,6 +91,7 @@ func (c *Checker) Run(ctx context.Context) error {
 		select {
 		case <-sub.C():
 			next, changes := sub.Take()
+			w.view = next.CacheFacts()
 			switch {
 			case begun:
 				w.refresh(w.units.Update(next.View, changes))

@@ -38,6 +38,8 @@ const (
 type work struct {
 	ctx context.Context
 	*Checker
+	// view is the last state that Run has taken. It caches facts, which the members of a balancer share.
+	view    state.View
 	units   *state.Follower[*member]
 	due     *btree.BTreeG[*member] // those whose time has not come, the next one first
 	timer   *time.Timer
@@ -75,7 +77,7 @@ type member struct {
 
 func newWork(ctx context.Context, c *Checker) *work {
 	return &work{
-		ctx: ctx, Checker: c, units: state.NewFollower[*member](state.Parts((*model.LoadBalancer).MembersByFamily)),
+		ctx: ctx, Checker: c, view: c.config.DB.Snapshot().CacheFacts(), units: state.NewFollower[*member](state.Parts((*model.LoadBalancer).MembersByFamily)),
 		due: btree.NewBTreeG(func(a, b *member) bool {
 			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
 		}),
@@ -200,7 +202,7 @@ type result struct {
 func (w *work) begin(m *member, now time.Time) {
 	m.next = now.Add(m.interval())
 	m.startup = max(m.startup-1, 0)
-	from, missing := loadbalancer.ProbeSource(w.config.DB.Snapshot().View, m.balancer, m.ip)
+	from, missing := loadbalancer.ProbeSource(w.view, m.balancer, m.ip)
 	if missing != nil {
 		w.conclude(result{member: m, missed: missing.Error()})
 		w.plan(m, m.next)
