@@ -10,7 +10,6 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"kvnet/model"
-	"kvnet/northbound/kubernetes/internal/source"
 )
 
 // errNoServer says that nobody has told where Kubernetes is.
@@ -37,7 +36,6 @@ func clientConfig(kubeconfig string, c *model.APIConfig) (*rest.Config, error) {
 	}
 	config.QPS = -1 // there are a few watches, and a question before something is deleted
 	config.UserAgent = "kvnet"
-	config.Wrap(source.ObserveTransport)
 	return config, nil
 }
 

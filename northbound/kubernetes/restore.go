@@ -67,9 +67,7 @@ func (s *session) restoreAndOpen(ctx context.Context) error {
 	if err := s.restorer().prepare(ctx); err != nil {
 		return err
 	}
-	for x := range s.gate.open() {
-		s.add(x)
-	}
+	s.openGate()
 	s.prepared()
 	return nil
 }

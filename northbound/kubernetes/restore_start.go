@@ -53,7 +53,7 @@ func freshnessOf(notes map[string]json.RawMessage) (f store.Freshness, intact bo
 	return f, err == nil && !f.Restored
 }
 
-// listTimeout is how long a leader with an intact store waits for the lists that no port needs.
+// listTimeout is how much longer than for those of ports a leader with an intact store waits for the other lists.
 const listTimeout = 2 * time.Second
 
 // prepare makes the store fit for allocations. It returns an error only if the session must end.
@@ -97,7 +97,10 @@ func (r restorer) awaitLists(ctx context.Context, restored, intact bool) bool {
 		sources = source.Kinds
 	}
 	for began := time.Now(); !r.inputs.Latest().Known(sources...); {
-		if intact && time.Since(began) > listTimeout && r.inputs.Latest().Known(forPorts...) || !pause.For(ctx, restorePause) {
+		if !r.inputs.Latest().Known(forPorts...) {
+			began = time.Now() // in a large cluster all lists are slow
+		}
+		if intact && time.Since(began) > listTimeout || !pause.For(ctx, restorePause) {
 			return false
 		}
 	}

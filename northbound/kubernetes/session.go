@@ -67,14 +67,12 @@ type session struct {
 	log     *slog.Logger
 }
 
-// newSession returns a session whose gate is closed. It must be run.
+// newSession returns a session whose gate is closed. It must be given informers, and run.
 func newSession(c Config, objects *source.Cache, client dynamic.Interface, definitions crds) *session {
 	patience := cmp.Or(c.patience, patience)
 	settings := source.Settings{Legacy: c.LegacyNamespaces, OVSRunDir: c.OVSRunDir, ServersBefore: c.ServersBefore}
-	options := source.Options{AnnotateNode: c.NodeRoles.annotate, DefaultLoadBalancer: c.DefaultLoadBalancer}
 	s := &session{
 		inputs:          &source.Inputs{Settings: settings, Cache: objects, DB: c.DB},
-		informers:       source.NewInformers(client, objects, options, c.Logger),
 		objects:         objects.Subscribe(),
 		queue:           queue.NewFair[subject](namespaceWorkers),
 		definitionQueue: queue.NewFair[subject](namespaceDefinitionWorkers),
@@ -184,6 +182,9 @@ func (s *session) queueOf(x subject) *queue.Fair[subject] {
 }
 
 func (s *session) add(x subject) {
+	if s.gate.hold(x) {
+		return
+	}
 	if x.kind == poolKind {
 		s.addAfter(x, s.poolInterval)
 	} else {

@@ -107,7 +107,9 @@ func openSession(t testing.TB, c Config, objects *source.Cache, client dynamic.I
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.patience = cmp.Or(c.patience, -time.Second)
 	s := newSession(c, objects, client, definitions)
-	s.gate.open()
+	for x := range s.gate.open() {
+		s.add(x)
+	}
 	t.Cleanup(s.shutDown)
 	return s
 }

@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/rest"
 
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
@@ -156,10 +157,10 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		<-ctx.Done()
 		return nil
 	}
-	var client dynamic.Interface
+	var api rest.Interface
 	var meta metadata.Interface
 	if err == nil {
-		client, err = dynamic.NewForConfig(config)
+		api, err = rest.UnversionedRESTClientFor(dynamic.ConfigFor(config))
 	}
 	if err == nil {
 		meta, err = metadata.NewForConfig(config)
@@ -173,7 +174,10 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 		return nil
 	}
 	w.c.Logger.Info("watching Kubernetes", "server", config.Host)
+	client := dynamic.New(api)
 	s := newSession(w.c, source.NewCache(), client, source.NewCRDs(client, meta))
+	options := source.Options{AnnotateNode: w.c.NodeRoles.annotate, DefaultLoadBalancer: w.c.DefaultLoadBalancer}
+	s.informers = source.NewInformers(api, s.inputs.Cache, options, w.c.Logger)
 	s.prepared = w.release
 	s.teams.routesReleased = w.routesReleased
 	w.now.Store(&attempt{server: config.Host, session: s})

@@ -2,6 +2,7 @@
 package queue
 
 import (
+	"container/list"
 	"context"
 	"sync"
 	"time"
@@ -31,13 +32,20 @@ type Fair[T tenantItem] struct {
 
 // NewFair returns a queue that hands out at most share items of one tenant at a time.
 func NewFair[T tenantItem](share int) *Fair[T] {
-	turns := &roundRobin[T]{share: share, tenants: map[string]*backlog[T]{}}
+	turns := &roundRobin[T]{share: share, tenants: map[string]*backlog[T]{}, background: map[T]*list.Element{}}
 	items := workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[T]{Queue: turns})
 	return &Fair[T]{turns: turns, TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(
 		workqueue.NewTypedItemExponentialFailureRateLimiter[T](firstRetry, lastRetry),
 		workqueue.TypedRateLimitingQueueConfig[T]{
 			DelayingQueue: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[T]{Queue: items}),
 		})}
+}
+
+// AddBackground queues an item that the tenant's other items may overtake. Add makes it one of those.
+// Background items get every second turn, so a busy tenant cannot keep them waiting.
+func (q *Fair[T]) AddBackground(item T) {
+	q.turns.markBackground(item)
+	q.Add(item)
 }
 
 // Done ends the work on an item. The caller must call Get again: no other worker is woken for the tenant's next item.
@@ -70,17 +78,52 @@ type roundRobin[T tenantItem] struct {
 	tenants map[string]*backlog[T]
 	// ready are the tenants that have items and use less than their share, in the order of their turns.
 	ready []*backlog[T]
+	// background has the places of items in backlog.background; nil for one that is about to be pushed.
+	background map[T]*list.Element
 }
 
 // backlog has the items of one tenant.
 type backlog[T any] struct {
-	items  []T
-	active int
-	ready  bool
+	items      []T
+	background list.List // of T
+	// overtaken says that the last turn went to items.
+	overtaken bool
+	active    int
+	ready     bool
 }
 
-// Touch implements workqueue.Queue.
-func (r *roundRobin[T]) Touch(T) {}
+func (b *backlog[T]) isEmpty() bool { return len(b.items)+b.background.Len() == 0 }
+
+func (b *backlog[T]) pop() T {
+	if b.background.Len() > 0 && (b.overtaken || len(b.items) == 0) {
+		b.overtaken = false
+		return b.background.Remove(b.background.Front()).(T)
+	}
+	item := b.items[0]
+	b.items = b.items[1:]
+	b.overtaken = true
+	return item
+}
+
+func (r *roundRobin[T]) markBackground(item T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, marked := r.background[item]; !marked {
+		r.background[item] = nil
+	}
+}
+
+// Touch implements workqueue.Queue. It is called when a waiting item is added again.
+func (r *roundRobin[T]) Touch(item T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if place := r.background[item]; place != nil {
+		b := r.tenants[item.Tenant()]
+		b.background.Remove(place)
+		b.items = append(b.items, item)
+	}
+	delete(r.background, item)
+}
 
 // Push implements workqueue.Queue.
 func (r *roundRobin[T]) Push(item T) {
@@ -91,7 +134,11 @@ func (r *roundRobin[T]) Push(item T) {
 		b = &backlog[T]{}
 		r.tenants[item.Tenant()] = b
 	}
-	b.items = append(b.items, item)
+	if _, marked := r.background[item]; marked {
+		r.background[item] = b.background.PushBack(item)
+	} else {
+		b.items = append(b.items, item)
+	}
 	r.schedule(b)
 }
 
@@ -107,8 +154,10 @@ func (r *roundRobin[T]) Pop() T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.ready[0]
-	item := b.items[0]
-	r.ready, b.items, b.ready = r.ready[1:], b.items[1:], false
+	r.ready = r.ready[1:]
+	b.ready = false
+	item := b.pop()
+	delete(r.background, item)
 	b.active++
 	r.schedule(b)
 	return item
@@ -118,14 +167,14 @@ func (r *roundRobin[T]) release(tenant string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.tenants[tenant]
-	if b.active--; b.active == 0 && len(b.items) == 0 {
+	if b.active--; b.active == 0 && b.isEmpty() {
 		delete(r.tenants, tenant)
 	}
 	r.schedule(b)
 }
 
 func (r *roundRobin[T]) schedule(b *backlog[T]) {
-	if !b.ready && len(b.items) > 0 && b.active < r.share {
+	if !b.ready && !b.isEmpty() && b.active < r.share {
 		r.ready, b.ready = append(r.ready, b), true
 	}
 }

@@ -32,25 +32,59 @@ func NewCache() *Cache {
 func (c *Cache) Snapshot() Snapshot { return *c.current.Load() }
 
 // Put adds or replaces an object, which must not be modified afterwards.
-func (c *Cache) Put(o *Object) {
-	o.startGrace(c.Snapshot().At(o.Kind, o.Path()), time.Now())
-	c.replace(o.Kind, o.Path(), o)
-}
+func (c *Cache) Put(o *Object) { c.edit(o.Kind, func(d *draft) { d.put(o) }) }
 
 // Delete removes the object with the kind and path of o.
-func (c *Cache) Delete(o *Object) { c.replace(o.Kind, o.Path(), nil) }
+func (c *Cache) Delete(o *Object) { c.edit(o.Kind, func(d *draft) { d.set(o.Path(), nil) }) }
 
-func (c *Cache) replace(k *Kind, path string, o *Object) {
+// PutList replaces all objects of a kind in one step, and marks it as listed.
+func (c *Cache) PutList(k *Kind, objects []*Object) {
+	c.edit(k, func(d *draft) {
+		present := make(map[string]bool, len(objects))
+		for _, o := range objects {
+			present[o.Path()] = true
+			d.put(o)
+		}
+		for _, path := range d.tables[k].objects.Keys() {
+			if !present[path] {
+				d.set(path, nil)
+			}
+		}
+	})
+	c.SetListed(k, true)
+}
+
+// draft is the next snapshot, while the objects of one kind are edited.
+type draft struct {
+	kind    *Kind
+	tables  map[*Kind]table
+	changed []entry
+}
+
+func (c *Cache) edit(k *Kind, f func(*draft)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	tables := maps.Clone(c.Snapshot().tables)
-	tables[k] = tables[k].withIndexed(path, o)
-	changed := []entry{{k, path}}
-	if k == Machines || k == Instances {
-		tables[joinedVMs] = tables[joinedVMs].withObject(path, join(tables[Machines].at(path), tables[Instances].at(path)))
-		changed = append(changed, entry{joinedVMs, path})
+	d := draft{kind: k, tables: maps.Clone(c.Snapshot().tables)}
+	d.tables[k] = d.tables[k].clone()
+	d.tables[joinedVMs] = d.tables[joinedVMs].clone()
+	f(&d)
+	c.publish(d.tables, d.changed...)
+}
+
+func (d *draft) put(o *Object) {
+	path := o.Path()
+	o.startGrace(d.tables[d.kind].at(path), time.Now())
+	d.set(path, o)
+}
+
+// set replaces the object with a path, or removes it for nil.
+func (d *draft) set(path string, o *Object) {
+	d.tables[d.kind].setIndexed(path, o)
+	d.changed = append(d.changed, entry{d.kind, path})
+	if d.kind == Machines || d.kind == Instances {
+		d.tables[joinedVMs].set(path, join(d.tables[Machines].at(path), d.tables[Instances].at(path)))
+		d.changed = append(d.changed, entry{joinedVMs, path})
 	}
-	c.publish(tables, changed...)
 }
 
 // SetListed says whether the first list of a kind has arrived.

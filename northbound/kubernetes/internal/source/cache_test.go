@@ -50,3 +50,14 @@ func TestASubscriptionMergesTheChangesOfAnObject(t *testing.T) {
 		t.Errorf("changes: %v", changes)
 	}
 }
+
+func TestAListReplacesAllObjectsOfItsKind(t *testing.T) {
+	c := sourcetest.New(t, instanceOn("blue", "w1"), instanceOn("red", "w1"))
+	before := c.Cache.Snapshot()
+	c.Cache.PutList(source.Instances, sourcetest.New(t, instanceOn("blue", "w2"), instanceOn("green", "w2")).Latest().All(source.Instances))
+	for want, s := range map[string]source.Snapshot{"2 0 true": before, "0 2 false": c.Cache.Snapshot()} {
+		if got := fmt.Sprint(len(s.VMsBy(source.ByNode, "w1")), len(s.VMsBy(source.ByNode, "w2")), s.VM("red/vm") != nil); got != want {
+			t.Errorf("on w1, on w2, and whether red has a VM: %s, want %s", got, want)
+		}
+	}
+}

@@ -99,28 +99,32 @@ func (t table) at(path string) *Object {
 	return o
 }
 
-// withObject returns a copy that has an object, or none for nil. It leaves the index as it is.
-func (t table) withObject(path string, o *Object) table {
+// clone returns a copy that may be written to. It shares all that it does not change.
+func (t table) clone() table {
 	t.objects = t.objects.Copy()
+	t.index = t.index.Copy()
+	return t
+}
+
+// set stores an object, or removes one for nil. It leaves the index as it is.
+func (t table) set(path string, o *Object) {
 	if o == nil {
 		t.objects.Delete(path)
 	} else {
 		t.objects.Set(path, o)
 	}
-	return t
 }
 
-// withIndexed is withObject with an updated index.
-func (t table) withIndexed(path string, o *Object) table {
+// setIndexed is set with an update of the index.
+func (t table) setIndexed(path string, o *Object) {
 	left, entered := state.Changed(t.at(path).indexKeys(), o.indexKeys())
-	t.index = t.index.Copy()
 	for _, key := range left {
 		t.index.Delete(key + path)
 	}
 	for _, key := range entered {
 		t.index.Set(key+path, path)
 	}
-	return t.withObject(path, o)
+	t.set(path, o)
 }
 
 func withPrefix[V any](m *btree.Map[string, V], prefix string) iter.Seq[V] {

@@ -8,9 +8,8 @@ import (
 	"github.com/go-logr/logr"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/dynamic"
+	"k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 )
@@ -25,14 +24,14 @@ type Options struct {
 
 // Informers keep a Cache equal to a cluster.
 type Informers struct {
-	client  dynamic.Interface
+	client  rest.Interface
 	cache   *Cache
 	options Options
 	reach   *reach
 }
 
 // NewInformers returns the informers of all Kinds.
-func NewInformers(client dynamic.Interface, into *Cache, options Options, log *slog.Logger) *Informers {
+func NewInformers(client rest.Interface, into *Cache, options Options, log *slog.Logger) *Informers {
 	return &Informers{client: client, cache: into, options: options, reach: &reach{log: log, fault: map[*Kind]string{}}}
 }
 
@@ -44,56 +43,30 @@ func (i *Informers) Run(ctx context.Context) {
 	silent := klog.NewContext(ctx, logr.Discard()) // reach logs what client-go would
 	var all sync.WaitGroup
 	for _, k := range Kinds {
-		informer := cache.NewSharedIndexInformerWithOptions(i.listWatcher(k), &unstructured.Unstructured{}, cache.SharedIndexInformerOptions{ObjectDescription: k.Name})
-		// Neither fails before the informer runs.
-		_ = informer.SetTransform(func(x any) (any, error) { return i.parse(k, x) })
-		handler, _ := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
-			AddFunc:    i.put,
-			UpdateFunc: func(_, x any) { i.put(x) },
-			DeleteFunc: i.delete,
-		})
-		all.Go(func() { informer.RunWithContext(silent) })
-		all.Go(func() { i.cache.SetListed(k, cache.WaitForCacheSync(ctx.Done(), handler.HasSynced)) })
+		reflector := cache.NewReflectorWithOptions(i.listWatcher(k), nil, kindStore{i.cache, k}, cache.ReflectorOptions{TypeDescription: k.Name, Logger: new(logr.Discard())})
+		all.Go(func() { reflector.RunWithContext(silent) })
 	}
 	all.Wait()
 }
 
 func (i *Informers) listWatcher(k *Kind) cache.ListerWatcher {
-	resource := i.client.Resource(k.Resource)
-	answered := func(err error) {
-		i.reach.answered(k, err)
-		i.cache.setAbsent(k, i.reach.absent(k))
+	l := listWatcher{
+		client: i.client, resource: k.Resource,
+		parse: func(raw []byte) (*Object, error) { return i.parse(k, raw) },
+		answered: func(err error) {
+			i.reach.answered(k, err)
+			i.cache.setAbsent(k, i.reach.absent(k))
+		},
 	}
-	return cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-			list, err := resource.List(ctx, o)
-			answered(err)
-			return list, err
-		},
-		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			w, err := resource.Watch(context.WithValue(ctx, observerKey{}, answered), o)
-			if err != nil { // only the transport knows whether a watch succeeded
-				answered(err)
-			}
-			return w, err
-		},
-	}, i.client)
+	return &cache.ListWatch{ListWithContextFunc: l.list, WatchFuncWithContext: l.watch}
 }
 
-// parse keeps only what is of interest, so that no informer holds whole objects.
-func (i *Informers) parse(k *Kind, x any) (any, error) {
-	u, ok := x.(*unstructured.Unstructured)
-	if !ok {
-		return x, nil
-	}
+// parse keeps only what is of interest.
+func (i *Informers) parse(k *Kind, raw []byte) (_ *Object, err error) {
 	if k == Nodes && i.options.AnnotateNode != nil {
-		if err := i.options.AnnotateNode(u); err != nil {
+		if raw, err = i.annotateNode(raw); err != nil {
 			return nil, err
 		}
-	}
-	raw, err := u.MarshalJSON()
-	if err != nil {
-		return nil, err
 	}
 	o, err := k.Read(raw)
 	if err != nil {
@@ -105,17 +78,47 @@ func (i *Informers) parse(k *Kind, x any) (any, error) {
 	return o, nil
 }
 
-func (i *Informers) put(x any) {
-	if o, ok := x.(*Object); ok {
-		i.cache.Put(o)
+func (i *Informers) annotateNode(raw []byte) ([]byte, error) {
+	var node unstructured.Unstructured
+	if err := json.Unmarshal(raw, &node.Object); err != nil {
+		return nil, err
 	}
+	if err := i.options.AnnotateNode(&node); err != nil {
+		return nil, err
+	}
+	return node.MarshalJSON()
 }
 
-func (i *Informers) delete(x any) {
-	if last, ok := x.(cache.DeletedFinalStateUnknown); ok {
-		x = last.Obj
-	}
-	if o, ok := x.(*Object); ok {
-		i.cache.Delete(o)
-	}
+// kindStore writes the items of a reflector into a Cache.
+type kindStore struct {
+	cache *Cache
+	kind  *Kind
 }
+
+// Add implements cache.ReflectorStore.
+func (s kindStore) Add(x any) error { return s.Update(x) }
+
+// Update implements cache.ReflectorStore.
+func (s kindStore) Update(x any) error {
+	s.cache.Put(x.(*item).Object)
+	return nil
+}
+
+// Delete implements cache.ReflectorStore.
+func (s kindStore) Delete(x any) error {
+	s.cache.Delete(x.(*item).Object)
+	return nil
+}
+
+// Replace implements cache.ReflectorStore.
+func (s kindStore) Replace(items []any, _ string) error {
+	objects := make([]*Object, len(items))
+	for i, x := range items {
+		objects[i] = x.(*item).Object
+	}
+	s.cache.PutList(s.kind, objects)
+	return nil
+}
+
+// Resync implements cache.ReflectorStore. No reflector has a period for it.
+func (kindStore) Resync() error { return nil }

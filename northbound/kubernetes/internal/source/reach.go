@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/url"
 	"sync"
 
@@ -66,25 +65,6 @@ func (r *reach) absent(k *Kind) bool {
 	return r.fault[k] == notDefined
 }
 
-// observerKey is the context key of a function that is told whether a request reached the server.
-type observerKey struct{}
-
-// observingTransport reports successful responses and transport errors. client-go hides the latter for
-// watches: after EOF or a timeout it returns an empty watch and no error.
-type observingTransport struct{ next http.RoundTripper }
-
-// RoundTrip implements http.RoundTripper.
-func (t observingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
-	response, err := t.next.RoundTrip(request)
-	if observe, ok := request.Context().Value(observerKey{}).(func(error)); ok && (err != nil || response.StatusCode == http.StatusOK) {
-		observe(err)
-	}
-	return response, err
-}
-
-// WrappedRoundTripper lets client-go close idle connections.
-func (t observingTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
-
 // askedAnew reports whether client-go asks in another way, or in a moment, after such an answer.
 func askedAnew(err error) bool {
 	return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.IsInvalid(err) || apierrors.IsTooManyRequests(err)
@@ -110,6 +90,3 @@ func (r *reach) status() (ok bool, reason string) {
 	reason = r.problem()
 	return r.asked && reason == "", reason
 }
-
-// ObserveTransport wraps the transport of the client that Informers get.
-func ObserveTransport(next http.RoundTripper) http.RoundTripper { return observingTransport{next} }
