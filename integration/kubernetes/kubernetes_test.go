@@ -33,10 +33,20 @@ func newWorld(t *testing.T) *world { return newWorldWith(t, server.Config{}, fal
 
 // newWorldWith starts kvnet with some settings, and perhaps after the kinds of kvnet.io.
 func newWorldWith(t *testing.T, c server.Config, teams bool) *world {
+	w, kubeconfig := newWorldWithoutKvnet(harness.Context(t, 10*time.Minute), t, teams)
+	c.Dir = t.TempDir()
+	c.Name = "kvnet"
+	c.Args = []string{"--kubeconfig", kubeconfig}
+	w.kvnet = harness.StartServers(w.ctx, t, c)[0]
+	return w
+}
+
+// newWorldWithoutKvnet also returns the kubeconfig file for kvnet.
+func newWorldWithoutKvnet(ctx context.Context, t *testing.T, teams bool) (*world, string) {
 	if !*apiserver {
 		t.Skip("make test-kubernetes runs this")
 	}
-	w := &world{t: t, ctx: harness.Context(t, 10*time.Minute)}
+	w := &world{t: t, ctx: ctx}
 	var err error
 	w.api, err = StartAPI(w.ctx, ".", t.TempDir(), nil, "127.0.0.1")
 	if w.api != nil { // it may run although something failed later
@@ -59,11 +69,7 @@ func newWorldWith(t *testing.T, c server.Config, teams bool) *world {
 		}
 		w.sh("kubectl apply -f ../../deploy/examples/provider-network.yaml -f " + recorded + "nodes.yaml")
 	}
-	c.Dir = t.TempDir()
-	c.Name = "kvnet"
-	c.Args = []string{"--kubeconfig", config}
-	w.kvnet = harness.StartServers(w.ctx, t, c)[0]
-	return w
+	return w, config
 }
 
 // sh runs shell commands and returns what they print.
