@@ -119,3 +119,16 @@ func TestANewPortComputesNoOwnerOfAnotherPortOrWorker(t *testing.T) {
 		t.Errorf("it computes no flood list: %q", many)
 	}
 }
+
+func TestANetworksFirstPortOnAWorkerComputesNoFloodListOfAnotherNetwork(t *testing.T) {
+	l := wholeState(t)
+	l.Put(handlertest.Network(model.NetworkVXLAN, "new", "4711", "10.9.0.0/24"), handlertest.Port(0xf0, "new", "10.9.0.10", "c1"))
+	got := l.Computes(func() { l.Put(handlertest.Port(0xf1, "new", "10.9.0.11", "c2")) })
+	got = slices.DeleteFunc(got, func(o flow.Owner) bool {
+		return !strings.HasPrefix(string(o), "tenant/network/") && !strings.HasPrefix(string(o), "switching/network/")
+	})
+	want := []flow.Owner{"switching/network/new/w1", "switching/network/new/w2", "tenant/network/new/w1", "tenant/network/new/w2"}
+	if !slices.Equal(got, want) {
+		t.Errorf("it computes %q, want %q", got, want)
+	}
+}

@@ -108,9 +108,8 @@ func CheckSNATAddress(db state.View, r *model.Router) *model.Problem {
 	return nil
 }
 
-// outsider is an address that somebody else has in an external network.
+// outsider is somebody else who has an address in an external network.
 type outsider struct {
-	ip                netip.Addr
 	router, namespace string
 	upstream          bool // it is the address of the router's upstream router, and not its SNAT address
 }
@@ -123,17 +122,24 @@ func (o outsider) nameFor(f *model.FloatingIP) string {
 	return name
 }
 
-// outsiders are the routers of an external network, and their upstream routers.
-var outsiders = state.NewFact(func(db state.View, external string) (out []outsider) {
+// outsiders are the routers of an external network, and their upstream routers, by address.
+var outsiders = state.NewFact(func(db state.View, external string) map[netip.Addr][]outsider {
+	out := map[netip.Addr][]outsider{}
 	for r := range db.RoutersByExternal(external) {
 		if CheckSNATAddress(db, r) == nil {
-			out = append(out, outsider{r.SNATIP(), r.Name, r.Origin.Namespace, false})
+			ip := r.SNATIP()
+			out[ip] = append(out[ip], outsider{r.Name, r.Origin.Namespace, false})
 		}
 		if r.Peer != nil {
-			out = append(out, outsider{r.Peer.IP, r.Name, r.Origin.Namespace, true})
+			out[r.Peer.IP] = append(out[r.Peer.IP], outsider{r.Name, r.Origin.Namespace, true})
 		}
 	}
 	return out
+})
+
+// outsidersAt keeps a new router from recomputing the floating IPs of all other tenants.
+var outsidersAt = state.NewFact(func(db state.View, a externalAddress) []outsider {
+	return outsiders.Of(db, a.network)[a.ip]
 })
 
 // CheckFloatingAddress says who has the address of a floating IP already: a router, or another
@@ -147,8 +153,8 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	if onNodeEgress.Of(db, external) && db.PortOfFloatingIP(f) != nil { // no zone would limit the VM's entries in the host's conntrack
 		return waitfor.Field(model.KindRouter, f.RouterName, "external", "another external network than %s, in which VMs have no floating IPs", external)
 	}
-	for _, o := range outsiders.Of(db, external) {
-		if o.ip == f.FloatingIP && (!f.ShareAddress || o.upstream || o.router != f.RouterName) {
+	for _, o := range outsidersAt.Of(db, externalAddress{external, f.FloatingIP}) {
+		if !f.ShareAddress || o.upstream || o.router != f.RouterName {
 			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, o.nameFor(f))
 		}
 	}

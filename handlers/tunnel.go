@@ -74,17 +74,45 @@ func (t Tunnel) To(data netip.Addr) []flow.Action {
 // from, as far as their data addresses are known. There are none if that is nowhere.
 func (t Tunnel) ToPlaces(db state.View, from string, places []Place) (out []flow.Action) {
 	for _, x := range places {
-		to := tunnelDestinations.Of(db, x.Worker)
-		switch {
-		case x.Worker == from || to == nil:
-		case out == nil:
-			out = append(make([]flow.Action, 0, 1+2*len(places)), t.setID, to, t.output)
-		default:
-			out = append(out, to, t.output)
+		if to := tunnelDestinations.Of(db, x.Worker); x.Worker != from {
+			out = t.appendOutput(out, to, len(places))
 		}
 	}
 	return out
 }
+
+// ToEndpoints is ToPlaces for all workers with a port of the network.
+func (t Tunnel) ToEndpoints(db state.View, from string) (out []flow.Action) {
+	destinations := endpointDestinations.Of(db, t.Network)
+	for i, e := range EndpointsOf(db, t.Network) {
+		if e.Worker != from {
+			out = t.appendOutput(out, destinations[i], len(destinations))
+		}
+	}
+	return out
+}
+
+// appendOutput adds a destination, unless it is nil, to a list that will have at most so many.
+func (t Tunnel) appendOutput(out []flow.Action, to flow.Action, most int) []flow.Action {
+	if to == nil {
+		return out
+	}
+	if out == nil {
+		out = append(make([]flow.Action, 0, 1+2*most), t.setID)
+	}
+	return append(out, to, t.output)
+}
+
+// endpointDestinations are the tunnelDestinations of a network's endpoints. Without this fact, each of its flood lists
+// would record a read for each worker.
+var endpointDestinations = state.NewFact(func(db state.View, network string) []flow.Action {
+	endpoints := EndpointsOf(db, network)
+	out := make([]flow.Action, len(endpoints))
+	for i, e := range endpoints {
+		out[i] = tunnelDestinations.Of(db, e.Worker)
+	}
+	return out
+})
 
 // tunnelDestinations are the actions that address a tunnel packet to a node; nil without an IPv4 data
 // address. All flood lists share them.

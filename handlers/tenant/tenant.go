@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -13,7 +14,9 @@ const Name = "tenant"
 // New makes the handler. It has an owner for each node, for each tunnel network on a worker, and for each
 // port.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(network), handlers.For(sources), handlers.For(worker), handlers.For(port)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{
+		handlers.For(network), handlers.For(sources), handlers.For(worker), shared.ForTunnelWorkers(networkOnWorker), handlers.For(port),
+	}}
 }
 
 // network reports what a tunnel network is missing, once for all its ports.

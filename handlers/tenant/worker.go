@@ -12,7 +12,7 @@ var toLocalBridges flow.Action = flow.Resubmit{Table: flow.TableOutput}
 
 var toIntegration = handlers.SegmentAcross(flow.PortTunToInt)
 
-// worker computes, for each tunnel network with a port on a worker, how its frames enter and leave br-tun.
+// worker computes the rules of br-tun that all tunnel networks of a worker share.
 func worker(db state.View, n *model.Node, give handlers.Give) {
 	if n.TunnelDPID() == 0 {
 		return
@@ -26,8 +26,6 @@ func worker(db state.View, n *model.Node, give handlers.Give) {
 		}
 		networks++
 		integration = integration || bridges[0] == 0
-		rules := append(localBridges(t, bridges), t.Classify(0), flood(db, t, n.Hostname))
-		give(handlers.OwnerOf(Name, "network", id, n.Hostname), flow.Set{Rules: handlers.On(n.TunnelDPID(), rules...)}, nil)
 	}
 	if networks == 0 {
 		return
@@ -37,6 +35,17 @@ func worker(db state.View, n *model.Node, give handlers.Give) {
 		rules = append(rules, handlers.SegmentFromAcross(0, flow.PortTunToInt))
 	}
 	give(handlers.OwnerOf(Name, "node", n.Hostname), flow.Set{Rules: handlers.On(n.TunnelDPID(), rules...)}, nil)
+}
+
+// networkOnWorker computes how the frames of a tunnel network enter and leave a worker's br-tun.
+func networkOnWorker(db state.View, network, worker string, give handlers.Give) {
+	n := db.Node(worker)
+	if n == nil || n.TunnelDPID() == 0 {
+		return
+	}
+	t := handlers.TunnelOf(db, network)
+	rules := append(localBridges(t, handlers.BridgesInUse(db, worker, network)), t.Classify(0), flood(db, t, worker))
+	give(handlers.OwnerOf(Name, "network", network, worker), flow.Set{Rules: handlers.On(n.TunnelDPID(), rules...)}, nil)
 }
 
 // localBridges connect br-tun to the bridges with ports of a network.
@@ -61,14 +70,9 @@ func localBridges(t handlers.Tunnel, bridges []uint32) (rules []flow.Rule) {
 // flood replicates a multicast frame of a local VM to the other workers with a port of the network.
 // Unicast for a MAC that no port has is dropped.
 func flood(db state.View, t handlers.Tunnel, from string) flow.Rule {
-	endpoints := handlers.EndpointsOf(db, t.Network)
-	workers := make([]handlers.Place, 0, len(endpoints))
-	for _, e := range endpoints {
-		workers = append(workers, handlers.Place{Worker: e.Worker})
-	}
 	return flow.Rule{
 		Table: flow.TableFlood, Priority: flow.PrioritySpecific,
 		Match:   flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly().And(handlers.RegMulticast, 1, 1<<32-1)},
-		Actions: append([]flow.Action{toLocalBridges}, t.ToPlaces(db, from, workers)...),
+		Actions: append([]flow.Action{toLocalBridges}, t.ToEndpoints(db, from)...),
 	}
 }

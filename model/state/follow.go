@@ -15,15 +15,21 @@ type Subjects struct {
 	// that doesn't exist is nil.
 	changed func(old, new model.Object) (gone, came []any)
 	whole   bool
+	derived *derivation // replaces changed
 }
 
 // AreObjects reports whether s comes from Objects, for a kind.
 func (s Subjects) AreObjects(k model.Kind) bool { return s.whole && s.kind == k }
 
+// SameAs reports whether both are the objects of one kind, or come from one call of DerivedParts.
+func (s Subjects) SameAs(o Subjects) bool {
+	return s.whole && o.AreObjects(s.kind) || s.derived != nil && s.derived == o.derived
+}
+
 // Objects are the objects of a kind.
 func Objects(k model.Kind) Subjects {
 	whole := []any{nil}
-	return Subjects{k, func(old, new model.Object) (gone, came []any) {
+	return Subjects{kind: k, whole: true, changed: func(old, new model.Object) (gone, came []any) {
 		switch {
 		case old == nil && new != nil:
 			return nil, whole
@@ -31,46 +37,55 @@ func Objects(k model.Kind) Subjects {
 			return whole, nil
 		}
 		return nil, nil
-	}, true}
+	}}
 }
 
 // Parts are the parts of the objects of a kind, for example the members of balancers.
 // An object has each part once.
 func Parts[T model.Object, P comparable](parts func(T) []P) Subjects {
 	var zero T
-	return Subjects{zero.Kind(), func(old, new model.Object) (gone, came []any) {
+	return Subjects{kind: zero.Kind(), changed: func(old, new model.Object) (gone, came []any) {
 		var lists [2][]P
 		for i, o := range [...]model.Object{old, new} {
 			if o != nil {
 				lists[i] = parts(o.(T))
 			}
 		}
-		was, is := Changed(lists[0], lists[1])
-		both := make(map[P]bool, len(was))
-		for _, p := range was {
-			both[p] = false
+		return changedParts(lists[0], lists[1])
+	}}
+}
+
+func changedParts[P comparable](old, new []P) (gone, came []any) {
+	was, is := Changed(old, new)
+	both := make(map[P]bool, len(was))
+	for _, p := range was {
+		both[p] = false
+	}
+	for _, p := range is {
+		if _, ok := both[p]; ok {
+			both[p] = true
+		} else {
+			came = append(came, p)
 		}
-		for _, p := range is {
-			if _, ok := both[p]; ok {
-				both[p] = true
-			} else {
-				came = append(came, p)
-			}
+	}
+	for _, p := range was {
+		if !both[p] {
+			gone = append(gone, p)
 		}
-		for _, p := range was {
-			if !both[p] {
-				gone = append(gone, p)
-			}
-		}
-		return gone, came
-	}, false}
+	}
+	return gone, came
 }
 
 // In iterates over the subjects that exist in a state.
 func (s Subjects) In(db View) iter.Seq[Subject] {
 	return func(yield func(Subject) bool) {
 		for o := range db.Objects(s.kind) {
-			_, parts := s.changed(nil, o)
+			var parts []any
+			if s.derived != nil {
+				_, parts = s.derived.changed(nil, s.derived.list(db, o.Key()))
+			} else {
+				_, parts = s.changed(nil, o)
+			}
 			for _, p := range parts {
 				if !yield(Subject{Key: o.Key(), Part: p}) {
 					return
@@ -103,26 +118,54 @@ type Follower[D any] struct {
 	graph    *graph
 	subjects []Subjects
 	seed     maphash.Seed // of place
+
+	partLists map[Subject]*partList
 }
 
 // NewFollower makes a Follower without units.
 func NewFollower[D any](s ...Subjects) *Follower[D] {
-	return &Follower[D]{graph: newGraph(), subjects: s, seed: maphash.MakeSeed()}
+	return &Follower[D]{graph: newGraph(), subjects: s, seed: maphash.MakeSeed(), partLists: map[Subject]*partList{}}
 }
 
 // Update takes in the changes that lead to a state and returns the units to Run, new
 // ones too, and those that are gone.
 func (f *Follower[D]) Update(db View, changes []model.Change) []*Unit[D] {
-	var out []*Unit[D]
-	for _, c := range changes {
-		for i, s := range f.subjects {
-			if s.kind == c.Kind {
-				out = f.change(out, i, c.Key, c.Old, c.New)
+	return f.update(db, [][]model.Change{changes})
+}
+
+func (f *Follower[D]) update(db View, groups [][]model.Change) (out []*Unit[D]) {
+	g := f.graph
+	var again []runner
+	for group, changes := range groups {
+		g.cause = causeOf(group)
+		for _, c := range changes {
+			for i, s := range f.subjects {
+				switch {
+				case s.kind != c.Kind:
+				case s.derived == nil:
+					gone, came := s.changed(c.Old, c.New)
+					out = f.change(out, i, c.Key, gone, came)
+				case c.Old == nil:
+					l := f.partListOf(i, c.Key)
+					g.addCause(&l.node)
+					again = append(again, l)
+				}
 			}
 		}
 	}
-	for _, u := range f.graph.update(db, changes) {
-		out = append(out, u.(*Unit[D]))
+	again = append(again, g.update(db, groups)...)
+	for _, r := range again {
+		if l, ok := r.(*partList); ok {
+			gone, came := f.relist(l)
+			g.cause = g.causes[&l.node]
+			out = f.change(out, l.object.Source, l.object.Key, gone, came)
+		}
+	}
+	for _, r := range again {
+		// A part that has gone is listed already.
+		if u, ok := r.(*Unit[D]); ok && !u.Gone() {
+			out = append(out, u)
+		}
 	}
 	return out
 }
@@ -133,14 +176,26 @@ func (f *Follower[D]) Update(db View, changes []model.Change) []*Unit[D] {
 func (f *Follower[D]) Renew(db View) []*Unit[D] {
 	f.graph.view = db
 	out := make([]*Unit[D], 0, f.Len())
+	for _, l := range f.partLists {
+		f.dropPartList(l)
+	}
 	for i, s := range f.subjects {
-		for subject := range s.In(db) {
-			subject.Source = i
-			u := f.unit(subject)
-			if u == nil {
-				u = f.add(subject)
+		for o := range db.Objects(s.kind) {
+			key := o.Key()
+			var parts []any
+			if s.derived != nil {
+				_, parts = f.relist(f.partListOf(i, key))
+			} else {
+				_, parts = s.changed(nil, o)
 			}
-			out = append(out, u)
+			for _, p := range parts {
+				subject := Subject{i, key, p}
+				u := f.unit(subject)
+				if u == nil {
+					u = f.add(subject)
+				}
+				out = append(out, u)
+			}
 		}
 	}
 	if len(out) < f.Len() {
@@ -176,8 +231,7 @@ func (f *Follower[D]) InputChanged(name model.Ref) {
 	f.graph.changed(sourceOf(name.Kind, "input"), name.Key)
 }
 
-func (f *Follower[D]) change(out []*Unit[D], i int, key string, old, new model.Object) []*Unit[D] {
-	gone, came := f.subjects[i].changed(old, new)
+func (f *Follower[D]) change(out []*Unit[D], i int, key string, gone, came []any) []*Unit[D] {
 	for _, p := range gone {
 		if u := f.unit(Subject{i, key, p}); u != nil {
 			out = append(out, f.drop(u))
@@ -194,6 +248,7 @@ func (f *Follower[D]) change(out []*Unit[D], i int, key string, old, new model.O
 func (f *Follower[D]) add(s Subject) *Unit[D] {
 	u := &Unit[D]{node: node{mark: stale}, Subject: s}
 	f.graph.add(u)
+	f.graph.addCause(&u.node)
 	f.graph.readers.Insert(edge(f.place(s), u.id))
 	return u
 }
@@ -201,6 +256,7 @@ func (f *Follower[D]) add(s Subject) *Unit[D] {
 func (f *Follower[D]) drop(u *Unit[D]) *Unit[D] {
 	f.graph.readers.Delete(edge(f.place(u.Subject), u.id))
 	f.graph.drop(u)
+	f.graph.addCause(&u.node)
 	return u
 }
 
@@ -214,7 +270,7 @@ func (f *Follower[D]) place(s Subject) read {
 func (f *Follower[D]) unit(s Subject) (found *Unit[D]) {
 	f.graph.eachReader(f.place(s), func(id uint32) bool {
 		if id&unitBit != 0 {
-			if u := f.graph.units[id&^unitBit].(*Unit[D]); u.Subject == s {
+			if u, ok := f.graph.units[id&^unitBit].(*Unit[D]); ok && u.Subject == s {
 				found = u
 			}
 		}
@@ -237,13 +293,13 @@ func (u *Unit[D]) Postpone() {
 }
 
 // Len is the number of units.
-func (f *Follower[D]) Len() int { return len(f.graph.units) - len(f.graph.free[1]) }
+func (f *Follower[D]) Len() int { return len(f.graph.units) - len(f.graph.free[1]) - len(f.partLists) }
 
 // Units iterates over all units.
 func (f *Follower[D]) Units() iter.Seq[*Unit[D]] {
 	return func(yield func(*Unit[D]) bool) {
 		for _, u := range f.graph.units {
-			if u != nil && !yield(u.(*Unit[D])) {
+			if u, ok := u.(*Unit[D]); ok && !yield(u) {
 				return
 			}
 		}

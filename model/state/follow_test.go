@@ -94,12 +94,17 @@ func computed(db View, s Subject) string {
 
 func internalNetworks(r *model.Router) []string { return r.Internal }
 
+// firstNetworks are as many as the program of a network says.
+func firstNetworks(db View, network string) []string {
+	return []string{"0", "1", "2"}[:run(db, db.Network(network).Name, -1)%4]
+}
+
 func TestUnitsFollowAnyOrderOfChanges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		db, revision := New(), int64(0)
 		sub, _ := db.Subscribe()
 		defer sub.Close()
-		f := NewFollower[string](Objects(model.KindPort), Parts(internalNetworks))
+		f := NewFollower[string](Objects(model.KindPort), Parts(internalNetworks), DerivedParts(model.KindNetwork, firstNetworks))
 		apply := func(o model.Object, deleted bool) {
 			revision++
 			*o.Revisions() = model.Meta{Created: revision, Modified: revision}
@@ -128,7 +133,11 @@ func TestUnitsFollowAnyOrderOfChanges(t *testing.T) {
 			for _, u := range NewFollower[string](f.subjects...).Renew(snap.View) {
 				want[u.Subject] = computed(snap.View, u.Subject)
 			}
-			if !maps.Equal(got, want) {
+			subjects := 0
+			for _, s := range f.subjects {
+				subjects += len(slices.Collect(s.In(snap.View)))
+			}
+			if !maps.Equal(got, want) || f.Len() != subjects {
 				t.Fatalf("got  %v\nwant %v", got, want)
 			}
 		}
@@ -150,4 +159,40 @@ func TestUnitsFollowAnyOrderOfChanges(t *testing.T) {
 			t.Fatalf("%d reads, %d units and %d facts are left", n, f.Len(), len(facts))
 		}
 	})
+}
+
+func TestEachGroupOfChangesGetsTheUnitsThatItConcerns(t *testing.T) {
+	db := New()
+	port := func(i byte, program string) model.Object {
+		return &model.Port{MAC: model.MAC{2, 5: i}, VMName: program}
+	}
+	// The fact of network 0 rests on that of network 1.
+	objects := []model.Object{&model.Network{ID: "0", Name: "f1"}, port(1, "f0"), port(2, "n2"), port(3, "f0n2"), port(4, "n4")}
+	if err := db.Replace(1, objects); err != nil {
+		t.Fatal(err)
+	}
+	sub, snap := db.Subscribe()
+	defer sub.Close()
+	f := NewFollower[string](Objects(model.KindPort), DerivedParts(model.KindNetwork, firstNetworks))
+	for _, u := range f.Renew(snap.View) {
+		f.Run(u, func(db View) { run(db, db.PortByKey(u.Key).VMName, -1) })
+	}
+	for i, o := range []model.Object{&model.Network{ID: "1", MTU: 1}, &model.Network{ID: "2"}, port(5, "")} {
+		if err := db.Apply(int64(2+i), []Event{{Kind: o.Kind(), Key: o.Key(), Object: o}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	snap, changes := sub.Take()
+	var got [][]string
+	for _, units := range f.UpdateGroups(snap.View, slices.Collect(slices.Chunk(changes, 1))) {
+		var keys []string
+		for _, u := range units {
+			keys = append(keys, u.Key[len(u.Key)-1:])
+		}
+		slices.Sort(keys)
+		got = append(got, keys)
+	}
+	if want := "[[0 1 3] [2 3] [5]]"; fmt.Sprint(got) != want { // 0 is the new part of network 0
+		t.Errorf("got %v, want %s", got, want)
+	}
 }

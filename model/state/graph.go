@@ -31,6 +31,9 @@ type graph struct {
 	again    []runner  // units to run again
 	unread   []derived // facts that may have no reader any more
 	records  []*record // to be used again
+
+	cause  causes           // of what is being touched
+	causes map[*node]causes // of what the present update has touched; nil: nobody asks
 }
 
 // node is a function with its arguments: a fact or a unit.
@@ -165,12 +168,15 @@ func (g *graph) drop(u runner) {
 
 // update moves the graph on to a state and returns the units to run again. Each of
 // the changes that lead there must be among those given.
-func (g *graph) update(v View, changes []model.Change) []runner {
+func (g *graph) update(v View, groups [][]model.Change) []runner {
 	g.previous, g.view = g.view, v
 	g.sweep()
-	for _, c := range changes {
-		if t := typed(v.t).byKind[c.Kind]; !t.sameToAll(c.Old, c.New) {
-			t.touched(c.Old, c.New, g)
+	for i, changes := range groups {
+		g.cause = causeOf(i)
+		for _, c := range changes {
+			if t := typed(v.t).byKind[c.Kind]; !t.sameToAll(c.Old, c.New) {
+				t.touched(c.Old, c.New, g)
+			}
 		}
 	}
 	g.previous = View{}
@@ -199,13 +205,16 @@ func (g *graph) changed(s source, key string) {
 func (g *graph) touch(r read) {
 	g.eachReader(r, func(id uint32) bool {
 		if id&unitBit != 0 {
-			if u := g.units[id&^unitBit]; u.base().mark == current {
+			u := g.units[id&^unitBit]
+			g.addCause(u.base())
+			if u.base().mark == current {
 				u.base().mark = stale
 				g.again = append(g.again, u)
 			}
 			return true
 		}
 		f := g.facts[id]
+		g.addCause(f.base())
 		switch n := f.base(); n.mark {
 		case current:
 			n.mark = stale
@@ -256,6 +265,7 @@ func (g *graph) settle(f derived) {
 		changed := f.compute(g)
 		n.mark = current
 		if changed {
+			g.cause = g.causes[n]
 			g.touch(factRead | read(n.id))
 		}
 	default:

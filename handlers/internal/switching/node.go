@@ -1,7 +1,6 @@
 package switching
 
 import (
-	"maps"
 	"slices"
 
 	"kvnet/handlers"
@@ -28,7 +27,7 @@ type bridge struct {
 	open bool
 }
 
-// node computes the flood lists, the uplinks and the unbound interfaces of a worker's bridges.
+// node computes the flood lists of provider networks, the uplinks and the unbound interfaces of a worker's bridges.
 func node(db state.View, n *model.Node, give handlers.Give) {
 	switches := handlers.SwitchesOn(db, n.Hostname)
 	if len(switches) == 0 {
@@ -37,24 +36,42 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 	networks := map[uint32][]members{}
 	for _, id := range handlers.NetworksOn(db, n.Hostname) {
 		segment, _ := handlers.SegmentOn(db, n.Hostname, id)
+		if segment.IsTunnel() { // only tunnelFloods needs to run again for each of its ports
+			for _, tenant := range handlers.BridgesInUse(db, n.Hostname, id) {
+				networks[tenant] = append(networks[tenant], members{network: id, segment: segment})
+			}
+			continue
+		}
 		for _, ports := range handlers.LocalPortsOf(db, n.Hostname, id) {
 			networks[ports.Tenant] = append(networks[ports.Tenant], members{ports, id, segment, handlers.ZoneOf(db, id)})
 		}
 	}
 	var shared []flow.Rule
-	byNetwork := map[string][]flow.Rule{}
 	for _, s := range switches {
 		b := bridge{s, handlers.PhysicalNetworksOf(db, n.Hostname), handlers.UnboundInterfacesOf(db, s), networks[s.Tenant], !db.Policy().Closed()}
-		for _, m := range b.networks {
-			if m.segment.IsTunnel() && (s.Tenant != 0 || !s.Learning) {
-				byNetwork[m.network] = append(byNetwork[m.network], handlers.On(s.DPID, b.flood(m.segment, m.segment.Exactly(), []members{m}))...)
-			}
-		}
 		shared = append(shared, handlers.On(s.DPID, slices.Concat(b.providers(), b.tunnels(), b.unboundInterfaces())...)...)
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname), flow.Set{Rules: shared}, nil)
-	for _, id := range slices.Sorted(maps.Keys(byNetwork)) {
-		give(handlers.OwnerOf(name, "network", id, n.Hostname), flow.Set{Rules: byNetwork[id]}, nil)
+}
+
+// tunnelFloods computes the flood lists of a tunnel network on a worker's bridges.
+func tunnelFloods(db state.View, network, worker string, give handlers.Give) {
+	segment, _ := handlers.SegmentOn(db, worker, network)
+	var set flow.Set
+	for _, s := range handlers.SwitchesOf(db, network) {
+		if s.Worker != worker || s.Tenant == 0 && s.Learning {
+			continue
+		}
+		b := bridge{Switch: s, open: !db.Policy().Closed()}
+		for _, ports := range handlers.LocalPortsOf(db, worker, network) {
+			if ports.Tenant == s.Tenant {
+				m := members{ports, network, segment, handlers.ZoneOf(db, network)}
+				set.Rules = handlers.AppendOn(set.Rules, s.DPID, b.flood(segment, segment.Exactly(), []members{m}))
+			}
+		}
+	}
+	if len(set.Rules) > 0 {
+		give(handlers.OwnerOf(name, "network", network, worker), set, nil)
 	}
 }
 

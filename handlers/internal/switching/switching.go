@@ -4,6 +4,7 @@ package switching
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -13,7 +14,7 @@ const name = "switching"
 
 // New makes the handler. It has an owner for each port, for each worker, and for each tunnel network on it.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(port), handlers.For(node)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(port), handlers.For(node), shared.ForTunnelWorkers(tunnelFloods)}}
 }
 
 // Counters count a port's traffic: on its interface if that is known, and else by its MAC.

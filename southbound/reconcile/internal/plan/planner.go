@@ -7,6 +7,7 @@ package plan
 
 import (
 	"log/slog"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -61,7 +62,7 @@ type Position struct {
 // New returns a planner. Its work begins with Start, and ends with Close.
 func New(c Config) *Planner {
 	if c.ShareRules {
-		c.Handlers = oneUnitPerPort(c.Handlers)
+		c.Handlers = combineUnits(c.Handlers)
 	}
 	return &Planner{
 		Catalog:       Catalog{outputs: map[string][]*output{}, waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{}},
@@ -118,22 +119,28 @@ func (p *Planner) view() state.View {
 	return p.snap.View
 }
 
-// oneUnitPerPort runs all functions for a port together. They read much the same, which is then recorded once.
-func oneUnitPerPort(handlers []desired.Handler) []desired.Handler {
-	var others, ofPorts []desired.Each
+// combineUnits runs all functions for a port together, and those for a derived part. They are numerous and read much
+// the same, which is then recorded once.
+func combineUnits(handlers []desired.Handler) []desired.Handler {
+	var all []desired.Each
 	for _, h := range handlers {
 		for _, e := range h.Each {
-			if e.Subjects.AreObjects(model.KindPort) {
-				ofPorts = append(ofPorts, e)
-			} else {
-				others = append(others, e)
+			i := slices.IndexFunc(all, func(o desired.Each) bool { return o.Subjects.SameAs(e.Subjects) })
+			if i < 0 || !numerous(e.Subjects) {
+				all = append(all, e)
+				continue
+			}
+			earlier := all[i].Compute
+			all[i].Compute = func(db state.View, s state.Subject, give desired.Give) {
+				earlier(db, s, give)
+				e.Compute(db, s, give)
 			}
 		}
 	}
-	all := desired.Each{Subjects: state.Objects(model.KindPort), Compute: func(db state.View, s state.Subject, give desired.Give) {
-		for _, e := range ofPorts {
-			e.Compute(db, s, give)
-		}
-	}}
-	return []desired.Handler{{Each: append(others, all)}}
+	return []desired.Handler{{Each: all}}
+}
+
+// numerous reports whether subjects are ports, or parts of objects.
+func numerous(s state.Subjects) bool {
+	return s.AreObjects(model.KindPort) || !slices.ContainsFunc(slices.Concat(model.WantedKinds, model.DecidedKinds), s.AreObjects)
 }
