@@ -18,6 +18,9 @@ type Subjects struct {
 	derived *derivation // replaces changed
 }
 
+// Kind returns that of the objects.
+func (s Subjects) Kind() model.Kind { return s.kind }
+
 // AreObjects reports whether s comes from Objects, for a kind.
 func (s Subjects) AreObjects(k model.Kind) bool { return s.whole && s.kind == k }
 

@@ -27,7 +27,8 @@ type draft struct {
 type edit struct {
 	destination
 	removed, added []*ruleset.Block
-	rescoped       *scope // whose switches were computed
+	kind           model.Kind // of a unit that adds blocks
+	rescoped       *scope     // whose switches were computed
 	switches       []model.DPID
 
 	base, next *ruleset.Set // base is nil for a new scope
@@ -46,11 +47,12 @@ func newDraft(j *job) *draft {
 	return d
 }
 
+// leaveDraft makes the task's draft void, unless the task changes nothing. That is usual for the nodes that jobs share.
 func (t *task) leaveDraft() {
-	if t.draft != nil {
+	if _, isScope := t.unit.Part.(*scope); t.draft != nil && (isScope || t.output != t.unit.Data) {
 		t.draft.void = true
-		t.draft = nil
 	}
+	t.draft = nil
 }
 
 // advanceDraft takes a step for a job whose tasks are computed, and reports whether its draft is complete.
@@ -63,7 +65,9 @@ func (p *Planner) advanceDraft(j *job) bool {
 	for blocks := 0; blocks < p.blocksPerStep || j.drafts > maxDrafts; {
 		switch {
 		case d.collected < len(d.tasks):
-			blocks += d.collect(d.tasks[d.collected])
+			if t := d.tasks[d.collected]; t.draft == d {
+				blocks += d.collect(t, p.kindOf(t.unit))
+			}
 			d.collected++
 		case len(d.unindexed) > 0:
 			blocks += p.index(d.unindexed[0])
@@ -85,7 +89,7 @@ func (d *draft) edit(of destination) *edit {
 	return e
 }
 
-func (d *draft) collect(t *task) (blocks int) {
+func (d *draft) collect(t *task, kind model.Kind) (blocks int) {
 	if s, ok := t.unit.Part.(*scope); ok && !t.unit.Gone() {
 		e := d.edit(destination{scope: s.name})
 		e.rescoped = s
@@ -97,6 +101,7 @@ func (d *draft) collect(t *task) (blocks int) {
 	}
 	for _, x := range t.added {
 		e := d.edit(x.destination)
+		e.kind = kind
 		e.added = append(e.added, x.block)
 	}
 	return len(t.removed) + len(t.added)

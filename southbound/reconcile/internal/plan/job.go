@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -21,8 +20,9 @@ const (
 // task is a unit whose published rules may be outdated. Several jobs may have it; each publishes its latest result.
 type task struct {
 	unit  *unit
-	job   *job // the last that got it
-	stale bool // it must be computed
+	jobs  []*job // that have it; some may have ended
+	stale bool   // it must be computed
+	joins bool   // it makes one job of those of different namespaces
 
 	ready          bool // it has a result that is not published
 	output         *output
@@ -44,6 +44,9 @@ type job struct {
 	// credit is how many more computations it may take before later changes stop joining it.
 	// Steady changes would otherwise keep it from ending.
 	credit int
+	// followsFailover says that it would publish a part of a failover if it went first.
+	followsFailover bool
+	ended           bool // it is published, or part of another job
 
 	draft  *draft // nil until its tasks are computed
 	drafts int    // how many it has begun
@@ -73,50 +76,51 @@ func urgencyOf(changes []model.Change) (u urgency) {
 	return u
 }
 
-// namespaceOf returns the first namespace among the changed objects. A status has that of its object.
-func namespaceOf(db state.Snapshot, changes []model.Change) string {
-	for _, c := range changes {
-		o := cmp.Or(c.New, c.Old)
-		if kind, ok := strings.CutSuffix(string(c.Kind), "-status"); ok {
-			o = db.Get(model.Kind(kind), c.Key)
-		}
-		if namespace := model.NamespaceOf(o); namespace != "" {
-			return namespace
-		}
+// rank says whose turn it is among namespaces. A migration does not wait for another namespace's failover.
+func (j *job) rank() urgency {
+	if j.urgency == migration && !j.followsFailover {
+		return failover
 	}
-	return ""
+	return j.urgency
 }
 
-// enqueue returns the job that will compute some units. Jobs that share a unit become one, but a failover joins only
-// failovers, so that it waits for nothing else. followsFailover says that the job would publish a part of one if it went first.
-func (p *Planner) enqueue(units []*unit, u urgency, namespace string) (j *job, followsFailover bool) {
+// enqueue returns the job that will compute some units. Jobs that share a unit become one, with two exceptions.
+// A failover joins only failovers, so that it waits for nothing else. And a node does not join the namespaces
+// that use it: whichever ends first publishes the node's rules.
+func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 	if len(units) == 0 {
-		return nil, false
+		return nil
 	}
-	j = &job{urgency: u, namespace: namespace, after: p.taken, tasks: make(map[*task]bool, len(units)), credit: 2 * len(units)}
+	j := &job{urgency: u, namespace: from.namespace, after: p.taken, tasks: make(map[*task]bool, len(units)), credit: 2 * len(units)}
 	overlapping := map[*job]bool{}
 	for _, x := range units {
 		t := p.invalidate(x)
-		overlapping[t.job] = true
+		t.joins = t.joins || from.infrastructure || p.kindOf(x) != model.KindNode
+		for _, o := range t.jobs {
+			if t.joins || o.namespace == from.namespace {
+				overlapping[o] = true
+			}
+		}
 		j.add(t, true)
 	}
 	others := 0 // of the namespace
 	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool {
 		if (o.urgency == failover) != (u == failover) {
-			followsFailover = followsFailover || overlapping[o] && o.urgency == failover
+			j.followsFailover = j.followsFailover || overlapping[o] && u != failover
+			o.followsFailover = o.followsFailover || overlapping[o] && u == failover
 			return false
 		}
-		if o.namespace == namespace && o.credit > 0 {
+		if o.namespace == from.namespace && o.credit > 0 {
 			others++
 		}
-		if o.credit <= 0 || !overlapping[o] && (o.namespace != namespace || others < maxJobs) {
+		if o.credit <= 0 || !overlapping[o] && (o.namespace != from.namespace || others < maxJobs) {
 			return false
 		}
 		j = o.absorb(j)
 		return true
 	})
 	p.jobs = append(p.jobs, j)
-	return j, followsFailover
+	return j
 }
 
 // invalidate marks a unit to be computed.
@@ -139,7 +143,9 @@ func (p *Planner) invalidate(u *unit) *task {
 }
 
 func (j *job) add(t *task, queued bool) {
-	t.job = j
+	if _, has := j.tasks[t]; !has {
+		t.jobs = append(slices.DeleteFunc(t.jobs, func(o *job) bool { return o.ended }), j)
+	}
 	if queued && !j.tasks[t] {
 		j.queue = append(j.queue, t)
 	}
@@ -151,6 +157,8 @@ func (j *job) absorb(o *job) *job {
 	if len(o.tasks) > len(j.tasks) {
 		j.credit = max(j.credit, o.credit)
 	}
+	o.ended = true
+	j.followsFailover = j.followsFailover || o.followsFailover
 	j.draft = nil
 	for _, t := range o.queue {
 		j.add(t, true)
@@ -170,7 +178,12 @@ func (p *Planner) Step() Publication {
 	if !p.Busy() {
 		return Publication{}
 	}
-	j := slices.MaxFunc(p.jobs, func(a, b *job) int { return cmp.Compare(a.urgency, b.urgency) })
+	j := slices.MaxFunc(p.jobs, func(a, b *job) int { return cmp.Compare(a.rank(), b.rank()) })
+	for _, o := range p.jobs {
+		if o.urgency > j.urgency && o.namespace == j.namespace {
+			j = o
+		}
+	}
 	var served []*job
 	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool {
 		if o.namespace == j.namespace && o != j {
@@ -201,6 +214,7 @@ func (p *Planner) advance(j *job) Publication {
 		return Publication{}
 	}
 	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool { return o == j })
+	j.ended = true
 	return p.publish(j.draft)
 }
 

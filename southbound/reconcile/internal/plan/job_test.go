@@ -96,7 +96,7 @@ func (p planner) claims() (out []string) {
 }
 
 func jobNetwork(n int, mtu int32) *model.Network {
-	return &model.Network{Meta: model.Meta{Created: 1}, ID: fmt.Sprint(n), MTU: mtu}
+	return &model.Network{Meta: model.Meta{Created: 1}, ID: fmt.Sprint(n), Type: model.NetworkVXLAN, MTU: mtu}
 }
 
 func jobPort(n, i int) *model.Port {
@@ -119,8 +119,8 @@ func newPlanner(t *testing.T, ports ...int) planner {
 	return plannerOf(t, db, portHandler)
 }
 
-func (p planner) apply(event state.Event) {
-	if err := p.db.Apply(p.db.Snapshot().Revision()+1, []state.Event{event}); err != nil {
+func (p planner) apply(events ...state.Event) {
+	if err := p.db.Apply(p.db.Snapshot().Revision()+1, events); err != nil {
 		p.t.Fatal(err)
 	}
 	p.Update(p.sub.Take())

@@ -2,10 +2,11 @@
 // It knows nothing of connections, or of what is installed.
 //
 // Its work comes in short steps, which its caller takes one at a time. So a failover or another tenant's change
-// can pass a long computation (job.go).
+// can pass a long computation (split.go, job.go).
 package plan
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 
@@ -38,6 +39,7 @@ type Planner struct {
 	cfg     Config
 	snap    state.Snapshot
 	units   *desired.Follower[*output]
+	kinds   []model.Kind // of the units, by their Source
 	encoder encoder
 
 	tasks         map[state.Subject]*task
@@ -64,11 +66,18 @@ func New(c Config) *Planner {
 	if c.ShareRules {
 		c.Handlers = combineUnits(c.Handlers)
 	}
+	var kinds []model.Kind
+	for _, h := range c.Handlers {
+		for _, e := range h.Each {
+			kinds = append(kinds, e.Subjects.Kind())
+		}
+	}
 	return &Planner{
 		Catalog:       Catalog{outputs: map[string][]*output{}, waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{}},
 		cfg:           c,
 		blocksPerStep: defaultBlocksPerStep,
 		units:         desired.Follow[*output](c.Handlers...),
+		kinds:         kinds,
 		versions:      map[model.DPID]ruleset.Version{},
 		scopes:        map[flow.Scope]*scope{},
 	}
@@ -77,19 +86,29 @@ func New(c Config) *Planner {
 // Start queues the computation of a whole state.
 func (p *Planner) Start(snap state.Snapshot) {
 	p.snap = snap
-	p.enqueue(p.units.Renew(p.view()), routine, "")
+	p.enqueue(p.units.Renew(p.view()), routine, origin{infrastructure: true})
 	p.taken = Position{Update: 1, Revision: snap.Revision()}
 }
 
-// Update takes in the changes that lead to a state, and takes the first step for them. Most need no other.
+// Update takes in the changes that lead to a state, and takes the first step of their most urgent or shortest job.
+// Most changes need no other.
 func (p *Planner) Update(snap state.Snapshot, changes []model.Change) Publication {
+	before := p.snap
 	p.snap = snap
-	j, followsFailover := p.enqueue(p.units.Update(p.view(), changes), urgencyOf(changes), namespaceOf(snap, changes))
+	var jobs []*job
+	for _, s := range p.split(before, changes) {
+		if j := p.enqueue(s.units, s.urgency, s.origin); j != nil && len(s.changes) > 0 {
+			jobs = append(jobs, j)
+		}
+	}
 	p.taken = Position{Update: p.taken.Update + 1, Revision: snap.Revision()}
-	if j == nil || followsFailover {
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j.ended || j.followsFailover })
+	if len(jobs) == 0 {
 		return Publication{}
 	}
-	return p.advance(j)
+	return p.advance(slices.MaxFunc(jobs, func(a, b *job) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(len(b.queue), len(a.queue)))
+	}))
 }
 
 // Busy reports whether Step has work.
@@ -112,6 +131,14 @@ func (p *Planner) Published() (Position, uint64) {
 // Len counts the objects, parts and scopes that the planner follows.
 func (p *Planner) Len() int { return p.units.Len() }
 
+// kindOf returns the kind of a unit's object. A scope has no object, and the kind of the one that first had rules in it.
+func (p *Planner) kindOf(u *unit) model.Kind {
+	if s, ok := u.Part.(*scope); ok {
+		return s.kind
+	}
+	return p.kinds[u.Source]
+}
+
 func (p *Planner) view() state.View {
 	if p.cfg.ShareRules {
 		return p.snap.SharingRules()
@@ -126,7 +153,7 @@ func combineUnits(handlers []desired.Handler) []desired.Handler {
 	for _, h := range handlers {
 		for _, e := range h.Each {
 			i := slices.IndexFunc(all, func(o desired.Each) bool { return o.Subjects.SameAs(e.Subjects) })
-			if i < 0 || !numerous(e.Subjects) {
+			if kind := e.Subjects.Kind(); i < 0 || kind != model.KindPort && e.Subjects.AreObjects(kind) {
 				all = append(all, e)
 				continue
 			}
@@ -138,9 +165,4 @@ func combineUnits(handlers []desired.Handler) []desired.Handler {
 		}
 	}
 	return []desired.Handler{{Each: all}}
-}
-
-// numerous reports whether subjects are ports, or parts of objects.
-func numerous(s state.Subjects) bool {
-	return s.AreObjects(model.KindPort) || !slices.ContainsFunc(slices.Concat(model.WantedKinds, model.DecidedKinds), s.AreObjects)
 }

@@ -29,6 +29,7 @@ type ZoneUse struct {
 // scope is a shared set with its switches. It exists while it has rules.
 type scope struct {
 	name     flow.Scope
+	kind     model.Kind
 	unit     *unit
 	set      *ruleset.Set
 	switches []model.DPID // sorted
@@ -61,6 +62,9 @@ func (d *draft) distribute(switches []model.DPID, former, next *ruleset.Set) {
 // publish makes new versions from a complete draft.
 func (p *Planner) publish(d *draft) Publication {
 	for _, t := range d.tasks {
+		if t.draft != d {
+			continue
+		}
 		t.ready = false
 		t.draft = nil
 		if u := t.unit; u.Data != t.output {
@@ -102,7 +106,7 @@ func (p *Planner) publishScope(e *edit, d *draft) {
 	next := e.next
 	s := p.scopes[name]
 	if s == nil {
-		s = &scope{name: name, set: next.Cleared()}
+		s = &scope{name: name, kind: e.kind, set: next.Cleared()}
 		s.unit = p.units.Watch(s)
 		p.scopes[name] = s
 		e.switches = p.switchesOf(s)

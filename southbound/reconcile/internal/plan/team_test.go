@@ -43,27 +43,29 @@ func fleet(workers int) []model.Object {
 	return objects
 }
 
-// team has a routed network, a group that admits itself, and three load balancers over all its VMs.
-func team(vms, workers int) []model.Object {
-	const name = "team"
+// team has a routed network, a group that admits itself, and three load balancers over all its VMs. Its first VM has a floating IP.
+func team(name string, number byte, vms, workers int) []model.Object {
 	address := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}) }
 	objects := []model.Object{
 		&model.Network{
-			Meta: stored, ID: name, Name: name, Type: model.NetworkVXLAN, SegmentID: "1000", CIDR: "10.1.0.0/22", GatewayIP: address(1),
+			Meta: stored, ID: name, Name: name, Type: model.NetworkVXLAN, SegmentID: fmt.Sprint(1000 + int(number)), CIDR: "10.1.0.0/22", GatewayIP: address(1),
 			MTU: 1450, DedicatedBridge: new(false), Strict: true,
 		},
-		&model.NetworkStatus{ID: name, Life: 1, Zone: model.ZoneNetworks + 1},
+		&model.NetworkStatus{ID: name, Life: 1, Zone: model.ZoneNetworks + uint16(number)},
 		&model.SecurityGroup{Meta: stored, ID: name, Name: name, Rules: []model.SecurityGroupRule{{Direction: "ingress", RemoteGroupID: new(name)}}},
 		&model.Router{
-			Meta: stored, Name: name, EnableSNAT: true, MAC: model.MAC{0xfa, 5: 1}, Internal: []string{name},
-			External: &model.External{IPText: "172.16.1.1", NetworkID: "ext"}, Peer: &model.PeerRouter{IP: nextHop},
+			Meta: stored, Name: name, EnableSNAT: true, MAC: model.MAC{0xfa, 5: number}, Internal: []string{name},
+			External: &model.External{IPText: fmt.Sprint("172.16.1.", number), NetworkID: "ext"}, Peer: &model.PeerRouter{IP: nextHop},
 		},
-		&model.RouterStatus{Name: name, Life: 1, Gateway: "n0", PeerIP: nextHop, PeerMAC: model.MAC{0x52, 1}, Zone: 1},
+		&model.RouterStatus{Name: name, Life: 1, Gateway: "n0", PeerIP: nextHop, PeerMAC: model.MAC{0x52, 1}, Zone: uint16(number)},
+		&model.FloatingIP{
+			Meta: stored, ID: name, RouterName: name, NetworkName: name, FloatingIP: netip.AddrFrom4([4]byte{172, 16, 2, number}), FixedIP: address(10),
+		},
 	}
 	var members []netip.Addr
 	for i := range vms {
 		p := &model.Port{
-			Meta: stored, VMName: fmt.Sprint("vm", i), MAC: model.MAC{2, 4: byte(i >> 8), 5: byte(i)}, NetworkID: name, IP: address(10 + i),
+			Meta: stored, VMName: fmt.Sprint("vm", i), MAC: model.MAC{2, number, 4: byte(i >> 8), 5: byte(i)}, NetworkID: name, IP: address(10 + i),
 			DeviceID: device(0x10002 + i%workers), SecurityGroups: []string{name},
 		}
 		members = append(members, p.IP)
@@ -72,12 +74,50 @@ func team(vms, workers int) []model.Object {
 	}
 	for i := range 3 {
 		l := &model.LoadBalancer{
-			Meta: stored, Name: fmt.Sprint("lb", i), NetworkID: name, VIP: address(1000 + i), Members: members, PreserveClientAddress: true,
+			Meta: stored, Name: fmt.Sprint(name, i), NetworkID: name, VIP: address(1000 + i), Members: members, PreserveClientAddress: true,
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))}},
 		}
-		objects = append(objects, l, &model.LoadBalancerStatus{Name: l.Name, Life: 1, GroupID: flow.GroupIDMin + uint32(i), Members: members})
+		objects = append(objects, l, &model.LoadBalancerStatus{Name: l.Name, Life: 1, GroupID: flow.GroupIDMin + uint32(3*int(number)+i), Members: members})
+	}
+	for _, o := range objects {
+		if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
+			w.WrittenBy().Namespace = name
+		}
 	}
 	return objects
+}
+
+func written(o model.Object) state.Event { return state.Event{Kind: o.Kind(), Key: o.Key(), Object: o} }
+
+func undo(before state.Snapshot, e state.Event) state.Event {
+	return state.Event{Kind: e.Kind, Key: e.Key, Object: before.Get(e.Kind, e.Key)}
+}
+
+func failoverOf(db state.Snapshot, router string) state.Event {
+	moved := *db.RouterStatus(router)
+	moved.Gateway = "n1"
+	return written(&moved)
+}
+
+// changesOfTeam delete or edit an object of the team with the name "team" and the number 1.
+func changesOfTeam(db state.Snapshot) map[string]state.Event {
+	detached := *db.Router("team")
+	detached.Internal = nil
+	renumbered := *db.Network("team")
+	renumbered.SegmentID = "2000"
+	named := *db.Network("team")
+	named.DNSDomain = "internal"
+	return map[string]state.Event{
+		"router":   {Kind: model.KindRouter, Key: "team"},
+		"detach":   written(&detached),
+		"failover": failoverOf(db, "team"),
+		"network":  {Kind: model.KindNetwork, Key: "team"},
+		"segment":  written(&renumbered),
+		"domain":   written(&named),
+		"group":    {Kind: model.KindSecurityGroup, Key: "team"},
+		"balancer": {Kind: model.KindLoadBalancer, Key: "team0"},
+		"port":     {Kind: model.KindPort, Key: model.MAC{2, 1}.String()},
+	}
 }
 
 // threadCPU returns the CPU time of a function.
@@ -95,31 +135,16 @@ func threadCPU(f func()) time.Duration {
 // deletes or edits an object, and then restores it.
 func BenchmarkLongestStep(b *testing.B) {
 	db := state.New()
-	if err := db.Replace(1, append(fleet(100), team(500, 100)...)); err != nil {
+	if err := db.Replace(1, append(fleet(100), team("team", 1, 500, 100)...)); err != nil {
 		b.Fatal(err)
 	}
 	p := plannerOf(b, db, all.Handlers()...)
 	snap := db.Snapshot()
-	detached := *snap.Router("team")
-	detached.Internal = nil
-	moved := *snap.RouterStatus("team")
-	moved.Gateway = "n1"
-	renumbered := *snap.Network("team")
-	renumbered.SegmentID = "2000"
-	for _, event := range []state.Event{
-		{Kind: model.KindRouter, Key: "team"},
-		{Kind: model.KindRouter, Key: "team", Object: &detached},
-		{Kind: model.KindRouterStatus, Key: "team", Object: &moved},
-		{Kind: model.KindNetwork, Key: "team"},
-		{Kind: model.KindNetwork, Key: "team", Object: &renumbered},
-		{Kind: model.KindSecurityGroup, Key: "team"},
-		{Kind: model.KindLoadBalancer, Key: "lb0"},
-		{Kind: model.KindPort, Key: model.MAC{2}.String()},
-	} {
-		b.Run(fmt.Sprintf("%s/deleted=%t", event.Kind, event.Object == nil), func(b *testing.B) {
+	for name, event := range changesOfTeam(snap) {
+		b.Run(name, func(b *testing.B) {
 			var longest time.Duration
 			for b.Loop() {
-				for _, e := range []state.Event{event, {Kind: event.Kind, Key: event.Key, Object: snap.Get(event.Kind, event.Key)}} {
+				for _, e := range []state.Event{event, undo(snap, event)} {
 					longest = max(longest, threadCPU(func() { p.apply(e) }))
 					for p.Busy() {
 						longest = max(longest, threadCPU(func() { p.Step() }))

@@ -91,5 +91,5 @@ func (p *Planner) differs(db state.View, u *unit) bool {
 func (p *Planner) repair(object string, units []*unit) {
 	p.cfg.Differences.Inc()
 	p.cfg.Logger.Error("full recompute differs from the incremental one", "object", object)
-	p.enqueue(units, routine, "")
+	p.enqueue(units, routine, origin{infrastructure: true})
 }
