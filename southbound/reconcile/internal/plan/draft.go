@@ -58,6 +58,9 @@ func (t *task) leaveDraft() {
 // advanceDraft takes a step for a job whose tasks are computed, and reports whether its draft is complete.
 func (p *Planner) advanceDraft(j *job) bool {
 	if j.draft == nil || j.draft.void {
+		if p.coordinate(j) {
+			return false
+		}
 		j.draft = newDraft(j)
 		j.drafts++
 	}

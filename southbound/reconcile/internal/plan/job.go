@@ -84,9 +84,11 @@ func (j *job) rank() urgency {
 	return j.urgency
 }
 
-// enqueue returns the job that will compute some units. Jobs that share a unit become one, with two exceptions.
-// A failover joins only failovers, so that it waits for nothing else. And a node does not join the namespaces
-// that use it: whichever ends first publishes the node's rules.
+// mayJoin keeps a failover from waiting for anything but other failovers.
+func (j *job) mayJoin(o *job) bool { return (j.urgency == failover) == (o.urgency == failover) }
+
+// enqueue returns the job that will compute some units. Jobs that share a unit become one if they may.
+// But all namespaces share the nodes, so there the result decides (nodes.go).
 func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 	if len(units) == 0 {
 		return nil
@@ -105,7 +107,7 @@ func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 	}
 	others := 0 // of the namespace
 	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool {
-		if (o.urgency == failover) != (u == failover) {
+		if !j.mayJoin(o) {
 			j.followsFailover = j.followsFailover || overlapping[o] && u != failover
 			o.followsFailover = o.followsFailover || overlapping[o] && u == failover
 			return false

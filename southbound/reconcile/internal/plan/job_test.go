@@ -215,13 +215,19 @@ func TestSteadyChangesDoNotKeepAJobFromEnding(t *testing.T) {
 
 func TestInterleavedJobsEndLikeAFullComputation(t *testing.T) {
 	const ports = 5 * unitsPerStep
-	rnd, p := rand.New(rand.NewPCG(testseed.Get(t), 0)), newPlanner(t, ports, ports, ports)
+	rnd := rand.New(rand.NewPCG(testseed.Get(t), 0))
+	p := plannerOf(t, newPlanner(t, ports, ports, ports).db, portHandler, nodeHandler)
+	p.put(&model.Node{Hostname: "w"})
 	for round := range 60 {
 		p.blocksPerStep = 1 << rnd.IntN(10)
 		for range 15 {
 			switch n := rnd.IntN(3); rnd.IntN(7) {
 			case 0:
-				p.put(jobNetwork(n, 10+rnd.Int32N(6)))
+				if mtu := 10 + rnd.Int32N(6); round < 20 {
+					p.put(jobNetwork(n, mtu))
+				} else {
+					p.put(teamNetwork(n, mtu))
+				}
 			case 1:
 				p.put(&model.RouterStatus{Name: fmt.Sprint(n), Gateway: "gw"[:rnd.IntN(3)]})
 			case 2:
@@ -235,7 +241,7 @@ func TestInterleavedJobsEndLikeAFullComputation(t *testing.T) {
 			}
 		}
 		p.turns(10_000)
-		if !slices.Equal(p.claims(), plannerOf(t, p.db, portHandler).claims()) {
+		if !slices.Equal(p.claims(), plannerOf(t, p.db, portHandler, nodeHandler).claims()) {
 			t.Fatalf("the rules differ after round %d", round)
 		}
 	}

@@ -147,14 +147,48 @@ func teamNetwork(n int, mtu int32) *model.Network {
 	return network
 }
 
-// nodeHandler gives a node a rule that depends on all networks.
+const nodeTable = 102
+
+// nodeHandler gives a node a rule for each MTU that a network has.
 var nodeHandler = desired.Handler{Each: []desired.Each{desired.For(func(db state.View, _ *model.Node, emit desired.Give) {
-	r := flow.Rule{Switch: 1, Table: 102}
+	var set flow.Set
 	for n := range db.Networks() {
-		r.Priority += uint16(n.MTU / 4)
+		set.Rules = append(set.Rules, flow.Rule{Switch: 1, Table: nodeTable, Priority: uint16(n.MTU)})
 	}
-	emit("node", flow.Set{Rules: []flow.Rule{r}}, nil)
+	emit("node", set, nil)
 })}}
+
+func TestANodeKeepsTheRulesThatAnotherTeamStillNeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after [2]int32 // the MTUs of the large and the small team; a third one has 10
+		waits         bool
+	}{
+		"additions": {[2]int32{10, 10}, [2]int32{20, 30}, false},
+		"removals":  {[2]int32{20, 30}, [2]int32{10, 10}, false},
+		"both":      {[2]int32{20, 10}, [2]int32{10, 30}, true},
+	} {
+		p := plannerOf(t, newPlanner(t, 8*unitsPerStep, 1, 1).db, portHandler, nodeHandler)
+		p.apply(written(&model.Node{Hostname: "w"}), written(teamNetwork(0, c.before[0])), written(teamNetwork(1, c.before[1])))
+		p.turns(100)
+		p.put(teamNetwork(0, c.after[0]))
+		p.put(teamNetwork(1, c.after[1]))
+		if waits := int32(p.priorities()[1]) != c.after[1]; waits != c.waits {
+			t.Errorf("%s: the small team waits: %t", name, waits)
+		}
+		for ; p.Busy(); p.Step() {
+			ofNode := map[uint16]bool{}
+			for f := range p.flows(1) {
+				ofNode[f.Priority] = ofNode[f.Priority] || f.Table == nodeTable
+			}
+			if needed := p.priorities(); !ofNode[needed[0]] || !ofNode[needed[1]] {
+				t.Fatalf("%s: the ports need the rules %d, and the node has %v", name, needed, ofNode)
+			}
+		}
+		if !slices.Equal(p.claims(), plannerOf(t, p.db, portHandler, nodeHandler).claims()) {
+			t.Errorf("%s: the rules differ from those of a full computation", name)
+		}
+	}
+}
 
 // Hold-downs and conntrack flushes rely on the published position. An edit sets a network's MTU to its revision.
 func TestSplitUpdatesArePublishedByTheirPosition(t *testing.T) {
