@@ -1,10 +1,14 @@
 package reconcile
 
 import (
+	"io"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
@@ -90,4 +94,44 @@ func TestReceiverOfSeveralHandlersGetsEachPacketOnce(t *testing.T) {
 			t.Errorf("got %q, want %q", frames, want)
 		}
 	})
+}
+
+func TestPacketInDoesNotWaitForPlannerOrWorker(t *testing.T) {
+	// A syncer logs a conflict while it holds its lock.
+	syncer := newGate("")
+	stopAtConflict := func(_ []string, a slog.Attr) slog.Attr {
+		if strings.Contains(a.Value.String(), "w/loser") {
+			pause.Wake(syncer.reached)
+			<-syncer.open
+		}
+		return a
+	}
+	w := newWorld(t, func(c *Config) {
+		c.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: stopAtConflict}))
+	})
+	defer close(syncer.open)
+	got := make(chan string, 2)
+	for _, handler := range []string{"other", "w"} {
+		w.engine.Receive(handler, func(model.DPID, uint32, []byte) { got <- handler })
+	}
+	const punt = "table=31,priority=2,actions=CONTROLLER:65535"
+	s := w.connect(oftest.New(1))
+	w.want("punt", rule(t, 1, punt))
+	holds(t, s, punt)
+	cookie := s.Cookies()[0]
+
+	w.want("first", rule(t, 1, "table=31,priority=1,actions=drop"))
+	w.want("loser", rule(t, 1, "table=31,priority=1,actions=goto_table:32"))
+	until(t, "the syncer is stopped", func() bool { return len(syncer.reached) > 0 })
+	planner := newGate("w/slow")
+	defer close(planner.open)
+	w.wishes.gate.Store(planner)
+	w.touch("slow")
+	until(t, "the planner is stopped", func() bool { return len(planner.reached) > 0 })
+
+	s.PacketIn(1, 31, cookie, []byte("frame"))
+	until(t, "the packet is delivered", func() bool { return len(got) > 0 })
+	if handler := <-got; handler != "w" {
+		t.Errorf("%s got the packet", handler)
+	}
 }
