@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -22,20 +23,32 @@ import (
 // Only tests change it.
 var leaderTimeout = 15 * time.Second
 
+// maxWaiting bounds the plugins of a node that wait for a leader. After a power failure all its VMs start at once,
+// and thick Multus runs their plugins within its own memory limit.
+const maxWaiting = 4
+
 // controlledBridge returns the worker's br-int once a server leads it. Without one a new interface stays
 // unbound, and KubeVirt would migrate a running VM to it.
 func (d *database) controlledBridge(ctx context.Context) (*ovsdb.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	initial := d.replica.Tables()
+	hasSlot := false
 	for {
 		bridge, err := d.integrationBridge()
 		if err != nil {
 			return nil, err
 		}
-		missing := d.checkLeader(bridge, initial)
+		unconfirmed, missing := d.checkLeader(bridge, initial)
 		if missing == nil {
 			return bridge, nil
+		}
+		// Behind a socket-level load balancer, every ordinary start waits for the confirmation.
+		if !hasSlot && !unconfirmed {
+			if err := d.takeWaitingSlot(ctx); err != nil {
+				return nil, fmt.Errorf("%w (%w)", missing, err)
+			}
+			hasSlot = true
 		}
 		select {
 		case <-d.replica.Changed():
@@ -47,9 +60,19 @@ func (d *database) controlledBridge(ctx context.Context) (*ovsdb.Record, error) 
 	}
 }
 
+// takeWaitingSlot takes one of maxWaiting locks in OVSDB, which frees it however the plugin ends.
+func (d *database) takeWaitingSlot(ctx context.Context) error {
+	for i := range maxWaiting {
+		if free, err := d.session.Lock(ctx, fmt.Sprint("kvnet_cni_waiting_", i)); free || err != nil {
+			return err
+		}
+	}
+	return errors.New("other pods of this node are waiting already")
+}
+
 // checkLeader returns an error unless one of kvnet's controllers is the bridge's OpenFlow master. initial is
-// what OVSDB held when the command began.
-func (d *database) checkLeader(bridge *ovsdb.Record, initial *ovsdb.Tables) error {
+// what OVSDB held when the command began. unconfirmed says that OVSDB shows a master, but may be outdated.
+func (d *database) checkLeader(bridge *ovsdb.Record, initial *ovsdb.Tables) (unconfirmed bool, _ error) {
 	cluster, _ := bridge.Key("external_ids", externalids.Cluster)
 	connected := false
 	for _, id := range ovsdb.Atoms[ovsdb.UUID](bridge, "controller") {
@@ -61,19 +84,21 @@ func (d *database) checkLeader(bridge *ovsdb.Record, initial *ovsdb.Tables) erro
 		if owner, _ := c.Key("external_ids", externalids.Cluster); owner != cluster {
 			continue
 		}
+		master := ovsdb.Atom[string](c, "role") == "master"
 		// A fresh status wins: behind a socket-level load balancer the kernel shows another address.
 		if !refreshed(initial.Get(tableController, id), c) && disconnected(ovsdb.Atom[string](c, "target")) {
+			unconfirmed = unconfirmed || master
 			continue
 		}
-		if ovsdb.Atom[string](c, "role") == "master" {
-			return nil
+		if master {
+			return false, nil
 		}
 		connected = true
 	}
 	if connected {
-		return errorf(types.ErrTryAgainLater, "the kvnet servers that are connected to br-int of this node have no leader: is a majority of the servers running?")
+		return unconfirmed, errorf(types.ErrTryAgainLater, "the kvnet servers that are connected to br-int of this node have no leader: is a majority of the servers running?")
 	}
-	return errorf(types.ErrTryAgainLater, "no kvnet server is connected to br-int of this node: are the servers and ovs-vswitchd running?")
+	return unconfirmed, errorf(types.ErrTryAgainLater, "no kvnet server is connected to br-int of this node: are the servers and ovs-vswitchd running?")
 }
 
 // refreshed reports whether ovs-vswitchd has published a controller's status between two versions of its row.

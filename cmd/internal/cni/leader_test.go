@@ -1,13 +1,17 @@
 package cni
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/containernetworking/cni/pkg/types"
+
+	"kvnet/integration/lab"
 )
 
 // OpenFlow 1.3 messages: a hello, and a request for the role master.
@@ -66,8 +70,48 @@ func TestAMasterAtATranslatedAddressCounts(t *testing.T) {
 	w := newWorker(t)
 	target := strings.Replace(w.sh("ovs-vsctl get controller br-int target"), "127.0.0.1", "0.0.0.0", 1)
 	w.sh("ovs-vsctl set controller br-int target='" + target + "'")
-	for _, name := range []string{"first", "second"} { // the second finds OVSDB up to date
-		w.add(w.newPod(name))
+	w.add(w.newPod("first"))
+	// These find OVSDB up to date, and wait for its next refresh.
+	results := w.addAtOnce(2 * maxWaiting)
+	for range cap(results) {
+		w.must(<-results)
+	}
+}
+
+// addAtOnce starts ADD for some new pods.
+func (w *worker) addAtOnce(pods int) <-chan error {
+	calls := make([]lab.CNICall, pods)
+	for i := range calls {
+		calls[i] = w.newPod(fmt.Sprint("pod", i))
+		calls[i].Args += longLeaderTimeout
+	}
+	results := make(chan error, pods)
+	var running sync.WaitGroup
+	w.t.Cleanup(running.Wait)
+	for _, c := range calls {
+		running.Go(func() {
+			_, err := w.CNI(w.ctx, "ADD", c)
+			results <- err
+		})
+	}
+	return results
+}
+
+func TestOnlyAFewPluginsWaitForALeader(t *testing.T) {
+	const pods = 20
+	w := newWorker(t)
+	w.sh("ovs-vsctl del-controller br-int")
+	results := w.addAtOnce(pods)
+	for range pods - maxWaiting {
+		var failure *types.Error
+		if err := <-results; !errors.As(err, &failure) || failure.Code != types.ErrTryAgainLater || !strings.Contains(failure.Msg, "waiting already") {
+			t.Fatalf("got %v, want to be told to try again because others wait", err)
+		}
+	}
+	w.expectPorts("without a leader")
+	w.lead()
+	for range maxWaiting {
+		w.must(<-results)
 	}
 }
 

@@ -27,11 +27,17 @@ import (
 // shortLeaderTimeout, at the end of CNI_ARGS, makes the test binary wait only a second for a leader.
 const shortLeaderTimeout = ";SHORT_LEADER_TIMEOUT=1"
 
+// longLeaderTimeout makes it wait as long as a command may take.
+const longLeaderTimeout = ";LONG_LEADER_TIMEOUT=1"
+
 // TestMain makes the test binary the plugin.
 func TestMain(m *testing.M) {
 	if Invoked() {
 		if strings.HasSuffix(os.Getenv("CNI_ARGS"), shortLeaderTimeout) {
 			leaderTimeout = time.Second
+		}
+		if strings.HasSuffix(os.Getenv("CNI_ARGS"), longLeaderTimeout) {
+			leaderTimeout = timeout
 		}
 		os.Exit(Main())
 	}
