@@ -26,7 +26,8 @@ type Monitor struct {
 	mu         sync.Mutex
 	own, peers peaks
 	stalled    time.Duration
-	lastSlow   time.Time // when the last slow operation ended
+	// These are apart, because one stall also delays the operations in progress.
+	stalls, operations series
 }
 
 // Run measures how late timers fire, until ctx ends. That covers a busy host, a CPU limit and swapping alike.
@@ -50,22 +51,18 @@ func (m *Monitor) addStall(late time.Duration) {
 	defer m.mu.Unlock()
 	m.stalled += late
 	if late <= 2*MaxGrace { // else the server was suspended, which says nothing of its load
-		m.own.add(late)
+		m.own.add(m.stalls.repeated(late))
 	}
 }
 
-// AddOperation records a store operation that has just succeeded. A slow one counts only after an
-// earlier one, because a single election of etcd delays all that are in progress.
+// AddOperation records a store operation that has just succeeded.
 func (m *Monitor) AddOperation(took time.Duration) {
 	if took < minDelay {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if since := time.Since(m.lastSlow); since >= took && since < time.Minute {
-		m.own.add(took)
-	}
-	m.lastSlow = time.Now()
+	m.own.add(m.operations.repeated(took))
 }
 
 // AddPeer records the Delay of another server.
@@ -75,7 +72,7 @@ func (m *Monitor) AddPeer(delay time.Duration) {
 	m.peers.add(min(delay, MaxGrace))
 }
 
-// Delay returns this server's longest delay in the last minute.
+// Delay returns this server's longest repeated delay in the last minute.
 func (m *Monitor) Delay() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,6 +91,21 @@ func (m *Monitor) Stalled() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.stalled
+}
+
+// series has the recent delays of one kind.
+type series struct{ peaks }
+
+// repeated records a delay that has just ended, and returns as much of it as an earlier one has reached too.
+// One pause or one election of etcd says nothing of the load, however many operations it delays.
+func (s *series) repeated(delay time.Duration) time.Duration {
+	overlaps := time.Since(s.peaks[0].last) < delay
+	earlier := s.longest(time.Minute)
+	s.add(delay)
+	if overlaps {
+		return 0
+	}
+	return min(delay, earlier)
 }
 
 // peaks has the longest delay of each minute, the latest first.

@@ -27,7 +27,34 @@ func TestGraceFollowsRecentDelays(t *testing.T) {
 		expect("a peer's long stall", MaxGrace, time.Second)
 		time.Sleep(Window / 2)
 		m.addStall(500 * time.Millisecond)
+		time.Sleep(time.Second)
+		m.addStall(500 * time.Millisecond)
 		time.Sleep(Window / 2)
 		expect("the window", 3*time.Second, 0)
+	})
+}
+
+func TestAStallCountsAsFarAsItIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m Monitor
+		for _, c := range []struct {
+			name                string
+			after, stall, grace time.Duration
+		}{
+			{"one stall", 0, 2 * time.Second, 0},
+			{"another one much later", 3 * time.Minute, 2 * time.Second, 0},
+			{"a short one soon after it", time.Second, 300 * time.Millisecond, 1800 * time.Millisecond},
+			{"a second long one", time.Second, 2 * time.Second, MaxGrace},
+			{"a short one after the window", Window, 300 * time.Millisecond, 0},
+			{"a long one soon after it", time.Second, 5 * time.Second, 1800 * time.Millisecond},
+		} {
+			time.Sleep(c.after + c.stall)
+			m.AddOperation(c.stall)
+			m.addStall(c.stall)
+			m.AddOperation(c.stall)
+			if m.Grace() != c.grace {
+				t.Errorf("after %s the grace is %s, want %s", c.name, m.Grace(), c.grace)
+			}
+		}
 	})
 }
