@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"net/netip"
 	"net/url"
 	"os"
 	"strconv"
@@ -25,6 +27,9 @@ const (
 	// socketsEvery is how often new connections are looked for. Options count from
 	// when they are set, also for a connection that hangs already.
 	socketsEvery = time.Second
+	// settledRounds is after how many rounds without a change the connections count as settled, and in one of how many
+	// rounds all files are then searched. A server has several for each node.
+	settledRounds = 10
 )
 
 // boundSilence gives connections with other members up that hang, until ctx ends.
@@ -34,8 +39,9 @@ const (
 // they are found among all files of the process.
 func (e *Server) boundSilence(ctx context.Context) {
 	var warned bool
+	var sockets peerSockets
 	for pause.For(ctx, pause.Aligned(socketsEvery)) {
-		if err := boundSockets(e.peerPorts()); err != nil && !warned {
+		if err := sockets.bound(e.peerPorts()); err != nil && !warned {
 			warned = true
 			e.log.Warn("etcd peer connections may be slow to time out after a network failure", "err", err)
 		}
@@ -44,12 +50,15 @@ func (e *Server) boundSilence(ctx context.Context) {
 
 // ports are those by which connections between members are recognised.
 type ports struct {
-	own    int
-	others map[int]bool
+	own     int
+	others  map[int]bool
+	members int // besides this one
 }
 
-// of reports whether a connection between these ports is one between members.
-func (p ports) of(local, remote int) bool { return local == p.own || p.others[remote] }
+// of reports whether a connection is one between members.
+func (p ports) of(c connection) bool {
+	return c != connection{} && (int(c.local.Port()) == p.own || p.others[int(c.remote.Port())])
+}
 
 func (e *Server) peerPorts() ports {
 	p := ports{own: -1, others: map[int]bool{}}
@@ -60,6 +69,7 @@ func (e *Server) peerPorts() ports {
 		if m.ID == e.etcd.Server.MemberID() {
 			continue
 		}
+		p.members++
 		for _, u := range m.PeerURLs {
 			if u, err := url.Parse(u); err == nil {
 				if n, err := strconv.Atoi(u.Port()); err == nil {
@@ -71,34 +81,64 @@ func (e *Server) peerPorts() ports {
 	return p
 }
 
+// peerSockets remembers the connections between members that have their options.
+type peerSockets struct {
+	known     map[int]connection // by file descriptor
+	unchanged int                // rounds
+}
+
+// bound is one round. etcd opens a stream only in place of one that has ended, or to a member that had none.
+func (s *peerSockets) bound(p ports) error {
+	s.unchanged++
+	if s.unchanged > settledRounds && s.unchanged%settledRounds != 0 && s.intact(p) {
+		return nil
+	}
+	found, err := boundSockets(p)
+	if !maps.Equal(found, s.known) {
+		s.known = found
+		s.unchanged = 0
+	}
+	return err
+}
+
+// intact reports whether all known connections are open, and lead to all other members.
+func (s *peerSockets) intact(p ports) bool {
+	reached := map[netip.AddrPort]bool{}
+	for fd, c := range s.known {
+		if connectionOf(fd) != c {
+			return false
+		}
+		if p.others[int(c.remote.Port())] {
+			reached[c.remote] = true
+		}
+	}
+	return len(reached) >= p.members
+}
+
 // boundSockets sets the options on all connections of this process between such
 // ports. A number of a file may come to stand for another one meanwhile: a
 // connection that gets the options by mistake is none the worse for it.
-func boundSockets(p ports) error {
+func boundSockets(p ports) (map[int]connection, error) {
 	if len(p.others) == 0 {
-		return nil
+		return nil, nil
 	}
 	files, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return fmt.Errorf("list connections: %w", err)
+		return nil, fmt.Errorf("list connections: %w", err)
 	}
+	found := map[int]connection{}
 	var errs []error
 	for _, f := range files {
 		fd, err := strconv.Atoi(f.Name())
 		if err != nil {
 			continue
 		}
-		remote, err := unix.Getpeername(fd)
-		if err != nil {
-			continue // not a connection, or it has ended
+		if c := connectionOf(fd); p.of(c) {
+			found[fd] = c
+			errs = append(errs, boundSocket(fd))
 		}
-		local, err := unix.Getsockname(fd)
-		if err != nil || !p.of(portOf(local), portOf(remote)) {
-			continue
-		}
-		errs = append(errs, boundSocket(fd))
 	}
-	return errors.Join(errs...)
+	return found, errors.Join(errs...)
 }
 
 func boundSocket(fd int) error {
@@ -119,13 +159,27 @@ func boundSocket(fd int) error {
 	return nil
 }
 
-// portOf is the port of an IP address, -1 of others.
-func portOf(a unix.Sockaddr) int {
+type connection struct{ local, remote netip.AddrPort }
+
+// connectionOf returns the zero value if a file is no IP connection, or if that has ended.
+func connectionOf(fd int) connection {
+	remote, err := unix.Getpeername(fd)
+	if err != nil {
+		return connection{}
+	}
+	local, err := unix.Getsockname(fd)
+	if err != nil {
+		return connection{}
+	}
+	return connection{endpointOf(local), endpointOf(remote)}
+}
+
+func endpointOf(a unix.Sockaddr) netip.AddrPort {
 	switch a := a.(type) {
 	case *unix.SockaddrInet4:
-		return a.Port
+		return netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
 	case *unix.SockaddrInet6:
-		return a.Port
+		return netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port))
 	}
-	return -1
+	return netip.AddrPort{}
 }

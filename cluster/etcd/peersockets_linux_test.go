@@ -25,12 +25,7 @@ func silences(t *testing.T, p ports) (out []int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		remote, err := unix.Getpeername(fd)
-		if err != nil {
-			continue
-		}
-		local, err := unix.Getsockname(fd)
-		if err != nil || !p.of(portOf(local), portOf(remote)) {
+		if !p.of(connectionOf(fd)) {
 			continue
 		}
 		n, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
@@ -82,7 +77,7 @@ func TestOtherConnectionsAreLeftAlone(t *testing.T) {
 	defer accepted.Close()
 	these := ports{own: ln.Addr().(*net.TCPAddr).Port, others: map[int]bool{ln.Addr().(*net.TCPAddr).Port: true}}
 	for _, p := range []ports{{own: these.own}, {own: -1, others: map[int]bool{1: true}}} {
-		if err := boundSockets(p); err != nil {
+		if _, err := boundSockets(p); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range silences(t, these) {
@@ -91,10 +86,52 @@ func TestOtherConnectionsAreLeftAlone(t *testing.T) {
 			}
 		}
 	}
-	if err := boundSockets(these); err != nil {
+	if _, err := boundSockets(these); err != nil {
 		t.Fatal(err)
 	}
 	if all := silences(t, these); len(all) != 2 || !bounded(all) {
 		t.Errorf("bounds %v on both sides", all)
+	}
+}
+
+func TestAllFilesAreSearchedAtOnceOnlyIfAStreamMayBeNew(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	p := ports{own: -1, others: map[int]bool{ln.Addr().(*net.TCPAddr).Port: true}, members: 1}
+	var sockets peerSockets
+	rounds := func(n int) bool {
+		for range n {
+			if err := sockets.bound(p); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return bounded(silences(t, p))
+	}
+	dial := func() net.Conn {
+		conn, err := net.Dial("tcp", ln.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+	rounds(settledRounds)
+	first := dial()
+	if !rounds(1) {
+		t.Error("the connection to a member that had none is not bounded")
+	}
+	rounds(settledRounds)
+	first.Close()
+	dial()
+	if !rounds(1) {
+		t.Error("a connection that replaces another is not bounded")
+	}
+	rounds(settledRounds)
+	dial()
+	if rounds(settledRounds-1) || !rounds(1) {
+		t.Errorf("a further connection is not found after exactly %d rounds", settledRounds)
 	}
 }

@@ -98,12 +98,10 @@ func newTransport(inner memberlist.Transport) *transport {
 // newSockets listens on host and port for UDP and TCP. With port 0 it takes one
 // that is free for both; it returns which one it took.
 func newSockets(host string, port int, logger *log.Logger) (t *transport, bound int, err error) {
-	var inner *memberlist.NetTransport
+	var inner *sockets
 	// A port that is free for TCP may be taken for UDP.
 	for range 10 {
-		inner, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-			BindAddrs: []string{host}, BindPort: port, Logger: logger,
-		})
+		inner, err = listenOn(host, port, logger)
 		if err == nil || port != 0 {
 			break
 		}
@@ -116,7 +114,7 @@ func newSockets(host string, port int, logger *log.Logger) (t *transport, bound 
 		d := net.Dialer{Timeout: timeout}
 		return d.DialContext(ctx, "tcp", addr)
 	}
-	return t, inner.GetAutoBindPort(), nil
+	return t, inner.address().Port, nil
 }
 
 // start begins to sort incoming streams.
