@@ -107,9 +107,7 @@ func (f *field) tryLateCommit() (answered bool, err error) {
 	if err := old.Pause(); err != nil {
 		return false, err
 	}
-	// Its host is cut off too. After repeated pauses, the others would otherwise wait for it as for a slow
-	// server, longer than the switch keeps the connection with the commit.
-	if err := errors.Join(f.Isolate(f.ctx, old, cluster.Everything), f.undoBy(mark, old), f.Heal(f.ctx)); err != nil {
+	if err := f.undoBy(mark, old); err != nil {
 		return false, errors.Join(err, old.Resume())
 	}
 	from := old.Relay.Mark()
