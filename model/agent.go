@@ -28,6 +28,8 @@ type AgentReport struct {
 	CapturePort uint16
 	// AllowCapture has the commands that open that port in the host's firewall, if it has one.
 	AllowCapture string
+	// LogsConnections says that the agent writes the connection log, which older ones do not.
+	LogsConnections bool
 }
 
 // TunnelDevice is a VXLAN or Geneve device of the kernel.

@@ -29,6 +29,7 @@ var kinds = []kind{
 	{KindNode, Wanted, func() Object { return &Node{} }},
 	{KindNetwork, Wanted, func() Object { return &Network{} }},
 	{KindSecurityGroup, Wanted, func() Object { return &SecurityGroup{} }},
+	{KindFirewallPolicy, Wanted, func() Object { return &FirewallPolicy{} }},
 	{KindRouter, Wanted, func() Object { return &Router{} }},
 	{KindPort, Wanted, func() Object { return &Port{} }},
 	{KindFloatingIP, Wanted, func() Object { return &FloatingIP{} }},

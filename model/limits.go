@@ -37,6 +37,12 @@ const (
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
 	MaxSecurityGroupPortMasks = 256
 
+	// MaxFirewallPolicies bounds the policies of a cluster. The split rules of each have the limits of a security group.
+	MaxFirewallPolicies   = 64
+	MaxFirewallNetworks   = 256  // of a policy
+	MaxFirewallPorts      = 1024 // of a policy
+	MaxFirewallExceptions = 64   // of a rule
+
 	MaxLoadBalancerRules = 64
 	// MaxLoadBalancerPortMasks bounds the port masks of all rules of a load balancer. Each member and each source range has
 	// OpenFlow rules for each mask, so the next two bound those products.
@@ -130,6 +136,8 @@ func Sizes(o Object) (sizes []Size) {
 		}
 		list("rules", len(o.Rules), MaxSecurityGroupRules)
 		masks("rules", n, MaxSecurityGroupPortMasks)
+	case *FirewallPolicy:
+		sizes = o.sizes()
 	case *LoadBalancer:
 		n := 0
 		for _, r := range o.Rules {
@@ -196,6 +204,9 @@ func (t *textSizes) measure(v reflect.Value, path string) (total int) {
 		}
 		for field, value := range v.Fields() {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if name == "selectors" { // kvnet copies them from Kubernetes, which limits them
+				continue
+			}
 			if path != "" {
 				name = path + "." + name
 			}

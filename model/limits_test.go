@@ -53,6 +53,9 @@ func TestEveryListAndTextHasALimitThatStoredObjectsMayExceed(t *testing.T) {
 			if path == "clusterPrefixes" { // nobody writes it: it has the addresses of the nodes
 				return
 			}
+			if path == "firewallPolicies" || path == "selectors" { // kvnet writes them, and a refusal would leave a VM without its Deny
+				return
+			}
 			sized := func(n int) Object {
 				o := New(kind)
 				if v := at(reflect.ValueOf(o)); v.Kind() == reflect.String {

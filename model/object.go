@@ -14,6 +14,8 @@ const (
 	KindNode          Kind = "node"
 	KindAPIConfig     Kind = "api-config"
 
+	KindFirewallPolicy Kind = "firewall-policy"
+
 	KindRouterStatus       Kind = "router-status"
 	KindLoadBalancerStatus Kind = "loadbalancer-status"
 	KindNodeStatus         Kind = "node-status"

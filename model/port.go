@@ -37,6 +37,9 @@ type Port struct {
 	// PortNumber is informative; nil: none.
 	PortNumber     *uint32  `json:"portNumber,omitempty" rules:"-"`
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
+	// FirewallPolicies are the sorted names of the policies whose selectors match the VM in Kubernetes. They are stored with
+	// the port, so that it never exists without them. While one of them is missing, the port passes nothing. No client sets it.
+	FirewallPolicies []string `json:"firewallPolicies,omitempty" since:"20"`
 	// AllowedAddresses are what the VM may send from besides IP.
 	AllowedAddresses []netip.Prefix `json:"allowedAddresses,omitempty"`
 	// AllowedMACs are virtual MACs and those of the machines inside the VM, which use its AllowedAddresses.

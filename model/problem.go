@@ -14,7 +14,9 @@ type Ref struct {
 // RefOf returns the Ref of an object.
 func RefOf(o Object) Ref { return Ref{o.Kind(), o.Key()} }
 
-var nouns = map[Kind]string{KindFloatingIP: "floating IP", KindLoadBalancer: "load balancer", KindSecurityGroup: "security group"}
+var nouns = map[Kind]string{
+	KindFloatingIP: "floating IP", KindLoadBalancer: "load balancer", KindSecurityGroup: "security group", KindFirewallPolicy: "firewall policy",
+}
 
 // String returns the object's name in a sentence, such as "load balancer web".
 func (r Ref) String() string { return cmp.Or(nouns[r.Kind], string(r.Kind)) + " " + Shown(r.Key) }

@@ -19,6 +19,10 @@ type SecurityGroup struct {
 	// Salt goes into the numbers of the group's lists. A tenant that does not know it cannot craft a
 	// group whose lists take those numbers.
 	Salt string `json:"salt,omitempty"`
+	// Log says which connections of the group's ports are logged.
+	Log LogMode `json:"log,omitempty" since:"20"`
+	// Audit logs the connections that only this group allows. It still allows them.
+	Audit bool `json:"audit,omitempty" since:"20"`
 }
 
 // SecurityGroupRule allows traffic of one direction.
@@ -50,6 +54,7 @@ func (g *SecurityGroup) Validate(f *Faults) {
 	if g.ID == "" {
 		f.Add("id is empty: Kubevirt security group ID cannot be null")
 	}
+	g.Log.validate(f)
 	for i := range g.Rules {
 		g.Rules[i].validate(f, fmt.Sprintf("rules[%d]", i))
 	}

@@ -18,6 +18,9 @@ type UpgradeError struct {
 
 // Error implements error.
 func (e *UpgradeError) Error() string {
+	if e.Object.Kind == KindFirewallPolicy {
+		return fmt.Sprintf("%s: finish the upgrade first, because these servers would not enforce it: %s", e.Object, strings.Join(e.Servers, ", "))
+	}
 	return fmt.Sprintf("%s of %s %q: finish the upgrade first, because these servers would ignore and drop the field: %s",
 		e.Field, e.Object.Kind, Shown(e.Object.Key), strings.Join(e.Servers, ", "))
 }

@@ -134,16 +134,19 @@ func full() []model.Object {
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip, RouteExternal: true}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IP6: ip6, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
 			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team", Incarnation: 7, Bandwidth: bandwidth,
-			ForeignInterfaces: []string{"default"}, AllowedMACs: []model.MAC{{2, 9}}},
+			ForeignInterfaces: []string{"default"}, FirewallPolicies: []string{"p"}, AllowedMACs: []model.MAC{{2, 9}}},
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true, ShareAddress: true, ShareKey: text},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, VIP6: model.DerivedVIP6, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
 			Instances: map[netip.Addr]string{ip: "i"}, CheckedByDefault: true, PreserveClientAddress: true,
 			SourceRanges: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 			HealthCheck:  &model.HealthCheck{Type: "HTTP", Port: &num, Path: &text, Interval: &num, Timeout: &num, UnhealthyAfter: &num, HealthyAfter: &num}},
-		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Description: &text, Rules: []model.SecurityGroupRule{
+		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Log: model.LogAll, Audit: true, Description: &text, Rules: []model.SecurityGroupRule{
 			{Origin: origin, ID: "1", SecurityGroupID: "s", Direction: "INGRESS", EtherType: &text, PortRangeMax: &num, PortRangeMin: &num,
 				Protocol: &text, RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8"), RemoteGroupID: &text, Cluster: true}, {}}},
+		&model.FirewallPolicy{Name: "p", Description: text, Priority: 9, Action: model.FirewallDeny, Networks: []string{"n"}, Ports: []model.MAC{mac},
+			NamedByPorts: true, Selectors: text, Log: model.LogDenied, Rules: []model.FirewallRule{
+				{ID: "1", Direction: "egress", EtherType: text, Protocol: text, PortRangeMin: &num, PortRangeMax: &num, RemoteIPPrefix: prefixes[0], Except: prefixes}, {}}},
 		&model.Node{Hostname: "h", Type: model.NodeGateway, ManagementIP: ip, DataIP: ip, IntegrationBridge: "of:1", TunnelBridge: "of:2",
 			PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "eth0", PhysBridge: "of:3"}}, GatewayBridgeName: &text, EnableGateway: true, InitRequest: 3, Drained: true},
 		&model.APIConfig{Scheme: model.SchemeHTTPS, IPAddress: ip, Port: 6443, DatacenterID: &text, ClusterID: &text, CACertData: &text,

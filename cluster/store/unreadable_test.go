@@ -11,7 +11,7 @@ import (
 // stored is one object of each kind that clients write. Some hold keys under ref/.
 func stored() []model.Object {
 	return []model.Object{
-		&model.APIConfig{}, node("a", "of:1", "of:2"), network("a"), &model.SecurityGroup{ID: "a"}, router("a"),
+		&model.APIConfig{}, node("a", "of:1", "of:2"), network("a"), &model.SecurityGroup{ID: "a"}, &model.FirewallPolicy{Name: "a"}, router("a"),
 		&model.Port{MAC: model.MAC{2, 0, 0, 0, 0, 1}}, fip("a", "b"), &model.LoadBalancer{Name: "a"},
 	}
 }

@@ -37,6 +37,9 @@ func (s *Store) Create(ctx context.Context, obj model.Object) (int64, error) {
 				return 0, err
 			}
 			rev, err := s.commit(ctx, p, clientWrite)
+			if errors.Is(err, errPolicyCount) && s.catchUp(ctx) == nil {
+				continue
+			}
 			var taken *claimedError
 			if !waits || !errors.As(err, &taken) {
 				return rev, err
@@ -150,6 +153,9 @@ func (s *Store) planWrites(writes []Write) (*plan, error) {
 				return nil, err
 			}
 		}
+	}
+	if err := p.admitFirewallPolicies(writes); err != nil {
+		return nil, err
 	}
 	if err := p.refs(writes); err != nil {
 		return nil, err

@@ -398,6 +398,8 @@ type tables struct {
 	nodes          table[*model.Node]
 	apiConfigs     table[*model.APIConfig]
 
+	firewallPolicies table[*model.FirewallPolicy]
+
 	routerStatuses       table[*model.RouterStatus]
 	loadBalancerStatuses table[*model.LoadBalancerStatus]
 	nodeStatuses         table[*model.NodeStatus]
@@ -437,10 +439,11 @@ func newTables(db *statedb.DB) *tables {
 	t := &tables{
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByPeerMAC, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
-		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByNetworkMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
+		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByFirewallPolicy.secondary, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByNetworkMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed, floatingIPByTarget),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByHostName, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
 		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
+		firewallPolicies:     newTable[*model.FirewallPolicy](db, "firewall-policies", firewallPolicyBySelector.secondary),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),
 		routerStatuses:       newTable[*model.RouterStatus](db, "router-statuses", routerStatusByGateway.secondary, routerStatusByZone.secondary, routerStatusByPrefix, routerStatusByPeerMAC),
@@ -463,6 +466,7 @@ func newTables(db *statedb.DB) *tables {
 		model.KindFloatingIP:         t.floatingIPs,
 		model.KindLoadBalancer:       t.loadBalancers,
 		model.KindSecurityGroup:      t.securityGroups,
+		model.KindFirewallPolicy:     t.firewallPolicies,
 		model.KindNode:               t.nodes,
 		model.KindAPIConfig:          t.apiConfigs,
 		model.KindRouterStatus:       t.routerStatuses,

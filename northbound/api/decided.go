@@ -44,6 +44,7 @@ func keepRouter(old, next *model.Router) {
 // keepPort gives a port the origin of old if the client has changed nothing but its address.
 func keepPort(old, next *model.Port) {
 	next.Incarnation = old.Incarnation
+	next.FirewallPolicies = old.FirewallPolicies
 	was, is := *old, *next
 	for _, p := range []*model.Port{&was, &is} {
 		p.Meta, p.Written, p.IP, p.IPGiven, p.InterfaceIDs = model.Meta{}, model.Written{}, netip.Addr{}, false, nil

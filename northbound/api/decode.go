@@ -150,6 +150,9 @@ func (d *decoder) object(raw json.RawMessage, v reflect.Value, path string) {
 		d.Add("%s is %s, an object is needed", path, jsonKind(raw))
 		return
 	}
+	if _, ok := v.Addr().Interface().(failingClosed); ok && !d.checkMembers(raw, v, path) {
+		return
+	}
 	info := infoOf(v.Type())
 	policy, strict := v.Addr().Interface().(strictly)
 	// Names are compared exactly; of equal ones the last counts.

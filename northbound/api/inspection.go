@@ -100,6 +100,8 @@ type Story struct {
 	Switches map[string]string `json:"switches,omitempty"`
 	// The rules of a security group, or of a port's groups.
 	SecurityRules []SecurityRuleSummary `json:"securityRules,omitempty"`
+	// The rules of a firewall policy, or of a port's policies in the order in which they decide.
+	FirewallRules []FirewallRuleSummary `json:"firewallRules,omitempty"`
 	// Its latest events, the oldest first.
 	Events []PastEvent `json:"events,omitempty"`
 } // @name Story
@@ -121,3 +123,17 @@ type SecurityRuleSummary struct {
 	// Why the rule has no effect.
 	NoEffect string `json:"noEffect,omitempty"`
 } // @name SecurityRuleSummary
+
+// FirewallRuleSummary is what a rule of a firewall policy matches, as a row of a table.
+type FirewallRuleSummary struct {
+	Policy    string `json:"policy" validate:"required" example:"no-smtp"`
+	Priority  int32  `json:"priority" validate:"required" example:"100"`
+	Action    string `json:"action" validate:"required" enums:"Allow,Deny"`
+	Direction string `json:"direction" validate:"required" example:"egress"`
+	Family    string `json:"family" validate:"required" enums:"IPv4,IPv6,both"`
+	Protocol  string `json:"protocol" validate:"required" example:"TCP"`
+	// Ports, or the type and code of ICMP. Absent: all.
+	Ports string `json:"ports,omitempty" example:"25"`
+	// The other end, in words.
+	Peers string `json:"peers" validate:"required" example:"any except 10.0.0.0/8"`
+} // @name FirewallRuleSummary

@@ -4,7 +4,7 @@ import "kvnet/model"
 
 // ObjectSummary is one line about an object, for people.
 type ObjectSummary struct {
-	Kind model.Kind `json:"kind" validate:"required" swaggertype:"string" enums:"router,network,port,floating-ip,security-group,loadbalancer,node" example:"port"`
+	Kind model.Kind `json:"kind" validate:"required" swaggertype:"string" enums:"router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy" example:"port"`
 	// The key for describe: the name or id; for a port, its MAC.
 	Key string `json:"key" validate:"required" example:"fa:16:3e:00:00:01"`
 	// The display name: the key; for a port, the name of its VM.

@@ -15,6 +15,10 @@ type SecurityGroup struct {
 	Description *string `json:"description,omitempty" example:"lets the web in" wide:"DESCRIPTION"`
 	// The traffic that the group allows. Replies need no rule.
 	Rules []SecurityGroupRule `json:"rules,omitempty" validate:"dive" teams:"ingress egress"`
+	// Which connections of the group's ports are logged. If absent, the group turns no logging on. ONOS has no such field.
+	Log *string `json:"log,omitempty" read:"exact" validate:"omitempty,oneof=Denied All" example:"Denied" onos:"-"`
+	// Log the connections that only this group allows, to show what would break without it. It still allows them. ONOS has no such field.
+	Audit *bool `json:"audit,omitempty" read:"exact" example:"false" onos:"-"`
 } // @name KubevirtSecurityGroup
 
 type SecurityGroupRule struct {
@@ -52,6 +56,8 @@ func (g *SecurityGroup) Key() string { return *g.ID }
 // convert returns the group with all rules that were written.
 func (g *SecurityGroup) convert() *model.SecurityGroup {
 	out := &model.SecurityGroup{ID: *g.ID, Name: *g.Name, Description: g.Description}
+	out.Log = model.LogMode(text(g.Log))
+	out.Audit = g.Audit != nil && *g.Audit
 	for _, r := range g.Rules {
 		rule := model.SecurityGroupRule{
 			ID:              *r.ID,
@@ -111,7 +117,10 @@ func valueOfRule(r model.SecurityGroupRule) ruleValue {
 
 // SecurityGroupOf returns a security group as clients see it.
 func SecurityGroupOf(g *model.SecurityGroup) *SecurityGroup {
-	out := &SecurityGroup{ID: &g.ID, Name: &g.Name, Description: g.Description}
+	out := &SecurityGroup{ID: &g.ID, Name: &g.Name, Description: g.Description, Log: textOrNil(string(g.Log))}
+	if g.Audit {
+		out.Audit = new(true)
+	}
 	for _, r := range g.Rules {
 		x := SecurityGroupRule{
 			ID:              &r.ID,

@@ -34,6 +34,8 @@ var (
 	FloatingIPs    = Collection[api.FloatingIP]{networkingPath + "/floating-ip", "floating-ips"}
 	SecurityGroups = Collection[api.SecurityGroup]{networkingPath + "/security-group", "security-groups"}
 	Nodes          = Collection[api.Node]{nodePath + "/node", "nodes"}
+
+	FirewallPolicies = Collection[api.FirewallPolicy]{networkingPath + "/firewall-policy", "firewall-policies"}
 )
 
 // The collections that can only be listed.

@@ -154,3 +154,10 @@ func OfAPIConfig(old, now *model.APIConfig) []Name {
 		add(true, APIConfigUpdated)
 	})
 }
+
+// OfFirewallPolicy names the change of a firewall policy.
+func OfFirewallPolicy(old, now *model.FirewallPolicy) []Name {
+	return names(old, now, FirewallPolicyCreated, FirewallPolicyRemoved, func(add func(bool, Name)) {
+		add(true, FirewallPolicyUpdated)
+	})
+}

@@ -62,3 +62,10 @@ const (
 // SecurityGroupUpdated is kvnet's own: ONOS has no event for a group of which
 // anything but the set of rule ids changes.
 const SecurityGroupUpdated Name = "KUBEVIRT_SECURITY_GROUP_UPDATED"
+
+// The events of firewall policies, which ONOS does not have.
+const (
+	FirewallPolicyCreated Name = "KUBEVIRT_FIREWALL_POLICY_CREATED"
+	FirewallPolicyUpdated Name = "KUBEVIRT_FIREWALL_POLICY_UPDATED"
+	FirewallPolicyRemoved Name = "KUBEVIRT_FIREWALL_POLICY_REMOVED"
+)

@@ -59,6 +59,10 @@ var added = []resource{
 			return m.String(), err == nil
 		},
 	},
+	{
+		kind: model.KindFirewallPolicy, path: networkingPath + "/firewall-policy", wrapper: "firewall-policies", name: "Firewall policy", keyName: "name",
+		read: readObject[api.FirewallPolicy],
+	},
 }
 
 func readObject[T any, E interface {
@@ -250,7 +254,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
 		former = old
-		return cmp.Or(check(old), s.checkRoutes(next, old), s.checkAddresses(next, old), s.checkMACs(next, old))
+		return cmp.Or(check(old), checkPolicyUnnamed(before, old), s.checkRoutes(next, old), s.checkAddresses(next, old), s.checkMACs(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)
@@ -273,6 +277,9 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	before := s.db.Snapshot()
+	if err := checkPolicyUnnamed(before, before.Get(r.kind, key)); err != nil {
+		return err
+	}
 	rev, err := s.store.Delete(ctx, r.kind, key)
 	switch {
 	case errors.Is(err, store.ErrNotFound):

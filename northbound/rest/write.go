@@ -69,6 +69,8 @@ func storeFault(err error) error {
 		return badRequest("%s", limit.Error())
 	case errors.As(err, &upgrade):
 		return refuse(http.StatusConflict, "%s", upgrade.Error())
+	case errors.Is(err, model.ErrFirewallOff):
+		return refuse(http.StatusConflict, "%s", model.ErrFirewallOff)
 	case errors.As(err, &unreadable):
 		return &apiError{code: http.StatusConflict, cause: err,
 			message: fmt.Sprintf("the stored %s %q can't be read: %s; delete it and create it again", unreadable.Kind, model.Shown(unreadable.Name), unreadable.Err)}

@@ -69,21 +69,24 @@ func Of(t reflect.Type) []Field {
 
 // otherForms are the teams' fields that REST has in another form, and not just under another name. beside is a field
 // that tells the kind.
-var otherForms = map[string]struct{ beside, hint string }{
-	"ipv4Mode":        {"dhcp", "for External, write dhcp: false"},
-	"cidr6From":       {"cidr6", "write the prefix as cidr6"},
-	"external":        {"ipPool", "name the network in a router's external"},
-	"routerBandwidth": {"ipPool", "write each router's bandwidth"},
-	"externalAddress": {"peerRouter", "write external.ip"},
-	"vmSelector":      {"rules", "name the group in each port's securityGroups"},
+var otherForms = map[string][]struct{ beside, hint string }{
+	"ipv4Mode":          {{"dhcp", "for External, write dhcp: false"}},
+	"cidr6From":         {{"cidr6", "write the prefix as cidr6"}},
+	"external":          {{"ipPool", "name the network in a router's external"}},
+	"routerBandwidth":   {{"ipPool", "write each router's bandwidth"}},
+	"externalAddress":   {{"peerRouter", "write external.ip"}},
+	"vmSelector":        {{"audit", "name the group in each port's securityGroups"}, {"action", "list the MACs in ports"}},
+	"namespaceSelector": {{"action", "list the ids of the networks in networks"}},
 }
 
 // Hint returns "; did you mean NAME?" for a name that is misspelt or belongs to the teams' kinds, other advice, or "".
 func Hint(known []Field, name string) string {
 	var names []string
 	for _, f := range known {
-		if other, ok := otherForms[name]; ok && other.beside == f.Name {
-			return "; " + other.hint
+		for _, other := range otherForms[name] {
+			if other.beside == f.Name {
+				return "; " + other.hint
+			}
 		}
 		names = append(names, f.Name)
 		if slices.Contains(f.Teams, name) {

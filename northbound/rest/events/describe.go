@@ -114,6 +114,8 @@ func (d describer) names(old, now model.Object) []events.Name {
 		return events.OfFloatingIP(seenFloatingIP(d.next, old), seenFloatingIP(d.next, now))
 	case model.KindSecurityGroup:
 		return events.OfSecurityGroup(typed[model.SecurityGroup](old), typed[model.SecurityGroup](now))
+	case model.KindFirewallPolicy:
+		return events.OfFirewallPolicy(typed[model.FirewallPolicy](old), typed[model.FirewallPolicy](now))
 	case model.KindLoadBalancer:
 		return events.OfLoadBalancer(typed[model.LoadBalancer](old), typed[model.LoadBalancer](now))
 	case model.KindNode:

@@ -28,6 +28,8 @@ func Object(db state.Snapshot, o model.Object) any {
 		return api.FloatingIPOf(x)
 	case *model.SecurityGroup:
 		return api.SecurityGroupOf(x)
+	case *model.FirewallPolicy:
+		return api.FirewallPolicyOf(x)
 	case *model.LoadBalancer:
 		out := api.LoadBalancerIn(Addressing6(db, x), x)
 		out.MemberStates = api.MemberStatesOf(db.WithAllMembers(x), db.LoadBalancerStatus(x.Name))

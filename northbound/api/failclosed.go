@@ -1,0 +1,53 @@
+package api
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/northbound/internal/fields"
+)
+
+// failingClosed is implemented by types in which any field that is not read as it was meant may let traffic pass.
+// No client of ONOS writes them, so they need none of its leniency.
+type failingClosed interface{ failsClosed() }
+
+// checkMembers refuses the unknown, repeated and blank fields of an object, and reports whether it has none.
+// It marks the lists of v that are given, so that Check can tell an empty one from an absent one.
+func (d *decoder) checkMembers(raw json.RawMessage, v reflect.Value, path string) bool {
+	info := infoOf(v.Type())
+	before := len(d.Faults)
+	seen := map[string]bool{}
+	members(raw, func(name string, value json.RawMessage) {
+		at := joinPath(path, model.Shown(name))
+		switch i, known := info.named[name]; {
+		case d.Full():
+			return
+		case !known:
+			d.Add("%s is unknown%s", at, info.hint(name))
+		case seen[name]:
+			d.Add("%s is given twice", at)
+		case info.fields[i].Restricts && (isNull(value) || string(value) == `""`):
+			d.Add("%s is blank: give it a value, or leave the field out", at)
+		default:
+			if list, ok := v.Field(info.fields[i].Index).Addr().Interface().(*[]string); ok {
+				*list = []string{}
+			}
+		}
+		seen[name] = true
+	})
+	return len(d.Faults) == before
+}
+
+// hint suggests a field for an unknown name, or else lists all.
+func (t *typeInfo) hint(unknown string) string {
+	if hint := fields.Hint(t.fields, unknown); hint != "" {
+		return hint
+	}
+	var names []string
+	for _, f := range t.fields {
+		names = append(names, f.Name)
+	}
+	return "; there are " + strings.Join(names, ", ")
+}
