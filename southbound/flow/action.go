@@ -154,6 +154,8 @@ type Meter struct {
 	// Kbps makes the meter a bandwidth limit; with 0 it counts packets, at RateOf its ID. It configures
 	// the meter, and is no part of the rule on the wire or as text. Rules that share a meter must agree on it.
 	Kbps uint32
+	// Packets is the rate and burst of the meter of a CopyToController. The action Meter ignores it.
+	Packets uint32
 }
 
 // MaxMeter is OFPM_MAX: the largest number of a meter. The smallest is 1.

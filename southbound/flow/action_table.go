@@ -24,6 +24,11 @@ func actionTable() []*actionInfo {
 			check:  actionCheck.controllerID,
 			code:   nicira(ofwire.NiciraController), encode: appendControllerID, decode: decodeControllerID,
 		}.info(),
+		actionRow[CopyToController]{
+			syntax: syntax{copyPrefix + "*)": parseCopy},
+			check:  actionCheck.copyToController,
+			code:   nicira(ofwire.NiciraController2), encode: appendCopy, decode: decodeCopy,
+		}.info(),
 		actionRow[ToGroup]{
 			syntax: syntax{"group:*": numeric(func(id uint32) Action { return ToGroup{id} })},
 			check:  actionCheck.group,

@@ -24,6 +24,12 @@ const (
 	MeterIDDNSAnywhere = MeterIDMin + 3<<21
 )
 
+// The first id and the number of the meters that limit the connection log. Those of routers end far below.
+const (
+	MeterIDLog = MeterIDRouterBandwidth + LogMeters
+	LogMeters  = 1 << 20
+)
+
 // DNSRate is how many queries a second one port may send. The switch cannot tell local names from others,
 // so it must suffice for a busy resolver.
 const DNSRate uint32 = 1500

@@ -98,6 +98,9 @@ const (
 	TableDNSMeter    uint8 = 253 // the limit of each port; it is last for the reason given at TableGwMetered
 )
 
+// TableLog copies packets to the agent, for the connection log. Rules resubmit to it, so a missing rule costs only lines.
+const TableLog uint8 = 247
+
 // TableDrops drops every packet, and counts some in rules that the switch learns.
 const TableDrops uint8 = 248
 

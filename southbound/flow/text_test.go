@@ -44,6 +44,7 @@ func TestTextReadsBackAsTheSameGroup(t *testing.T) {
 var canonical = []string{
 	`table=0,priority=0,actions=goto_table:31`,
 	`table=32,priority=0,actions=drop`,
+	`table=247,priority=1,actions=controller(max_len=256,id=8,meter_id=5)`,
 	`table=80,priority=10000,actions=NORMAL`,
 	`table=31,priority=41000,arp,in_port=10,arp_tpa=172.16.0.100,arp_op=1,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:fe:00:00:00:00:02->eth_src,set_field:fe:00:00:00:00:02->arp_sha,set_field:172.16.0.100->arp_spa,IN_PORT`,
 	`table=31,priority=41000,arp,arp_spa=172.16.0.1,arp_tpa=172.16.0.100,arp_op=2,actions=CONTROLLER:65535`,

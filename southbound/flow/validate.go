@@ -27,7 +27,7 @@ func (r Rule) validate() error {
 	if _, err := r.Match.validate(); err != nil {
 		return err
 	}
-	c := actionCheck{has: r.Match.properties()}
+	c := actionCheck{has: r.Match.properties(), alone: len(r.Actions) == 1 && r.Goto == 0}
 	shared := 0
 	for _, a := range r.Actions {
 		if err := c.check(a); err != nil {

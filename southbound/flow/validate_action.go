@@ -10,6 +10,7 @@ type actionCheck struct {
 	bucket bool
 	has    property // of the packet at this point
 	begun  bool     // there was an action before
+	alone  bool     // the rule does nothing else
 }
 
 func (actionCheck) group(a ToGroup) error {

@@ -14,6 +14,9 @@ import (
 // Local is a connection to the management socket of a bridge. It has no role, so it does not disturb the leader, and it
 // gets only the packets that rules send to its id. One goroutine may call Next while others send.
 type Local struct {
+	// OnMeterDrops is called by Next with each part of the response to RequestMeterDrops.
+	OnMeterDrops func(part []wire.MeterDrops, last bool)
+
 	conn   net.Conn
 	reader *wire.Reader
 	leases leases
@@ -74,6 +77,23 @@ func (l *Local) Send(m Message) error {
 // Hold adds or renews a lease.
 func (l *Local) Hold(lease flow.Lease) error { return l.leases.hold(lease, l.Send) }
 
+// RequestMeterDrops asks for the counters of all meters.
+func (l *Local) RequestMeterDrops() error {
+	return l.Send(Message{multipartRequest(0, wire.MultipartMeterStats, append(u32(wire.AllMeters), 0, 0, 0, 0))})
+}
+
+func (l *Local) meterDrops(msg []byte) error {
+	typ, more, body, err := wire.DecodeMultipart(msg)
+	if err != nil || typ != wire.MultipartMeterStats || l.OnMeterDrops == nil {
+		return err
+	}
+	part, err := wire.DecodeMeterDrops(body)
+	if err == nil {
+		l.OnMeterDrops(part, !more)
+	}
+	return err
+}
+
 // Next waits for a packet, which is valid until the next call. The connection remains usable after a *RefusedError.
 func (l *Local) Next() (PacketIn, error) {
 	for {
@@ -88,6 +108,8 @@ func (l *Local) Next() (PacketIn, error) {
 			if f, err := wire.DecodeFlowRemoved(msg); err == nil { // a lease has nothing that could not be decoded
 				l.leases.removed(f.Cookie)
 			}
+		case wire.TypeMultipartReply:
+			err = l.meterDrops(msg)
 		case wire.TypeEchoRequest:
 			err = l.Send(Message{newMessage(wire.TypeEchoReply, h.XID, msg[wire.HeaderLen:])})
 		case wire.TypeError:

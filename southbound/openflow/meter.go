@@ -19,6 +19,9 @@ const (
 
 // ConfigOf returns the meter that a rule needs.
 func ConfigOf(m flow.Meter) MeterConfig {
+	if m.Packets != 0 {
+		return MeterConfig{ID: m.ID, Flags: wire.MeterPackets | wire.MeterBurst | wire.MeterStats, Rate: m.Packets, Burst: m.Packets}
+	}
 	if m.Kbps == 0 {
 		c := packetMeter(m.ID, flow.RateOf(m.ID))
 		if c.Burst = flow.BurstOf(m.ID); c.Burst != 0 {

@@ -120,6 +120,7 @@ func ruleKinds() map[string]flow.Rule {
 		"controller all":  {flow.Match{}, []flow.Action{flow.Output{Port: flow.Controller, MaxLen: 0xffff}}},
 		"controller some": {flow.Match{}, []flow.Action{flow.Output{Port: flow.Controller, MaxLen: 128}}},
 		"controller none": {flow.Match{}, []flow.Action{flow.Output{Port: flow.Controller}}},
+		"controller copy": {flow.Match{}, []flow.Action{flow.CopyToController{ID: 8, Meter: 7}}},
 		"controller id":   {flow.Match{}, []flow.Action{flow.ToControllerID{ID: 7}}},
 		"group":           {flow.Match{}, []flow.Action{flow.ToGroup{ID: 0x6b000001}}},
 		"resubmit":        {flow.Match{}, []flow.Action{flow.Resubmit{Table: 254}, flow.Resubmit{}, output(1)}},

@@ -56,7 +56,7 @@ func (d *daemons) save() error {
 		err := d.withBridge(ctx, bridge, func(c *flowsave.Conn) error {
 			rules, err := c.Snapshot()
 			if err == nil {
-				s.Rules[bridge] = rules
+				s.Rules[bridge] = rules.WithoutLog()
 			}
 			return err
 		})

@@ -31,6 +31,7 @@ const (
 	NiciraLearn2   uint16 = 45 // with a limit
 
 	NiciraController  uint16 = 20
+	NiciraController2 uint16 = 37 // with properties
 	NiciraMultipath   uint16 = 10
 	NiciraCheckLength uint16 = 49
 

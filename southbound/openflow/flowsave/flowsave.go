@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 
+	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -180,6 +181,15 @@ func (r *Rules) Without(cookie, mask uint64) *Rules {
 		}
 	}
 	return out
+}
+
+// WithoutLog leaves out kvnet's rules for the connection log. If the bridge refused their meters, they would have no limit.
+func (r *Rules) WithoutLog() *Rules {
+	const atCookie, atTable = 8, 24
+	flows := slices.DeleteFunc(slices.Clone(r.flows), func(f []byte) bool {
+		return f[atTable] == flow.TableLog && be.Uint64(f[atCookie:])&flow.CookieMask == flow.CookieMark
+	})
+	return &Rules{meters: r.meters, groups: r.groups, flows: flows}
 }
 
 // Restore adds the rules and groups. Those that the bridge refuses are named by their

@@ -291,7 +291,7 @@ func TestPacketInMayCarryAnyMetadata(t *testing.T) {
 	body = append(body, "frame"...)
 	m := append([]byte{4, TypePacketIn, 0, byte(HeaderLen + len(body)), 0, 0, 0, 0}, body...)
 	p, err := DecodePacketIn(m)
-	if err != nil || p.InPort != 7 || p.Cookie != 0x6b00000000000001 || p.Table != 31 || p.Reason != 1 || p.TotalLen != 5 || string(p.Data) != "frame" {
+	if err != nil || p.InPort != 7 || p.CTState != 0x21 || p.Cookie != 0x6b00000000000001 || p.Table != 31 || p.Reason != 1 || p.TotalLen != 5 || string(p.Data) != "frame" {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

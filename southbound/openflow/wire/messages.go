@@ -79,7 +79,7 @@ func DecodePacketIn(b []byte) (PacketIn, error) {
 	return p, nil
 }
 
-// readMetadata reads the port and the address register in a match. The match of a packet-in
+// readMetadata reads the port, the registers and the conntrack state in a match. The match of a packet-in
 // holds the packet's metadata, of which a switch may send more than flow can say.
 func (p *PacketIn) readMetadata(r *reader) {
 	typ, n := r.U16(), int(r.U16())
@@ -89,6 +89,9 @@ func (p *PacketIn) readMetadata(r *reader) {
 	fields := r.Sub(n - 4)
 	r.Skip(ofwire.Pad8(n))
 	first := flow.FieldReg8.OXM()
+	reg0 := flow.FieldReg0.OXM()
+	metadata := flow.FieldMetadata.OXM()
+	state := flow.FieldCTState.OXM()
 	for fields.More() {
 		class, num, n := fields.U16(), fields.U8(), fields.U8()
 		v := fields.Take(int(n))
@@ -97,6 +100,14 @@ func (p *PacketIn) readMetadata(r *reader) {
 		}
 		if part := num>>1 - first.Number; class == first.Class && part < 4 && n == first.Len {
 			copy(p.Address[4*part:], v)
+		}
+		switch register := int(num>>1 - reg0.Number); {
+		case class == reg0.Class && register < len(p.Registers) && n == reg0.Len:
+			p.Registers[register] = uint32(ofwire.Uint(v))
+		case class == metadata.Class && num == metadata.Number<<1 && n == metadata.Len:
+			p.Metadata = ofwire.Uint(v)
+		case class == state.Class && num>>1 == state.Number && len(v) >= int(state.Len): // a mask may follow
+			p.CTState = uint32(ofwire.Uint(v[:state.Len]))
 		}
 	}
 	if fields.Err != nil {

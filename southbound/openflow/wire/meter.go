@@ -70,6 +70,8 @@ func DecodeMeters(b []byte) ([]MeterConfig, error) {
 type MeterDrops struct {
 	ID      uint32
 	Packets uint64
+	// Total is how many have reached the meter.
+	Total uint64
 }
 
 // DecodeMeterDrops decodes the body of a METER reply.
@@ -79,7 +81,9 @@ func DecodeMeterDrops(b []byte) ([]MeterDrops, error) {
 	for r.More() {
 		m := MeterDrops{ID: r.U32()}
 		body := r.Sub(int(r.U16()) - 6)
-		body.Skip(34) // padding, rule count, input counters and duration
+		body.Skip(10) // padding and rule count
+		m.Total = body.U64()
+		body.Skip(16) // bytes and duration
 		for body.More() {
 			m.Packets += body.U64()
 			body.Skip(8) // bytes

@@ -74,6 +74,10 @@ type PacketIn struct {
 	Data          []byte
 	// Address is what flow.FieldAddress held.
 	Address [16]byte
+	// Metadata, Registers and CTState are those of the packet when the rule sent it.
+	Metadata  uint64
+	Registers [8]uint32
+	CTState   uint32
 }
 
 // FlowRemoved says that a rule is gone.

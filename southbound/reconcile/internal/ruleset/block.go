@@ -105,6 +105,9 @@ func (r Rule) Meter() (flow.Meter, bool) {
 		if kind == refMeter {
 			return flow.Meter{ID: uint32At(value, 0), Kbps: uint32At(value, 4)}, true
 		}
+		if kind == refCopyMeter {
+			return flow.Meter{ID: uint32At(value, 0), Packets: uint32At(value, 4)}, true
+		}
 	}
 	return flow.Meter{}, false
 }

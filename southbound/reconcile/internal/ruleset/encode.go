@@ -126,6 +126,9 @@ func (e *Encoder) appendRefs(b []byte, r *flow.Rule, instructions []byte) ([]byt
 		case flow.Meter:
 			b = be.AppendUint32(beginRef(b, refMeter, 8), a.ID)
 			b = be.AppendUint32(b, a.Kbps)
+		case flow.CopyToController:
+			b = be.AppendUint32(beginRef(b, refCopyMeter, 8), a.Meter)
+			b = be.AppendUint32(b, a.Rate)
 		case flow.CT:
 			f |= flagConntrack
 			if !a.SameZone {
@@ -155,7 +158,12 @@ func (r Rule) Decode() flow.Rule {
 		out.Match.InPort = flow.NamedPort(inPort)
 	}
 	if m, ok := r.Meter(); ok && len(out.Actions) > 0 {
-		out.Actions[0] = m
+		if c, copies := out.Actions[0].(flow.CopyToController); copies {
+			c.Rate = m.Packets
+			out.Actions[0] = c
+		} else {
+			out.Actions[0] = m
+		}
 	}
 	names := map[int]string{}
 	for kind, value := range rec.eachRef {

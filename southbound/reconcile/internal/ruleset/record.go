@@ -46,7 +46,8 @@ const (
 	refPort16                // likewise
 	refGroup
 	refZone
-	refMeter // id and rate
+	refMeter     // id and rate
+	refCopyMeter // likewise, of a flow.CopyToController
 )
 
 func uint16At[S ~string](s S, i int) int { return int(s[i])<<8 | int(s[i+1]) }

@@ -185,6 +185,10 @@ func (t Target) resolve(f *Flow, claims []Rule) {
 			f.Missing = cmp.Or(f.Missing, t.missingOfGroup(uint32At(value, 0)))
 		case refMeter:
 			metered = true
+		case refCopyMeter:
+			if t.NoMeters { // no copies are better than unlimited ones
+				f.Instructions = f.Instructions[:0]
+			}
 		}
 	}
 	if f.Missing != "" {

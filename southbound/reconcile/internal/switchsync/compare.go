@@ -36,6 +36,7 @@ type expectation struct {
 	age          time.Duration
 	stateful     bool
 	found        bool
+	logs         bool // it was found in flow.TableLog
 }
 
 // comparisons are reused, because a new leader reads one switch after another.
@@ -94,6 +95,7 @@ func (c *comparison) check(x *expectation, f *openflow.FlowStats) {
 	}
 	if f.Idle == 0 && f.Hard == 0 && (!c.full || c.sameEffect(x, f)) {
 		x.found = true
+		x.logs = f.Table == flow.TableLog
 		x.age = f.Duration
 		c.counts.add(f.Table, 1)
 	}

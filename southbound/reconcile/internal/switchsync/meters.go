@@ -77,6 +77,28 @@ func (m *meters) compare(all []openflow.MeterConfig) (surprises int) {
 	return surprises
 }
 
+// rejectUnlimitedCopies has the rules of the connection log added again if the switch lacks their meter, as it does after
+// ovs-save has restored them. Adding only the meter would not limit them.
+func (c *comparison) rejectUnlimitedCopies(meters []openflow.MeterConfig) {
+	if c.result.target.NoMeters {
+		return
+	}
+	installed := make(map[uint32]bool, len(meters))
+	for _, m := range meters {
+		installed[m.ID] = true
+	}
+	for i := range c.expected {
+		x := &c.expected[i]
+		if !x.found || !x.logs {
+			continue
+		}
+		if m, ok := x.claims[0].Meter(); ok && !installed[m.ID] {
+			x.found = false
+			c.counts.add(flow.TableLog, -1)
+		}
+	}
+}
+
 // meterReader is a session that can read meters. *openflow.Session is one.
 type meterReader interface {
 	Meters(ctx context.Context) ([]openflow.MeterConfig, error)

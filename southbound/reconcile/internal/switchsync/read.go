@@ -90,6 +90,7 @@ func (c *Conn) compare(ctx context.Context, q openflow.FlowQuery, found *compari
 		return 0, err
 	}
 	found.compareGroups(groups)
+	found.rejectUnlimitedCopies(meters)
 	for _, f := range found.finish() {
 		s.observer.Installed(f, false)
 	}

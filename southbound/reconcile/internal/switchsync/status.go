@@ -106,6 +106,8 @@ func (v *Snapshot) RuleState(f *ruleset.Flow, claim ruleset.Rule) (State, string
 	case !v.status.Read || !v.diff.installed(f):
 	case limit.Kbps != 0 && v.NoMeters:
 		return Refused, "the switch refuses meters, so the bandwidth limit has no effect; " + meterRemedy
+	case limit.Packets != 0 && v.NoMeters:
+		return Refused, "the switch refuses meters, so no connection is logged; " + meterRemedy
 	case limit.Kbps == 0 || !v.outdatedMeters[limit.ID]:
 		return Installed, ""
 	}

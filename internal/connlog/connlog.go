@@ -1,0 +1,77 @@
+// Package connlog has what servers and agents share of the connection log. Its types travel between them, and agents store
+// Sources, so fields may be added, and none may change.
+package connlog
+
+import (
+	"net/netip"
+	"time"
+)
+
+// ControllerID is the id of the OpenFlow connections on which an agent gets the packets to log.
+const ControllerID = 8
+
+// Verdict is what happened to a connection.
+type Verdict string
+
+// The verdicts. Audit means that only an audit group allowed the connection.
+const (
+	Allow Verdict = "allow"
+	Deny  Verdict = "deny"
+	Audit Verdict = "audit"
+)
+
+// Direction says who opened a connection.
+type Direction string
+
+// The directions, as the VM sees them.
+const (
+	Ingress Direction = "ingress"
+	Egress  Direction = "egress"
+)
+
+// Sources tell an agent what the packets of its bridges stand for. They are immutable.
+type Sources struct {
+	// Bridges are those with a logged port.
+	Bridges []string `json:"bridges,omitempty"`
+	// Ports are the logged ones, by MAC.
+	Ports map[string]Port `json:"ports,omitempty"`
+	// Lists are the access lists of these ports, by number.
+	Lists map[uint32]Decision `json:"lists,omitempty"`
+}
+
+// Port is a logged port.
+type Port struct {
+	Created int64 `json:"created"`
+	// Zone is the conntrack zone of its network. Each packet carries it, so an agent that lags behind cannot
+	// take a new port for an earlier one of another tenant.
+	Zone      uint16 `json:"zone"`
+	Meter     uint32 `json:"meter"`
+	Namespace string `json:"namespace,omitempty"`
+	VM        string `json:"vm,omitempty"`
+	Network   string `json:"network"`
+	NetworkID string `json:"networkId"`
+}
+
+// Decision is a verdict with the security group or firewall policy that gave it. It has neither if no rule matched.
+type Decision struct {
+	Verdict Verdict `json:"verdict"`
+	Group   string  `json:"group,omitempty"`
+	Policy  string  `json:"policy,omitempty"`
+}
+
+// Connection stands for all connections of a port that differ only in time and source port.
+type Connection struct {
+	// Time is that of the latest.
+	Time      time.Time `json:"time"`
+	Verdict   Verdict   `json:"verdict"`
+	Direction Direction `json:"direction"`
+	// Protocol is tcp, udp, sctp, icmp, icmpv6, or a number.
+	Protocol string     `json:"protocol"`
+	Peer     netip.Addr `json:"peer"`
+	// PeerName is set only if the VM can resolve it.
+	PeerName string `json:"peerName,omitempty"`
+	// Port is the destination port.
+	Port   uint16 `json:"port,omitempty"`
+	Group  string `json:"group,omitempty"`
+	Policy string `json:"policy,omitempty"`
+}
