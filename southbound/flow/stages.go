@@ -34,6 +34,12 @@ const (
 	TableMetered = TableGwMetered
 )
 
+// Tables that a port with firewall policies passes between conntrack and TableGroupRules.
+const (
+	TableFirewallPort  uint8 = 68 // which policies does the port have?
+	TableFirewallRules uint8 = 69 // their rules, for both directions
+)
+
 // Tables that answer neighbour solicitations, on the bridges of VMs and on gateways.
 const (
 	TableAdvertise  uint8 = 16 // turns the solicitation into an advertisement
