@@ -34,6 +34,12 @@ const (
 	TableMetered = TableGwMetered
 )
 
+// Tables that a port with firewall policies passes between conntrack and TableGroupRules.
+const (
+	TableFirewallPort  uint8 = 68 // which policies does the port have?
+	TableFirewallRules uint8 = 69 // their rules, for both directions
+)
+
 // Tables that answer neighbour solicitations, on the bridges of VMs and on gateways.
 const (
 	TableAdvertise  uint8 = 16 // turns the solicitation into an advertisement
@@ -97,6 +103,9 @@ const (
 	TableDNSDispatch uint8 = 19  // to that holder, or on to the security groups
 	TableDNSMeter    uint8 = 253 // the limit of each port; it is last for the reason given at TableGwMetered
 )
+
+// TableLog copies packets to the agent, for the connection log. Rules resubmit to it, so a missing rule costs only lines.
+const TableLog uint8 = 247
 
 // TableDrops drops every packet, and counts some in rules that the switch learns.
 const TableDrops uint8 = 248
