@@ -21,13 +21,14 @@ type PortID struct {
 type Recent struct {
 	changed chan struct{}
 
-	mu    sync.Mutex
-	ports map[PortID][]Connection // the slices are immutable
+	mu     sync.Mutex
+	ports  map[PortID][]Connection // the slices are immutable
+	unread map[PortID]bool
 }
 
 // NewRecent makes an empty Recent.
 func NewRecent() *Recent {
-	return &Recent{changed: make(chan struct{}, 1), ports: map[PortID][]Connection{}}
+	return &Recent{changed: make(chan struct{}, 1), ports: map[PortID][]Connection{}, unread: map[PortID]bool{}}
 }
 
 // Add merges connections into those of a port. Adding them again changes nothing.
@@ -44,6 +45,7 @@ func (r *Recent) Add(port PortID, connections ...Connection) {
 	}
 	if !slices.Equal(kept, r.ports[port]) {
 		r.ports[port] = kept
+		r.unread[port] = true
 		pause.Wake(r.changed)
 	}
 }
@@ -81,12 +83,23 @@ func (r *Recent) Keep(wanted func(PortID) bool) {
 	for port := range r.ports {
 		if !wanted(port) {
 			delete(r.ports, port)
-			pause.Wake(r.changed)
+			delete(r.unread, port)
 		}
 	}
 }
 
-// Changed is signalled after a change. It serves one reader.
+// TakeChanged returns the ports that have got connections since the last call. It serves one reader.
+func (r *Recent) TakeChanged() []PortID {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer clear(r.unread)
+	return slices.Collect(maps.Keys(r.unread))
+}
+
+// Changed is signalled when TakeChanged may have something.
 func (r *Recent) Changed() <-chan struct{} {
 	if r == nil {
 		return nil
