@@ -8,7 +8,7 @@ kind: ClusterRole
 metadata: {name: kvnet}
 rules:
 - apiGroups: [""]
-  resources: [nodes]
+  resources: [nodes, namespaces]
   verbs: [list, watch]
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]
@@ -19,6 +19,12 @@ rules:
 - apiGroups: [kubevirt.io]
   resources: [virtualrouters/status, floatingips/status, loadbalancers/status, securitygroups/status, securitygrouprules/status]
   verbs: [update, patch]
+- apiGroups: [kvnet.io]
+  resources: [firewallpolicies]
+  verbs: [list, watch]
+- apiGroups: [kvnet.io]
+  resources: [firewallpolicies/status]
+  verbs: [patch]
 - apiGroups: [kvnet.io]
   resources: [ports]
   verbs: [list, watch, create, update, delete]

@@ -52,6 +52,10 @@ spec:
       name: Age
       priority: 1
       type: date
+    - jsonPath: .status.firewallPolicies
+      name: Firewall-Policies
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -94,6 +98,50 @@ spec:
                   type: string
                 maxItems: 32
                 type: array
+              connections:
+                description: The last ten distinct denied or audited connections,
+                  newest first, if a group or policy has log or audit. They change
+                  at most once a minute.
+                items:
+                  description: Connection is one that was denied, or that only a group
+                    with audit allowed.
+                  properties:
+                    direction:
+                      description: ingress or egress.
+                      maxLength: 63
+                      type: string
+                    firewallPolicy:
+                      description: The policy that denied it. Without one, no group
+                        allowed it.
+                      maxLength: 4096
+                      type: string
+                    peer:
+                      description: The address of the other end.
+                      maxLength: 45
+                      type: string
+                    port:
+                      description: The destination port.
+                      format: int32
+                      type: integer
+                    protocol:
+                      description: The protocol's name or number.
+                      maxLength: 63
+                      type: string
+                    securityGroup:
+                      description: The group with audit that allowed it.
+                      maxLength: 4096
+                      type: string
+                    time:
+                      description: When it was last seen.
+                      format: date-time
+                      type: string
+                    verdict:
+                      description: deny or audit.
+                      maxLength: 63
+                      type: string
+                  type: object
+                maxItems: 10
+                type: array
               declinedAddresses:
                 description: The addresses that the VM has declined by DHCP, because
                   another machine in the network uses them.
@@ -111,6 +159,14 @@ spec:
                 description: The floating IPs that are forwarded to the addresses.
                 items:
                   maxLength: 45
+                  type: string
+                maxItems: 64
+                type: array
+              firewallPolicies:
+                description: The administrator's policies that apply, by name. One
+                  from REST or a file is rest:NAME.
+                items:
+                  maxLength: 4096
                   type: string
                 maxItems: 64
                 type: array

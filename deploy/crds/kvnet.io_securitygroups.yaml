@@ -62,6 +62,10 @@ spec:
           spec:
             description: The VMs and their rules.
             properties:
+              audit:
+                description: The group still allows its connections, and the VMs'
+                  Ports show those that no other group allows.
+                type: boolean
               egress:
                 description: What the VMs may open, in at most 64 rules. A VM none
                   of whose groups has this field may send anywhere.
@@ -228,6 +232,14 @@ spec:
                 maxItems: 2
                 type: array
                 x-kubernetes-list-type: set
+              log:
+                description: Which connections of the VMs are logged, whichever group
+                  or policy decides them. Their Ports show the denied ones. Defaults
+                  to none.
+                enum:
+                - Denied
+                - All
+                type: string
               vmSelector:
                 description: VMs of this namespace, by the labels of their instance
                   or else their template. {} selects all.

@@ -25,10 +25,10 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"lan", "ssh", "service", "security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
-		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
+		{"lan", "block-smtp"}, {"quarantine"}, {"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
-	// integration/commands follows the first of these, and package kubelets the next seven. restore_test.go makes Velero's writes.
-	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "upgrading", "velero")
+	// integration/commands follows the first of these, and package kubelets the next eight. restore_test.go makes Velero's writes.
+	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "audit", "upgrading", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
 	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
@@ -283,8 +283,8 @@ func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
 	for _, v := range r.vms {
 		finish(ctx, t, v.Stop())
 	}
-	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet --all; kubectl delete service/web secret/ssh-key --ignore-not-found")
-	r.expect(ctx, t, "kvnet get networks,ports,routers 2>&1", "No objects found.")
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw --all; kubectl delete service/web secret/ssh-key --ignore-not-found")
+	r.expect(ctx, t, "kvnet get networks,ports,routers,firewall-policies 2>&1", "No objects found.")
 }
 
 // Outside the tasks, examples stand alone. The API server or the chart must accept each.

@@ -138,6 +138,9 @@ func (w *world) checkTeamRights() {
 		"--as=reader create networks.kvnet.io",
 		"--as=dev patch networks.kvnet.io --subresource=status",
 		"--as=dev create providernetworks.kvnet.io",
+		"--as=dev create firewallpolicies.kvnet.io",
+		"--as=dev patch firewallpolicies.kvnet.io",
+		"--as=dev delete firewallpolicies.kvnet.io",
 		"--as=dev create network-attachment-definitions.k8s.cni.cncf.io",
 		"--as=dev patch network-attachment-definitions.k8s.cni.cncf.io",
 	} {

@@ -66,7 +66,7 @@ type checkExample struct {
 // applyAsKubectl keeps the manifest in an annotation, and drops the keys without a value.
 func (l *teamLab) applyAsKubectl(u *unstructured.Unstructured, ignored string) {
 	u = u.DeepCopy()
-	if !slices.Contains([]string{"ProviderNetwork", "Node", "VirtualRouter"}, u.GetKind()) && u.GetAPIVersion()+u.GetKind() != "kubevirt.io/v1FloatingIP" {
+	if !slices.Contains([]string{"ProviderNetwork", "FirewallPolicy", "Node", "VirtualRouter"}, u.GetKind()) && u.GetAPIVersion()+u.GetKind() != "kubevirt.io/v1FloatingIP" {
 		u.SetNamespace("blue")
 	}
 	written, err := u.MarshalJSON()

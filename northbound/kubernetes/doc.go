@@ -14,6 +14,8 @@
 // again when that changes. subject.go says only which subjects exist. It does not matter why one is reconciled, so a
 // new leader does what the old one did, and writes nothing where nothing differs.
 //
+// internal/firewall adds the FirewallPolicies to each port, and orders the writes of a policy and its ports.
+//
 // A reconciliation returns its findings as an error. journal.go makes events of them, and the subject is retried.
 //
 // What kvnet has chosen outlives the store by statuses (restore.go, internal/record), a ProviderNetwork by

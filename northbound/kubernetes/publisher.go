@@ -30,6 +30,8 @@ type publisher struct {
 	log     *slog.Logger
 	adviser *adviser
 	usage   poolUsage
+
+	connections *connectionViews
 	// warning limits the log lines about failed writes, which would otherwise be one for each VM.
 	warning rate.Sometimes
 }
@@ -43,7 +45,7 @@ func (p *publisher) reconcilePorts(ctx context.Context, x subject) error {
 			return true
 		}
 		advice = vmAdvice(in, in.VM(x.key))
-		writes, exists = portViews(in, x.key)
+		writes, exists = portViews(in, x.key, p.connections)
 		return exists
 	})
 	return errors.Join(p.adviser.advise(x.key, in.VM(x.key), advice), p.publish(ctx, in, writes))

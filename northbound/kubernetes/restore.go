@@ -122,7 +122,7 @@ func (r restorer) restore(ctx context.Context, f store.Freshness) error {
 		// The switches wait for whole objects. Twice, because networks, groups and Services also read later kinds.
 		phases = append(phases, slices.Repeat(r.requestPhases(), 2)...)
 	}
-	return runPhases(ctx, phases...)
+	return runPhases(ctx, slices.Concat(r.policyPhases(), phases)...)
 }
 
 func readRecords(in source.Input) record.Records {
@@ -221,7 +221,7 @@ func (r restorer) requestPhases() (phases [][]restoreStep) {
 		byKind[x.kind] = append(byKind[x.kind], x)
 	}
 	for _, kind := range []model.Kind{
-		model.KindNode, model.KindNetwork, model.Kind(team.KindProviderNetwork), model.Kind(team.KindNetwork),
+		model.Kind(team.KindFirewallPolicy), model.KindNode, model.KindNetwork, model.Kind(team.KindProviderNetwork), model.Kind(team.KindNetwork),
 		model.KindSecurityGroup, model.Kind(team.KindSecurityGroup), model.KindPort, model.KindRouter, model.Kind(team.KindRouter),
 		model.KindLoadBalancer, model.Kind(team.KindService), model.KindFloatingIP, model.Kind(team.KindFloatingIP),
 	} {

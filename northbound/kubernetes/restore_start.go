@@ -64,8 +64,8 @@ func (r restorer) prepare(ctx context.Context) error {
 	}
 	freshness, intact := freshnessOf(notes)
 	listed := r.awaitLists(ctx, freshness.Restored, intact)
-	if ctx.Err() != nil {
-		return ctx.Err()
+	if err := r.awaitPolicies(ctx, intact); err != nil {
+		return err
 	}
 	if err := r.writer.ledger.Reservations.Load(ctx, notes); err != nil {
 		r.log.Warn("cannot take over all reservations of deleted ProviderNetworks", "error", err)

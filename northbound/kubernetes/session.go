@@ -103,6 +103,7 @@ func newSession(c Config, objects *source.Cache, client dynamic.Interface, defin
 	s.publisher = &publisher{
 		tracker: s.tracker, client: client, log: s.log, warning: rate.Sometimes{Interval: repetition},
 		adviser: &adviser{events: s.events, given: map[string][]advice{}}, usage: poolUsage{c.DB, map[string]poolCount{}},
+		connections: newConnectionViews(c.Connections, s.tracker),
 	}
 	s.annotator = &annotator{
 		tracker: s.tracker, ledger: s.ledger, client: client, events: s.events, log: s.log,
@@ -139,6 +140,7 @@ func (s *session) run(ctx context.Context) error {
 	})
 	all.Go(func() { s.events.Run(ctx) })
 	all.Go(func() { s.reporter.run(ctx) })
+	all.Go(func() { s.publisher.connections.run(ctx) })
 	work := func(x subject) { s.work(ctx, x, stop) }
 	all.Go(func() { queue.Serve(ctx, s.queue, workers, work) })
 	all.Go(func() { queue.Serve(ctx, s.definitionQueue, definitionWorkers, work) })

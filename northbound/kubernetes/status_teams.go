@@ -14,6 +14,7 @@ import (
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -35,6 +36,10 @@ func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
 	if c.Reason == "" {
 		return nil, nil
 	}
+	var policy team.FirewallPolicyStatus
+	if o.Kind == source.FirewallPolicies {
+		policy = policyStatus(in.Input, o, &c)
+	}
 	if c.Reason == reasonReady {
 		c.Status = metav1.ConditionTrue
 	}
@@ -49,10 +54,28 @@ func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
 		s.VMStopped = new(true)
 		next = s
 	}
+	if s, ok := next.(team.FirewallPolicyStatus); ok {
+		policy.CommonStatus = s.CommonStatus
+		next = policy
+	}
 	if !patchChanges(o.RawStatus, next) {
 		return nil, &c
 	}
 	return next, &c
+}
+
+// policyStatus returns the fields that only a FirewallPolicy has, and completes its Ready condition.
+func policyStatus(in source.Input, o *source.Object, ready *metav1.Condition) team.FirewallPolicyStatus {
+	status, notes := firewall.Status(in, o)
+	switch {
+	case ready.Reason == reasonReady && firewall.IsRollingOut(in, o):
+		ready.Reason = reasonWaiting
+		notes = []string{"waits for the labels of namespaces to be read, and for the ports of its VMs to be updated"}
+	case ready.Message != "":
+		notes = slices.Insert(notes, 0, ready.Message)
+	}
+	ready.Message = source.JoinFirst(notes)
+	return status
 }
 
 func leadsToStoppedVM(in source.Input, floatingIP string) bool {

@@ -14,6 +14,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/reservation"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -70,6 +71,9 @@ func (t *teamReconciler) outcomeOf(o *team.Object) *outcome {
 
 // canTranslate reports whether everything has been listed that the translation of a kind reads.
 func canTranslate(in source.Input, k team.Kind) bool {
+	if k == team.KindFirewallPolicy {
+		return in.Listed(source.FirewallPolicies)
+	}
 	return in.Listed(source.TeamKinds[k]) && in.Known(source.Namespaces, source.TeamKinds[team.KindProviderNetwork], source.TeamKinds[team.KindRouter]) &&
 		(k != team.KindService || in.Known(source.Machines, source.Instances)) && (k != team.KindProviderNetwork || in.Known(source.Nodes))
 }
@@ -85,10 +89,11 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 		if spec := source.TeamObject(in.Team(ref)); spec != nil {
 			result = in.Translator().Translate(spec)
 			t.followReserved(in, in.Team(ref), result)
+			stagePolicy(in, result)
 			return true
 		}
 		gone = planRemoval(in, ref)
-		return len(gone.deletions) > 0 || ref == defaultEgress
+		return len(gone.deletions) > 0 || gone.waits || ref == defaultEgress
 	})
 	switch o := in.Team(ref); {
 	case !canTranslate(in, ref.Kind):
@@ -98,6 +103,15 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 		return errors.Join(t.remove(ctx, ref, gone), t.createEgress(ctx, gone.egress))
 	default:
 		return t.store(ctx, in, o, result)
+	}
+}
+
+// stagePolicy replaces the firewall policy of a translation by the next step toward it.
+func stagePolicy(in source.Input, r team.Result) {
+	for key, o := range r.Objects {
+		if wanted, ok := o.(*model.FirewallPolicy); ok {
+			r.Objects[key] = firewall.Toward(in, in.DB.FirewallPolicy(key.ID), wanted)
+		}
 	}
 }
 

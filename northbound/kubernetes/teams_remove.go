@@ -9,6 +9,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -17,6 +18,8 @@ import (
 type removal struct {
 	// blocked says why nothing can be deleted yet.
 	blocked error
+	// waits says that other subjects have to write first.
+	waits bool
 	// detached lose their router first, because the store deletes none that is in use.
 	detached  []*model.FloatingIP
 	deletions []store.Write
@@ -31,6 +34,12 @@ func planRemoval(in source.Input, ref team.Ref) (r removal) {
 		}
 	}
 	switch policy := in.DB.Policy(); {
+	case ref.Kind == team.KindFirewallPolicy && len(r.deletions) > 0:
+		step, ok := firewall.Removal(in, in.DB.FirewallPolicy(ref.ID()))
+		if !ok {
+			return removal{waits: true}
+		}
+		r.deletions = []store.Write{step}
 	case ref.Kind == team.KindRouter:
 		for f := range in.DB.FloatingIPsByRouter(ref.ID()) {
 			if source.IsTeams(f) {

@@ -17,7 +17,7 @@ import (
 const vmLabel = "kvnet.io/vm"
 
 // portViews returns the writes for the Ports of the VM and the Service with a namespace/name.
-func portViews(in source.Input, key string) (writes []viewWrite, exists bool) {
+func portViews(in source.Input, key string, connections *connectionViews) (writes []viewWrite, exists bool) {
 	wanted := map[string]*view{} // by path
 	for _, o := range in.By(source.PortViews, source.BySource, key) {
 		exists = true
@@ -27,7 +27,7 @@ func portViews(in source.Input, key string) (writes []viewWrite, exists bool) {
 		exists = true
 		for _, p := range in.PortsOf(vm) {
 			if name := source.PortViewName(vm.Name, p.Origin.Part); name != "" {
-				wanted[vm.Namespace+"/"+name] = vmPortView(in.DB.View, vm, p)
+				wanted[vm.Namespace+"/"+name] = vmPortView(in.DB.View, vm, p, connections.shown(in, vm, p))
 			}
 		}
 	}
@@ -46,10 +46,11 @@ func portViews(in source.Input, key string) (writes []viewWrite, exists bool) {
 	return writes, exists
 }
 
-func vmPortView(db state.View, owner *source.Object, p *model.Port) *view {
+func vmPortView(db state.View, owner *source.Object, p *model.Port, connections []team.Connection) *view {
 	machine, port := cmp.Or(owner.VM, &source.VM{}), *p
 	port.Origin.Namespace = owner.Namespace // an earlier release stored none
 	status := team.VMPort(db, &port)
+	status.Connections = connections
 	var iface source.Interface
 	if i := slices.IndexFunc(machine.Interfaces, func(i source.Interface) bool { return i.Name == p.Origin.Part }); i >= 0 {
 		iface = machine.Interfaces[i]

@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/metadata"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -40,6 +41,8 @@ type Config struct {
 	ServersBefore func(rulesVersion int) []string
 	// Problems lists what the rules of objects wait for, each with its Object; nil: nobody knows.
 	Problems func() []*model.Problem
+	// Connections has the denied and audited connections that Ports show; nil: none.
+	Connections *connlog.Recent
 	// Lacks adds to Problems.
 	//
 	// Deprecated: use Problems.

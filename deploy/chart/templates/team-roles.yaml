@@ -1,5 +1,5 @@
 {{- /* Whoever may view or edit a namespace may do so with its networks. Nobody gets write access to a status,
-to a read-only kind or to a NetworkAttachmentDefinition this way: Multus obeys any definition. */ -}}
+to a cluster-scoped or read-only kind, or to a NetworkAttachmentDefinition this way: Multus obeys any definition. */ -}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -11,7 +11,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
 - apiGroups: [kvnet.io]
-  resources: [providernetworks, networks, routers, floatingips, securitygroups, ports, availablenetworks]
+  resources: [providernetworks, firewallpolicies, networks, routers, floatingips, securitygroups, ports, availablenetworks]
   verbs: [get, list, watch]
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]

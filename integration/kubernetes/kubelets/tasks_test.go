@@ -21,6 +21,7 @@ func (c *bareCluster) testTasks(t *testing.T) {
 	t.Run("ordinary-service", c.testOrdinaryServiceTask)
 	t.Run("ssh", c.testSSHTask)
 	t.Run("dns", c.testDNSTask)
+	t.Run("firewall", c.testFirewallTasks)
 	t.Run("add-team", c.testAddTeamTask)
 	t.Run("logs", func(t *testing.T) { openPage(t, c.Cluster, "logs", "node1", c.Nodes[0]).finish(t) })
 }

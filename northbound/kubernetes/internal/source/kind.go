@@ -60,7 +60,7 @@ var (
 var Kinds = []*Kind{
 	NetworkDefinitions, Nodes, Routers, FloatingIPs, LoadBalancers, SecurityGroups, SecurityGroupRules, Machines, Instances,
 	TeamKinds[team.KindProviderNetwork], TeamKinds[team.KindNetwork], TeamKinds[team.KindRouter], TeamKinds[team.KindFloatingIP],
-	TeamKinds[team.KindSecurityGroup], TeamKinds[team.KindService], Namespaces, PortViews, ProviderViews,
+	TeamKinds[team.KindSecurityGroup], TeamKinds[team.KindService], Namespaces, PortViews, ProviderViews, FirewallPolicies,
 }
 
 // The kinds of teams. Package team translates them.
@@ -72,8 +72,10 @@ var (
 		team.KindFloatingIP:      teamKind(team.KindFloatingIP, teamResource("floatingips")),
 		team.KindSecurityGroup:   teamKind(team.KindSecurityGroup, teamResource("securitygroups")),
 		team.KindService:         teamKind(team.KindService, resource("", "services")),
+		team.KindFirewallPolicy:  FirewallPolicies,
 	}
-	Namespaces = &Kind{Name: "Namespace", Resource: resource("", "namespaces"), parse: func(*Object, []byte) error { return nil }}
+	FirewallPolicies = teamKind(team.KindFirewallPolicy, teamResource("firewallpolicies"))
+	Namespaces       = &Kind{Name: "Namespace", Resource: resource("", "namespaces"), parse: func(*Object, []byte) error { return nil }}
 )
 
 func teamResource(plural string) schema.GroupVersionResource {

@@ -89,3 +89,16 @@ func (s Snapshot) InterfacesOutside(v *VM, inside func(definition *Object) bool)
 	}
 	return names
 }
+
+// ReceiverOf returns the instance that a VM, which may be nil, migrates or has migrated to, or nil. Only the
+// source's own status counts: a receiver must not be able to claim a port.
+func (s Snapshot) ReceiverOf(sender *Object) *Object {
+	if sender == nil || sender.VM == nil || sender.VM.Handover.Target == "" {
+		return nil
+	}
+	receiver := s.ByUID(Instances, sender.VM.Handover.Target)
+	if receiver == nil || receiver.VM == nil || receiver.Path() == sender.Path() {
+		return nil
+	}
+	return receiver
+}

@@ -96,7 +96,10 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	for i, path := range append(paths, paths6...) {
 		r.Paths[fmt.Sprintf("rules[%d]", i)] = path
 	}
-	r.store(defaults.Group(o.ID(), append(rules, rules6...)...))
+	g := defaults.Group(o.ID(), append(rules, rules6...)...)
+	g.Log = spec.Log
+	g.Audit = spec.Audit
+	r.store(g)
 	if t.Cluster.VMsListed() {
 		vms := t.Cluster.VMs(o.Namespace, spec.VMSelector.Selects)
 		t.warnOfEmptyGroups(r, o, spec, vms)

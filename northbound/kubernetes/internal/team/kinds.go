@@ -125,6 +125,29 @@ type SecurityGroup struct {
 	Status SecurityGroupStatus `json:"status"`
 }
 
+// FirewallPolicy is the administrator's set of rules for the VMs of some namespaces. It decides before their SecurityGroups.
+//
+// +kubebuilder:resource:scope=Cluster,shortName=kfw,categories=kvnet
+// +kubebuilder:subresource:status
+// +kubebuilder:printcolumn:name=Ready,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
+// +kubebuilder:printcolumn:name=Reason,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
+// +kubebuilder:printcolumn:name=Priority,type=integer,JSONPath=`.spec.priority`
+// +kubebuilder:printcolumn:name=Action,type=string,JSONPath=`.spec.action`
+// +kubebuilder:printcolumn:name=Ports,type=integer,JSONPath=`.status.ports`
+// +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name=Log,type=string,JSONPath=`.spec.log`,priority=1
+// +kubebuilder:printcolumn:name=Message,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`,priority=1
+type FirewallPolicy struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	// The VMs, the connections, and what happens to them.
+	// +required
+	Spec FirewallPolicySpec `json:"spec"`
+	// Whether the policy is in effect, and what it does not cover.
+	// +kubebuilder:default={"observedGeneration":-1}
+	Status FirewallPolicyStatus `json:"status"`
+}
+
 // Port is an interface of a VM, named VM.INTERFACE, or the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
 //
 // +kubebuilder:resource:shortName=kport,categories=kvnet-status
@@ -138,6 +161,7 @@ type SecurityGroup struct {
 // +kubebuilder:printcolumn:name="Guest-Address",type=string,JSONPath=`.status.guestAddresses[0]`,priority=1
 // +kubebuilder:printcolumn:name=Address6,type=string,JSONPath=`.status.addresses[1]`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`,priority=1
+// +kubebuilder:printcolumn:name="Firewall-Policies",type=string,JSONPath=`.status.firewallPolicies`,priority=1
 type Port struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata"`

@@ -45,6 +45,9 @@ func Parse(kind Kind, raw []byte) (*Object, error) {
 	m, spec := &head.Metadata, newSpec(kind)
 	err := json.Unmarshal(head.Spec, spec)
 	decoded := err == nil
+	if !decoded && kind == KindFirewallPolicy {
+		err = cmp.Or(selectorFault(head.Spec), err)
+	}
 	if s, ok := spec.(*ServiceSpec); ok {
 		err = cmp.Or(err, s.readAnnotations(m.Annotations))
 	}
@@ -73,6 +76,8 @@ func newSpec(kind Kind) Spec {
 		return &FloatingIPSpec{}
 	case KindSecurityGroup:
 		return &SecurityGroupSpec{}
+	case KindFirewallPolicy:
+		return &FirewallPolicySpec{}
 	}
 	return &ServiceSpec{}
 }
@@ -198,6 +203,9 @@ func (s *FloatingIPSpec) validate() error {
 }
 
 func (s *SecurityGroupSpec) validate() error {
+	if s.Log != model.LogNone && s.Log != model.LogDenied && s.Log != model.LogAll {
+		return errors.New("log must be Denied or All")
+	}
 	if slices.ContainsFunc(s.IPFamilies, func(f string) bool { return f != model.IPv4.String() && f != model.IPv6.String() }) {
 		return errors.New("ipFamilies may list IPv4 and IPv6")
 	}

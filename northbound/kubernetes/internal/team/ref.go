@@ -16,12 +16,13 @@ const (
 	KindFloatingIP      Kind = "FloatingIP"
 	KindSecurityGroup   Kind = "SecurityGroup"
 	KindService         Kind = "Service"
+	KindFirewallPolicy  Kind = "FirewallPolicy"
 )
 
 // Origin is the kind in the origin of stored objects. It differs from all of ONOS's kinds.
 func (k Kind) Origin() string { return string(k) + "." + Group }
 
-// Ref names an object. A ProviderNetwork has no namespace.
+// Ref names an object. A ProviderNetwork and a FirewallPolicy have no namespace.
 type Ref struct {
 	Kind      Kind
 	Namespace string
@@ -30,13 +31,16 @@ type Ref struct {
 
 // ID returns the id of the object in the model.
 func (r Ref) ID() string {
-	if r.Kind == KindProviderNetwork {
+	switch r.Kind {
+	case KindProviderNetwork:
 		return defaults.ID(defaults.ProviderScope, r.Name)
+	case KindFirewallPolicy:
+		return r.Name
 	}
 	return defaults.ID(r.Namespace, r.Name)
 }
 
-// Path returns namespace/name, or the name of a ProviderNetwork.
+// Path returns namespace/name, or the name of a cluster-scoped object.
 func (r Ref) Path() string { return model.Origin{Namespace: r.Namespace, Name: r.Name}.Path() }
 
 // Key names a stored object.
@@ -55,6 +59,8 @@ func (r Ref) Keys() []Key {
 		return []Key{{model.KindFloatingIP, id}}
 	case KindSecurityGroup:
 		return []Key{{model.KindSecurityGroup, id}}
+	case KindFirewallPolicy:
+		return []Key{{model.KindFirewallPolicy, id}}
 	case KindService:
 		return []Key{{model.KindLoadBalancer, id}, {model.KindFloatingIP, defaults.ServiceAddressID(id)}}
 	default:
@@ -64,6 +70,9 @@ func (r Ref) Keys() []Key {
 
 // RefOf returns the object that may own a key, whether it exists or not.
 func RefOf(key Key) (r Ref, ok bool) {
+	if key.Kind == model.KindFirewallPolicy {
+		return Ref{Kind: KindFirewallPolicy, Name: key.ID}, true
+	}
 	namespace, name, role, ok := defaults.SplitID(key.ID)
 	r = Ref{Namespace: namespace, Name: name}
 	switch {

@@ -100,9 +100,10 @@ func TestSchemasAreCurrentDescribedAndBounded(t *testing.T) {
 			}
 		}
 	}
-	for _, kind := range []any{ProviderNetwork{}, Network{}, Router{}, FloatingIP{}, SecurityGroup{}, Port{}, AvailableNetwork{}} {
+	for _, kind := range []any{ProviderNetwork{}, Network{}, Router{}, FloatingIP{}, SecurityGroup{}, FirewallPolicy{}, Port{}, AvailableNetwork{}} {
 		typ := reflect.TypeOf(kind)
-		check(typ.Name(), readSchema(t, filepath.Join(crds, Group+"_"+strings.ToLower(typ.Name())+"s.yaml")), typ)
+		plural := strings.Replace(strings.ToLower(typ.Name())+"s", "policys", "policies", 1)
+		check(typ.Name(), readSchema(t, filepath.Join(crds, Group+"_"+plural+".yaml")), typ)
 	}
 }
 

@@ -26,10 +26,10 @@ type labelValue = string
 type Selector struct {
 	// Labels that must all be present. At most 16.
 	// +kubebuilder:validation:MaxProperties=16
-	MatchLabels map[string]labelValue `json:"matchLabels"`
+	MatchLabels map[string]labelValue `json:"matchLabels,omitempty"`
 	// Requirements that must all hold. At most 16.
 	// +kubebuilder:validation:MaxItems=16
-	MatchExpressions []Requirement `json:"matchExpressions"`
+	MatchExpressions []Requirement `json:"matchExpressions,omitempty"`
 
 	compiled labels.Selector
 }
@@ -49,7 +49,7 @@ type Requirement struct {
 	Operator metav1.LabelSelectorOperator `json:"operator"`
 	// The values for In and NotIn. At most 64.
 	// +kubebuilder:validation:MaxItems=64
-	Values []labelValue `json:"values"`
+	Values []labelValue `json:"values,omitempty"`
 }
 
 // Pool is a range of IPv4 addresses.
@@ -378,6 +378,11 @@ type SecurityGroupSpec struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:XValidation:rule="!has(self.cluster) || !self.cluster",message="cluster is for ingress rules: no VM can connect to the cluster"
 	Egress []Rule `json:"egress"`
+	// Which connections of the VMs are logged, whichever group or policy decides them. Their Ports show the denied ones. Defaults to none.
+	// +kubebuilder:validation:Enum=Denied;All
+	Log model.LogMode `json:"log"`
+	// The group still allows its connections, and the VMs' Ports show those that no other group allows.
+	Audit bool `json:"audit"`
 
 	// large says that the rules exceed a limit, which only a stored group may do.
 	large bool

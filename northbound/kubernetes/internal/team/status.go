@@ -224,6 +224,8 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 			s.ExternalAddress, s.Address, s.Router = &f.FloatingIP, orNil(f.FixedIP), orNil(router)
 		}
 		return s
+	case KindFirewallPolicy:
+		return FirewallPolicyStatus{CommonStatus: common}
 	case KindService:
 		s := ServiceStatus{CommonStatus: common}
 		if f := stored[*model.FloatingIP](db, defaults.ServiceAddressID(id)); f != nil {

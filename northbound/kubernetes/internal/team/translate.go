@@ -105,6 +105,8 @@ func (t Translator) Translate(o *Object) Result {
 		t.translateFloatingIP(&r, o, spec)
 	case *SecurityGroupSpec:
 		t.translateGroup(&r, o, spec)
+	case *FirewallPolicySpec:
+		t.translatePolicy(&r, o, spec)
 	case *ServiceSpec:
 		t.translateService(&r, o, spec)
 	}

@@ -3,6 +3,7 @@ package team
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"go4.org/netipx"
 
@@ -91,6 +92,13 @@ type PortStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=4096
 	SecurityGroups []string `json:"securityGroups,omitempty"`
+	// The administrator's policies that apply, by name. One from REST or a file is rest:NAME.
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=4096
+	FirewallPolicies []string `json:"firewallPolicies,omitempty"`
+	// The last ten distinct denied or audited connections, newest first, if a group or policy has log or audit. They change at most once a minute.
+	// +kubebuilder:validation:MaxItems=10
+	Connections []Connection `json:"connections,omitempty"`
 }
 
 // maxShown is the length of a list in a Port. Only what was stored above a limit is longer.
@@ -113,17 +121,37 @@ func VMPort(db state.View, p *model.Port) PortStatus {
 	}
 	s.Addresses = withValid(s.Addresses, db.Network(p.NetworkID).Addressing6().OfPort(p))
 	for _, id := range p.SecurityGroups[:min(len(p.SecurityGroups), maxShown)] {
-		switch owner, name, _, _ := defaults.SplitID(id); {
-		case id == defaults.IngressGroupID(p.NetworkID):
-			id = "default:" + defaults.Ingress
-		case id == defaults.EgressGroupID(p.NetworkID):
-			id = "default:" + defaults.Egress
-		case owner == namespace && name != "":
-			id = name
-		}
-		s.SecurityGroups = append(s.SecurityGroups, id)
+		s.SecurityGroups = append(s.SecurityGroups, groupName(p, id))
 	}
+	for _, name := range db.FirewallPolicyNames(p) {
+		if !slices.Contains(p.FirewallPolicies, name) {
+			name = restPolicyPrefix + model.Shown(name)
+		}
+		s.FirewallPolicies = append(s.FirewallPolicies, name)
+	}
+	s.FirewallPolicies = s.FirewallPolicies[:min(len(s.FirewallPolicies), maxShown)]
 	return s
+}
+
+// groupName returns the name by which the team of a port knows a group.
+func groupName(p *model.Port, id string) string {
+	switch owner, name, _, _ := defaults.SplitID(id); {
+	case id == defaults.IngressGroupID(p.NetworkID):
+		return "default:" + defaults.Ingress
+	case id == defaults.EgressGroupID(p.NetworkID):
+		return "default:" + defaults.Egress
+	case owner == p.Origin.Namespace && name != "":
+		return name
+	}
+	return id
+}
+
+// restPolicyPrefix marks the policies that kubectl does not list.
+const restPolicyPrefix = "rest:"
+
+// OwnPolicies returns the policies that are objects of Kubernetes.
+func (s PortStatus) OwnPolicies() []string {
+	return slices.DeleteFunc(slices.Clone(s.FirewallPolicies), func(name string) bool { return strings.HasPrefix(name, restPolicyPrefix) })
 }
 
 // ServicePortStatus returns the Port of a Service. ok is false while it has no VIP.

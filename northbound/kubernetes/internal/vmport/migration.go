@@ -5,22 +5,9 @@ import "kvnet/northbound/kubernetes/internal/source"
 // A decentralized live migration moves a VM to another VirtualMachine, usually in another namespace. Both
 // have the same MACs, and the source is only halted afterwards. Its ports go to the receiver.
 
-// receiverOf returns the instance that a VM, which may be nil, migrates or has migrated to, or nil. Only the
-// source's own status counts: a receiver must not be able to claim a port.
-func receiverOf(in source.Input, sender *source.Object) *source.Object {
-	if sender == nil || sender.VM == nil || sender.VM.Handover.Target == "" {
-		return nil
-	}
-	receiver := in.ByUID(source.Instances, sender.VM.Handover.Target)
-	if receiver == nil || receiver.VM == nil || receiver.Path() == sender.Path() {
-		return nil
-	}
-	return receiver
-}
-
 // migrates reports whether one VM is the source of a migration to another. Either may be nil.
 func migrates(in source.Input, sender, target *source.Object) bool {
-	receiver := receiverOf(in, sender)
+	receiver := in.ReceiverOf(sender)
 	return receiver != nil && target != nil && receiver.Path() == target.Path()
 }
 
@@ -50,7 +37,7 @@ func (r *request) hasMigrated(sender *source.Object) bool {
 
 // receiverIDs returns the interface ids under which the receiver's pod waits for a migrating VM.
 func (r *request) receiverIDs() []string {
-	receiver := receiverOf(r.in, r.vm)
+	receiver := r.in.ReceiverOf(r.vm)
 	if receiver == nil {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
@@ -74,6 +75,7 @@ const (
 	toUpdate
 	toFallBack
 	toSelect
+	toFollowPolicies
 )
 
 // Lost is a former value that a VM does not get back.
@@ -87,7 +89,9 @@ type Lost struct {
 func Decide(in source.Input, claims Claims, task Task) Plan {
 	vms, ports := scope(in, task.Key)
 	p := planner{in: in, claims: claims, task: task, Plan: Plan{Exists: len(vms)+len(ports) > 0}}
-	if !in.Listed(source.Machines, source.Instances, source.NetworkDefinitions) {
+	// A write of its own, which no request of the VM can make fail.
+	p.revise(toFollowPolicies, ports, firewall.Revised)
+	if len(p.Writes) > 0 || !in.Listed(source.Machines, source.Instances, source.NetworkDefinitions) {
 		return p.Plan
 	}
 	p.revise(toRevoke, ports, withoutRevoked)

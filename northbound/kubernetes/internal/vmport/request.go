@@ -13,6 +13,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
@@ -118,6 +119,11 @@ func (r *request) decide() (*model.Port, error) {
 	if err != nil {
 		return r.old, err
 	}
+	if r.old == nil && !r.restoring { // a restore has stored the policies first
+		if err := firewall.AdmitPort(r.in, next); err != nil {
+			return nil, err
+		}
+	}
 	r.requestFormerAddress(next)
 	if r.restoring && (next.IP != r.former.Address || next.AwaitsIP()) {
 		return r.old, nil // another port may be about to take back what this one would get
@@ -181,6 +187,7 @@ func (r *request) wantedPort() (*model.Port, error) {
 	next.ForeignInterfaces = r.in.InterfacesOutside(r.vm.VM, (*source.Object).ForKvnet)
 	next.Origin = r.vm.Origin()
 	next.Origin.Part = r.Name
+	next.FirewallPolicies = firewall.PoliciesOf(r.in, next, r.old)
 	if r.old == nil { // a stored port keeps its own, because its connections are marked with it
 		next.Incarnation = crc32.ChecksumIEEE([]byte(r.vm.UID))
 	}

@@ -1,0 +1,418 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: firewallpolicies.kvnet.io
+spec:
+  group: kvnet.io
+  names:
+    categories:
+    - kvnet
+    kind: FirewallPolicy
+    listKind: FirewallPolicyList
+    plural: firewallpolicies
+    shortNames:
+    - kfw
+    singular: firewallpolicy
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .spec.priority
+      name: Priority
+      type: integer
+    - jsonPath: .spec.action
+      name: Action
+      type: string
+    - jsonPath: .status.ports
+      name: Ports
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .spec.log
+      name: Log
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: FirewallPolicy is the administrator's set of rules for the VMs
+          of some namespaces. It decides before their SecurityGroups.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The VMs, the connections, and what happens to them.
+            properties:
+              action:
+                description: What happens to the connections that a rule matches,
+                  whatever the SecurityGroups say.
+                enum:
+                - Allow
+                - Deny
+                type: string
+              egress:
+                description: Connections that the VMs open, in at most 64 rules. The
+                  rule {} matches all.
+                items:
+                  description: PolicyRule matches connections with some peers.
+                  properties:
+                    cidr:
+                      description: The peers' prefix. Defaults to all addresses of
+                        both families.
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a prefix without host bits, such as 10.10.0.0/24
+                          or 2001:db8::/64
+                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    endPort:
+                      description: The end of a range that starts at port.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    except:
+                      description: The peers that the rule leaves to later policies
+                        and to the groups. At most 64 prefixes.
+                      items:
+                        maxLength: 49
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be a prefix without host bits, such as 10.10.0.0/24
+                            or 2001:db8::/64
+                          rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                      maxItems: 64
+                      type: array
+                    port:
+                      description: The destination port. Defaults to all.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    protocol:
+                      description: The protocol. ICMP includes ICMPv6, and VRRP includes
+                        CARP. Defaults to all.
+                      enum:
+                      - TCP
+                      - UDP
+                      - SCTP
+                      - ICMP
+                      - VRRP
+                      type: string
+                  type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .port
+                    message: needs the protocol TCP, UDP or SCTP
+                    rule: '!has(self.port) || has(self.protocol) && self.protocol
+                      in [''TCP'', ''UDP'', ''SCTP'']'
+                  - fieldPath: .endPort
+                    message: needs a port that is not greater
+                    rule: '!has(self.endPort) || has(self.port) && self.port <= self.endPort'
+                  - fieldPath: .except
+                    message: must be smaller prefixes within cidr
+                    rule: '!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr)
+                      || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))'
+                maxItems: 64
+                type: array
+                x-kubernetes-validations:
+                - message: is empty and would match nothing; [{}] matches all traffic
+                  rule: size(self) > 0
+              ingress:
+                description: Connections to the VMs, in at most 64 rules. The rule
+                  {} matches all.
+                items:
+                  description: PolicyRule matches connections with some peers.
+                  properties:
+                    cidr:
+                      description: The peers' prefix. Defaults to all addresses of
+                        both families.
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a prefix without host bits, such as 10.10.0.0/24
+                          or 2001:db8::/64
+                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    endPort:
+                      description: The end of a range that starts at port.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    except:
+                      description: The peers that the rule leaves to later policies
+                        and to the groups. At most 64 prefixes.
+                      items:
+                        maxLength: 49
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be a prefix without host bits, such as 10.10.0.0/24
+                            or 2001:db8::/64
+                          rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                      maxItems: 64
+                      type: array
+                    port:
+                      description: The destination port. Defaults to all.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    protocol:
+                      description: The protocol. ICMP includes ICMPv6, and VRRP includes
+                        CARP. Defaults to all.
+                      enum:
+                      - TCP
+                      - UDP
+                      - SCTP
+                      - ICMP
+                      - VRRP
+                      type: string
+                  type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .port
+                    message: needs the protocol TCP, UDP or SCTP
+                    rule: '!has(self.port) || has(self.protocol) && self.protocol
+                      in [''TCP'', ''UDP'', ''SCTP'']'
+                  - fieldPath: .endPort
+                    message: needs a port that is not greater
+                    rule: '!has(self.endPort) || has(self.port) && self.port <= self.endPort'
+                  - fieldPath: .except
+                    message: must be smaller prefixes within cidr
+                    rule: '!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr)
+                      || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))'
+                maxItems: 64
+                type: array
+                x-kubernetes-validations:
+                - message: is empty and would match nothing; [{}] matches all traffic
+                  rule: size(self) > 0
+              log:
+                description: Which connections of the selected VMs are logged, whichever
+                  policy or group decides them. Defaults to none.
+                enum:
+                - Denied
+                - All
+                type: string
+              namespaceSelector:
+                description: The namespaces of the VMs. {} selects all.
+                properties:
+                  matchExpressions:
+                    description: Requirements that must all hold. At most 16.
+                    items:
+                      description: Requirement tests one label.
+                      properties:
+                        key:
+                          description: The label.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        operator:
+                          description: How the label is tested.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: The values for In and NotIn. At most 64.
+                          items:
+                            description: The value of a label.
+                            maxLength: 63
+                            type: string
+                          maxItems: 64
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: In and NotIn need values, and the other operators
+                          have none
+                        rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                          && size(self.values) > 0)
+                    maxItems: 16
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      description: The value of a label.
+                      maxLength: 63
+                      type: string
+                    description: Labels that must all be present. At most 16.
+                    maxProperties: 16
+                    type: object
+                type: object
+                x-kubernetes-map-type: atomic
+              priority:
+                description: From 0 to 999. Of the policies that match a connection
+                  the lowest decides, and Deny wins a tie.
+                format: int32
+                maximum: 999
+                minimum: 0
+                type: integer
+              vmSelector:
+                description: Narrows the policy to the VMs with some labels, which
+                  their teams can change. Defaults to all VMs.
+                properties:
+                  matchExpressions:
+                    description: Requirements that must all hold. At most 16.
+                    items:
+                      description: Requirement tests one label.
+                      properties:
+                        key:
+                          description: The label.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        operator:
+                          description: How the label is tested.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: The values for In and NotIn. At most 64.
+                          items:
+                            description: The value of a label.
+                            maxLength: 63
+                            type: string
+                          maxItems: 64
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: In and NotIn need values, and the other operators
+                          have none
+                        rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                          && size(self.values) > 0)
+                    maxItems: 16
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      description: The value of a label.
+                      maxLength: 63
+                      type: string
+                    description: Labels that must all be present. At most 16.
+                    maxProperties: 16
+                    type: object
+                type: object
+                x-kubernetes-map-type: atomic
+            required:
+            - action
+            - namespaceSelector
+            - priority
+            type: object
+            x-kubernetes-validations:
+            - message: set ingress or egress; the rule {} matches all traffic of its
+                direction
+              rule: has(self.ingress) || has(self.egress)
+          status:
+            default:
+              observedGeneration: -1
+            description: Whether the policy is in effect, and what it does not cover.
+            properties:
+              conditions:
+                description: The condition Ready says whether the object works, and
+                  if not, why.
+                items:
+                  description: Condition is one aspect of an object's state.
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      format: date-time
+                      type: string
+                    message:
+                      description: The cause in a sentence.
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      description: The generation that the condition is about.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: The cause in one word.
+                      maxLength: 1024
+                      type: string
+                    status:
+                      description: Whether the condition holds.
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: The name of the condition.
+                      maxLength: 316
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              lastValid:
+                description: 'While the spec is invalid: the JSON of the version that
+                  stays in effect. kvnet reads it if its store is lost.'
+                maxLength: 1048576
+                type: string
+              observedGeneration:
+                description: The generation that the status describes. It is -1 until
+                  kvnet has seen the object.
+                format: int64
+                type: integer
+              ports:
+                description: The number of VM interfaces to which the policy applies.
+                format: int32
+                type: integer
+              uncoveredVMs:
+                description: The first 16 selected VMs that also have interfaces outside
+                  kvnet, where no policy applies.
+                items:
+                  maxLength: 317
+                  type: string
+                maxItems: 16
+                type: array
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

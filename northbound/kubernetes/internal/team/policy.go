@@ -1,0 +1,157 @@
+package team
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+
+	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
+)
+
+// This file translates a FirewallPolicy. Package firewall decides which ports name it.
+
+// IsEmpty reports whether the selector tests no label.
+func (s Selector) IsEmpty() bool { return len(s.MatchLabels)+len(s.MatchExpressions) == 0 }
+
+// Selections is the content of model.FirewallPolicy.Selectors. A VM must match all of them, and an empty list selects none.
+type Selections []Selection
+
+// SelectionsOf reads those of a stored policy.
+func SelectionsOf(p *model.FirewallPolicy) (s Selections, err error) {
+	err = json.Unmarshal([]byte(cmp.Or(p.Selectors, "null")), &s)
+	return s, err
+}
+
+// Encode returns the stored form.
+func (s Selections) Encode() string {
+	text, _ := json.Marshal(s) // it has only strings
+	return string(text)
+}
+
+// rules iterates over the rules and their paths.
+func (s *FirewallPolicySpec) rules() iter.Seq2[rulePath, PolicyRule] {
+	return func(yield func(rulePath, PolicyRule) bool) {
+		for i, r := range s.Ingress {
+			if !yield(rulePath{defaults.Ingress, i}, r) {
+				return
+			}
+		}
+		for i, r := range s.Egress {
+			if !yield(rulePath{defaults.Egress, i}, r) {
+				return
+			}
+		}
+	}
+}
+
+type rulePath struct {
+	direction string
+	index     int
+}
+
+func (p rulePath) String() string { return fmt.Sprintf("%s[%d]", p.direction, p.index) }
+
+func (r PolicyRule) translate(direction string) model.FirewallRule {
+	rule := model.FirewallRule{Direction: direction, Protocol: model.CanonicalProtocol(r.Protocol), RemoteIPPrefix: r.CIDR, Except: r.Except}
+	if r.Port != 0 {
+		rule.PortRangeMin = &r.Port
+		rule.PortRangeMax = new(cmp.Or(r.EndPort, r.Port))
+	}
+	return rule
+}
+
+func (s *FirewallPolicySpec) translate(name string) *model.FirewallPolicy {
+	p := &model.FirewallPolicy{
+		Name: name, Priority: *s.Priority, Action: s.Action, Log: s.Log, NamedByPorts: true, Selectors: Selections{s.Selection}.Encode(),
+	}
+	for path, r := range s.rules() {
+		p.Rules = append(p.Rules, r.translate(path.direction))
+	}
+	return p
+}
+
+func (s *FirewallPolicySpec) validate() error {
+	switch {
+	case s.Priority == nil:
+		return errors.New("priority is required")
+	case s.NamespaceSelector.compiled == nil:
+		return errors.New("namespaceSelector is required; {} selects all namespaces")
+	case len(s.Ingress)+len(s.Egress) == 0:
+		return errors.New("set ingress or egress; the rule {} matches all traffic of its direction")
+	}
+	var faults model.Faults
+	for path, r := range s.rules() {
+		if err := (Rule{Protocol: r.Protocol, Port: r.Port, EndPort: r.EndPort, CIDR: r.CIDR}).validate(); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		rule := r.translate(path.direction)
+		rule.Validate(&faults, path.String())
+	}
+	p := s.translate("-")
+	return cmp.Or(faults.Err(), faultsOf(p), inSpecTerms(model.CheckLimits(nil, p)))
+}
+
+// selectorFault names the selector of a spec that cannot be read, which encoding/json does not.
+func selectorFault(spec []byte) error {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(spec, &fields) // the caller has that error
+	for _, name := range []string{"namespaceSelector", "vmSelector"} {
+		if err := new(Selector).UnmarshalJSON(fields[name]); err != nil && fields[name] != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (t Translator) translatePolicy(r *Result, o *Object, spec *FirewallPolicySpec) {
+	if err := t.admitPolicy(o); err != nil {
+		code := model.CodeInvalid
+		if errors.Is(err, model.ErrFirewallOff) {
+			code = model.CodeNotAllowed
+		}
+		r.fail(code, "%v", err)
+		r.Keep = true
+		return
+	}
+	for path := range spec.rules() {
+		r.Paths[fmt.Sprintf("rules[%d]", len(r.Paths))] = path.String()
+	}
+	r.store(spec.translate(o.Name))
+}
+
+// admitPolicy says why the store has no place for a valid policy. Older ones go first, so that a rebuild stores the same.
+func (t Translator) admitPolicy(o *Object) error {
+	added := 0
+	if t.DB.FirewallPolicy(o.Name) == nil {
+		for _, other := range t.Cluster.List(KindFirewallPolicy, "") {
+			if other.Err == nil && compareAge(other, o) <= 0 && t.DB.FirewallPolicy(other.Name) == nil {
+				added++
+			}
+		}
+	}
+	return t.DB.AdmitFirewallPolicies(added)
+}
+
+// FirewallPolicy returns what is stored for the FirewallPolicy with a name, or nil.
+func (t Translator) FirewallPolicy(name string) *model.FirewallPolicy {
+	return stored[*model.FirewallPolicy](t.DB, name)
+}
+
+// PendingDeny returns the spec of an object if it is a Deny whose selectors are about to be stored.
+func (t Translator) PendingDeny(o *Object) *FirewallPolicySpec {
+	spec := specOf[*FirewallPolicySpec](o)
+	if spec == nil || spec.Action != model.FirewallDeny {
+		return nil
+	}
+	old := t.DB.FirewallPolicy(o.Name)
+	switch {
+	case old != nil && (!o.Owns(old) || old.Selectors == Selections{spec.Selection}.Encode()), t.admitPolicy(o) != nil:
+		return nil
+	case t.ServersBefore != nil && model.CheckNewFields(nil, spec.translate(o.Name), t.ServersBefore) != nil:
+		return nil
+	}
+	return spec
+}
