@@ -44,6 +44,25 @@ var hasPortAnywhere = state.NewFact(func(db state.View, network string) bool {
 	return false
 })
 
+// PortsOn returns the ports of the view's family that may have Attachments on a worker, by MAC.
+func PortsOn(db state.View, hostname string) (ports []*model.Port) {
+	lists := portsSharingMeters(db, hostname)
+	if takesUnbound(db, hostname) {
+		lists = append(lists, portsSharingMeters(db, "")...)
+	}
+	var keys []string
+	for _, list := range lists {
+		keys = slices.AppendSeq(keys, list)
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		if p := db.PortByKey(key); p != nil {
+			ports = append(ports, p)
+		}
+	}
+	return ports
+}
+
 // LocalPorts are the ports of one network on one bridge.
 type LocalPorts struct {
 	// Tenant is Switch.Tenant of the bridge.

@@ -22,6 +22,8 @@ const (
 	RegExempt       = 7 // 1: the source port may use its address although a node has it too
 	RegTracked      = 7 // in tunnel networks: MarkDirect once a member's packet has left the forward stage to be tracked
 	RegMigrated     = 7 // after that: the result of flow.TableRunning; on br-tun too
+	RegLog          = 7 // in a copy for the connection log: the number of the deciding list
+	RegLogVerdict   = 3 // likewise: its verdict
 )
 
 // Registers on a worker's br-tun.
@@ -56,7 +58,7 @@ const (
 // RegScratch holds a value between two actions of a neighbour advertisement, after which the packet leaves the bridge.
 //
 // The address register, flow.FieldAddress, holds an IPv6 next hop or an address for the controller. An IPv4 address
-// for the controller is in flow.FieldReg11, and its port in flow.FieldReg10.
+// for the controller is in flow.FieldReg11, and its port in flow.FieldReg10. In flow.TableFirewallRules it stands for the port's policies.
 const RegScratch = 7
 
 // Values of RegOrigin and RegDirection.
@@ -69,6 +71,9 @@ const (
 	DirectionStateless = 3
 	// DirectionForged tells flow.TableDrops that port security has dropped the packet.
 	DirectionForged = 4
+	// DirectionDeniedEgress and DirectionDeniedIngress tell it that a firewall policy has.
+	DirectionDeniedEgress  = 8
+	DirectionDeniedIngress = 10
 )
 
 // NotMigrated is in RegMigrated after a lookup that has found nothing. No earlier use of the register sets this bit.

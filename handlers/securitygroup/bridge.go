@@ -14,7 +14,17 @@ const (
 	priorityOther     = flow.PriorityGeneral // a port with groups has no other protocols
 	priorityTrack     = flow.PrioritySpecific
 	priorityStateless = flow.PrioritySpecific + 1
-	priorityBypass    = flow.PriorityException
+	// The next three are for ports with firewall policies.
+	priorityFailClosed        = flow.PrioritySpecific + 50
+	priorityFirewall          = priorityFailClosed + 1
+	priorityFirewallStateless = priorityFailClosed + 2
+	priorityBypass            = flow.PriorityException
+)
+
+// Priorities in flow.TableGroupRules above all lists.
+const (
+	priorityUnlogged = 62000 + iota
+	priorityBypassGroups
 )
 
 // node computes what each bridge of a worker needs besides the rules for its ports.
@@ -58,6 +68,12 @@ func bypassEgress(m flow.Match) flow.Rule {
 
 func bypassIngress(m flow.Match) flow.Rule {
 	return flow.Rule{Table: flow.TableIngress, Priority: priorityBypass, Match: m, Goto: flow.TableOutput}
+}
+
+// bypassGroups is bypassIngress for what must pass the firewall policies first.
+func bypassGroups(m flow.Match) flow.Rule {
+	m.Registers = m.Registers.And(handlers.RegDirection, handlers.DirectionIngress, handlers.DirectionIngress)
+	return flow.Rule{Table: flow.TableGroupRules, Priority: priorityBypassGroups, Match: m, Goto: flow.TableOutput}
 }
 
 // resumed take over the packets that are in conntrack while an upgrade replaces the rules of 5e669ac. They

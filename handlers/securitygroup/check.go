@@ -27,10 +27,14 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	var set flow.Set
 	if p := db.HolderOfAddress(source.Network, ip); p != nil {
 		var rules []flow.Rule
+		priority := flow.PriorityException
+		if logsOf(db, p) != 0 { // or else checks would seem to need an audit group
+			priority = priorityUnlogged
+		}
 		for _, side := range sides(p.MAC, false) {
 			m := service
 			m.Registers, m.Metadata, m.CTState = side.Registers, side.Metadata, side.CTState
-			rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PriorityException, Match: m, Goto: flow.TableGroupAllowed})
+			rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: priority, Match: m, Goto: flow.TableGroupAllowed})
 		}
 		for _, b := range handlers.BridgesOf(db, p) {
 			set.Rules = append(set.Rules, handlers.On(b, rules...)...)

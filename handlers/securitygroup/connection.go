@@ -43,6 +43,8 @@ var (
 	plainReply = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
 	request    = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
 
+	errorAboutReply = flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTNew | flow.CTRpl | flow.CTInv}
+
 	forward = flow.Resubmit{Table: flow.TableForward}
 	commit  = flow.Resubmit{Table: flow.TableGroupRecord}
 )
@@ -108,7 +110,7 @@ func relatedUDP(mac model.MAC, outbound bool) []flow.Match {
 	matches := sides(mac, !outbound)
 	for i := range matches {
 		m := &matches[i]
-		m.IPProto, m.CTState = flow.ProtoUDP, flow.Masked32{Value: m.CTState.Value | flow.CTRel, Mask: m.CTState.Mask | flow.CTRel}
+		m.IPProto, m.CTState = flow.ProtoUDP, ifRelated(m.CTState)
 	}
 	return matches
 }
@@ -121,12 +123,9 @@ func errorsAboutReplies(f model.Family, p *model.Port, ip netip.Addr) (rules []f
 	if ip.IsValid() && !slices.Contains(addresses, flow.Host(ip)) {
 		addresses = append(addresses, flow.Host(ip))
 	}
-	state := flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTNew | flow.CTRpl | flow.CTInv}
 	for _, a := range addresses {
-		m := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, IPDst: handlers.MatchPrefix(a), Registers: ingress, CTState: state}
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGroupRules, Priority: flow.PriorityGeneral, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: flow.TableGroupAllowed,
-		})
+		m := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, IPDst: handlers.MatchPrefix(a), Registers: ingress, CTState: errorAboutReply}
+		rules = append(rules, withoutGroups(p.MAC, m))
 	}
 	return rules
 }
@@ -140,7 +139,7 @@ func markOf(p *model.Port) uint32 {
 
 // ownConnections mark the connections that a port opens from its address. A reply with another port's mark
 // is evaluated again as the first packet of a connection.
-func ownConnections(p *model.Port, ip netip.Addr) []flow.Rule {
+func ownConnections(p *model.Port, ip netip.Addr, firstTable uint8) []flow.Rule {
 	port, mark := handlers.SubjectOf(p.MAC), flow.Masked32{Value: markOf(p), Mask: allBits}
 	return []flow.Rule{
 		allowed(priorityOwnMark, port.Match(flow.Match{Registers: egress, CTMark: mark}), 0, forward),
@@ -148,7 +147,7 @@ func ownConnections(p *model.Port, ip netip.Addr) []flow.Rule {
 			handlers.Load(handlers.RegMark, mark.Value)),
 		allowed(priorityOwnMark, port.Match(flow.Match{Registers: ingress, CTState: reply, CTMark: mark}), flow.TableOutput),
 		allowed(priorityOtherMark, port.Match(flow.Match{Registers: ingress, CTState: plainReply, IPDst: flow.Host(ip)}), 0,
-			handlers.Load(handlers.RegDirection, handlers.DirectionStateless), flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGroupRules}),
+			handlers.Load(handlers.RegDirection, handlers.DirectionStateless), flow.CT{Zone: flow.ZoneEmpty, Table: firstTable}),
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package securitygroup computes the rules of security groups on the bridges of workers.
+// Package securitygroup computes the rules of security groups, firewall policies and the connection log on the bridges of workers.
 //
 // Each IP packet from or to a VM passes the connection tracker, in the zone of the VM's
 // network. After that Open vSwitch knows, also of answers and of ICMP errors, the addresses
@@ -13,4 +13,8 @@
 // Table 71 has conjunctive matches. A group has one conjunction for each direction and other
 // end (model.AccessList), whose dimensions are the ports that have the group, protocols with
 // ports, and the addresses at the other end. It serves both families, because each protocol matches only its own.
+//
+// A port with firewall policies passes two more tables after conntrack, with conjunctions of the same kind:
+//
+//	ct ─▸ 68 the port's profile ─▸ 69 Deny: drop; Allow: 72; neither: 71
 package securitygroup

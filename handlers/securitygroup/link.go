@@ -23,8 +23,7 @@ func link(db state.View, n *model.Network, give handlers.Give) {
 		segment = handlers.TunnelSegment(t.Segment).Exactly()
 	}
 	rules := []flow.Rule{trackFloods(flow.Match{EthType: flow.EthTypeIPv6, Registers: segment})}
-	for _, m := range linkMessages(db, n) {
-		m.Registers = m.Registers.And(handlers.RegZone, uint32(zone), allBits)
+	for _, m := range linkMessagesOf(db, n.ID) {
 		rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: flow.PriorityGeneral, Match: m, Goto: flow.TableGroupAllowed})
 	}
 	var set flow.Set
@@ -32,6 +31,23 @@ func link(db state.View, n *model.Network, give handlers.Give) {
 		set.Rules = handlers.AppendOn(set.Rules, s.DPID, rules...)
 	}
 	give(handlers.OwnerOf(name, "network", n.ID), set, nil)
+}
+
+// linkMessagesOf returns the linkMessages in a network's zone. There are none in IPv4.
+func linkMessagesOf(db state.View, network string) []flow.Match {
+	if db.Family() == model.IPv4 {
+		return nil
+	}
+	n := db.Network(network)
+	zone := handlers.ZoneOf(db, network)
+	if n == nil || zone == 0 {
+		return nil
+	}
+	all := linkMessages(db, n)
+	for i := range all {
+		all[i].Registers = all[i].Registers.And(handlers.RegZone, uint32(zone), allBits)
+	}
+	return all
 }
 
 var linkMulticast = netip.MustParsePrefix("ff02::/16")

@@ -23,14 +23,21 @@ type list struct {
 
 // priorityOf returns the priority of a group's rules. All lists with one priority and match share a rule, which holds only
 // about 4,000 conjunctions. So each namespace has a priority of its own, and can fill only its own rules. All these rules
-// allow, so their order does not matter.
+// allow, so their order matters only to the log: an audit group decides last.
 func priorityOf(g *model.SecurityGroup) uint16 {
 	const first, count = 1000, 60000
-	if g.Origin.Namespace == "" {
-		return flow.PrioritySpecific
+	priority := flow.PrioritySpecific
+	if g.Origin.Namespace != "" {
+		priority = uint16(first + crc32.ChecksumIEEE([]byte(g.Origin.Namespace))%count)
 	}
-	return uint16(first + crc32.ChecksumIEEE([]byte(g.Origin.Namespace))%count)
+	if g.Audit {
+		priority -= prioritiesOfList
+	}
+	return priority
 }
+
+// prioritiesOfList leaves room above a list for the rule that logs.
+const prioritiesOfList = 2
 
 // Dimensions of a list's conjunction.
 const (
@@ -51,13 +58,18 @@ func (l list) clause(dimension uint8) flow.Action {
 	return flow.Conjunction{ID: l.ID, Dimension: dimension, Of: l.dimensions()}
 }
 
+// accept is the rule for the packets that the list matches.
+func (l list) accept() flow.Rule {
+	return flow.Rule{Table: flow.TableGroupRules, Priority: l.priority, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed}
+}
+
 // known is the state of all packets of which the connection is known.
 var known = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
 
 // remote matches connections with that address at the other end.
-func (l list) remote(a netip.Prefix) flow.Match {
+func remote(outbound bool, a netip.Prefix) flow.Match {
 	m := flow.Match{EthType: flow.EthTypeIPv4, CTState: known}
-	if l.Egress {
+	if outbound {
 		m.IPDst = a
 	} else {
 		m.IPSrc = a
@@ -208,7 +220,7 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 	if !on || len(lists) == 0 && db.Family() == model.IPv6 {
 		return
 	}
-	var parts clauses
+	parts := clauses{table: flow.TableGroupRules}
 	var accept []flow.Rule
 	rulesOf := map[model.AccessList][]*model.SecurityGroupRule{}
 	for i := range g.Rules {
@@ -221,11 +233,9 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 			parts.add(l, services, service(r, p.mode)...)
 		}
 		if l.Prefix.IsValid() {
-			parts.add(l, endRemote, l.remote(l.Prefix))
+			parts.add(l, endRemote, remote(l.Egress, l.Prefix))
 		}
-		accept = append(accept, flow.Rule{
-			Table: flow.TableGroupRules, Priority: l.priority, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed,
-		})
+		accept = append(accept, l.accept())
 	}
 	var rules [][]flow.Rule
 	uses := usesOf.Of(db, g.ID)
@@ -254,6 +264,7 @@ func withClauses(priority uint16, actions []flow.Action, matches ...flow.Match) 
 
 // clauses are parts of conjunctions. Those with the same priority and match are one rule.
 type clauses struct {
+	table uint8
 	rules []flow.Rule
 	index map[clauseKey]int // of the rules after the first few
 }
@@ -278,7 +289,7 @@ func (c *clauses) find(key clauseKey) int {
 		}
 		c.index[key] = i
 	}
-	c.rules = append(c.rules, flow.Rule{Table: flow.TableGroupRules, Priority: key.priority, Match: key.match})
+	c.rules = append(c.rules, flow.Rule{Table: c.table, Priority: key.priority, Match: key.match})
 	return i
 }
 
@@ -289,9 +300,12 @@ type clauseKey struct {
 
 // add must get all matches of one list and dimension before those of the next.
 func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
-	part := l.clause(dimension)
+	c.addPart(l.priority, l.clause(dimension), matches...)
+}
+
+func (c *clauses) addPart(priority uint16, part flow.Action, matches ...flow.Match) {
 	for _, m := range matches {
-		i := c.find(clauseKey{l.priority, m})
+		i := c.find(clauseKey{priority, m})
 		if r := &c.rules[i]; len(r.Actions) == 0 || r.Actions[len(r.Actions)-1] != part {
 			r.Actions = append(r.Actions, part)
 		}

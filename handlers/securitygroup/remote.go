@@ -36,9 +36,9 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 				continue
 			}
 			if byUser[u] == nil {
-				users, byUser[u] = append(users, u), &clauses{}
+				users, byUser[u] = append(users, u), &clauses{table: flow.TableGroupRules}
 			}
-			m := l.remote(a)
+			m := remote(l.Egress, a)
 			m.Registers = flow.Register(handlers.RegZone, uint32(handlers.ZoneOf(db, u.network)))
 			byUser[u].add(l, endRemote, m)
 		}

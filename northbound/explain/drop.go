@@ -15,7 +15,7 @@ import (
 // whyNotSwitched says why a bridge with VMs drops a packet.
 func (f *fabric) whyNotSwitched(l leg) string {
 	last, p := l.path.Last(), l.path.Packet
-	if why := f.whyNotFromCluster(l); why != "" {
+	if why := cmp.Or(f.whyDenied(l), f.whyNotFromCluster(l)); why != "" {
 		return why
 	}
 	switch stage := f.stageOf(l.path.Steps); stage {

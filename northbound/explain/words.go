@@ -87,6 +87,9 @@ func (f *fabric) ownerOf(s trace.Step) flow.Owner {
 // the traced packet goes on in the bridge, so that what the rule sends is a copy.
 func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string, minor bool) {
 	r := s.Rule
+	if text := f.decides(s); text != "" {
+		return text, false
+	}
 	if parts, ok := handlers.OwnerParts("securitygroup/group", r.Owner); ok {
 		return "security group " + parts[0] + " allows it", false
 	}
@@ -112,7 +115,7 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 			}
 			sending = appendNew(sending, "%s", text)
 		case flow.Resubmit:
-			if a != handlers.LimitIngress && a != handlers.LimitEgress {
+			if a != handlers.LimitIngress && a != handlers.LimitEgress && a.Table != flow.TableLog {
 				next = a.Table
 			}
 		}

@@ -93,6 +93,9 @@ func (t *Tracer) tableFrom(c *cursor, in Port, table uint8) {
 	}
 }
 
+// toLog makes a copy for the connection log, which is no path of the packet.
+var toLog flow.Action = flow.Resubmit{Table: flow.TableLog}
+
 // apply does actions. Meters let the packet pass, and nothing is learned. It returns false if an
 // expired TTL has stopped it.
 func (t *Tracer) apply(c *cursor, actions []flow.Action) bool {
@@ -115,7 +118,9 @@ func (t *Tracer) apply(c *cursor, actions []flow.Action) bool {
 			}
 			c.Set(a.Into, result)
 		case flow.Clone:
-			t.fork(c, func(c *cursor) { t.apply(c, a.Actions()) })
+			if !slices.Contains(a.Actions(), toLog) {
+				t.fork(c, func(c *cursor) { t.apply(c, a.Actions()) })
+			}
 		case flow.CT:
 			if c.ct = t.track(c, a); a.Table != 0 {
 				t.fork(c, func(c *cursor) { t.table(c, a.Table) })

@@ -16,6 +16,8 @@ import (
 // The reasons for drops.
 var (
 	portSecurity     = api.Drops{Reason: "portSecurity", Description: "port security"}
+	firewallEgress   = api.Drops{Reason: "firewallEgress", Description: "firewall policy, egress"}
+	firewallIngress  = api.Drops{Reason: "firewallIngress", Description: "firewall policy, ingress"}
 	groupEgress      = api.Drops{Reason: "securityGroupEgress", Description: "security group, egress"}
 	groupIngress     = api.Drops{Reason: "securityGroupIngress", Description: "security group, ingress"}
 	otherProtocol    = api.Drops{Reason: "otherProtocol", Description: "IPv6 without cidr6, or not IP"}

@@ -1,6 +1,8 @@
 package traffic
 
 import (
+	"slices"
+
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/internal/counted"
@@ -14,11 +16,15 @@ import (
 var reasons = map[uint32]api.Drops{
 	handlers.DirectionForged: portSecurity, handlers.DirectionEgress: groupEgress,
 	handlers.DirectionIngress: groupIngress, handlers.DirectionStateless: groupIngress,
+	handlers.DirectionDeniedEgress: firewallEgress, handlers.DirectionDeniedIngress: firewallIngress,
 }
 
 func (p *plan) port(port *model.Port) {
 	p.out.Name = effect.VMName(port)
 	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress, otherProtocol}
+	if len(p.db.FirewallPolicyNames(port)) > 0 {
+		p.out.Drops = append(p.out.Drops, firewallEgress, firewallIngress)
+	}
 	p.countDNSLimit(port)
 	rules := p.rules(port, port.Key())
 	for _, r := range rules[counted.Interface] {
@@ -61,6 +67,9 @@ func (p *plan) countDNSLimit(port *model.Port) {
 // learnedDrops counts the drops of a port on one of its bridges.
 func (p *plan) learnedDrops(port *model.Port, sw model.DPID) {
 	for direction, reason := range reasons {
+		if !slices.Contains(p.out.Drops, reason) {
+			continue
+		}
 		registers := flow.Register(handlers.RegDirection, direction).And(handlers.RegMulticast, 0, ^uint32(0))
 		p.countDrops(reason, sw, counter{query: dropsOf(handlers.SubjectOf(port.MAC)), registers: registers})
 	}

@@ -6,6 +6,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/virtualip"
+	"kvnet/handlers/securitygroup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -32,7 +33,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		for _, mac := range held {
 			rules = handlers.AppendOn(rules, a.DPID, forward(a, p, mac, anywhere || len(attachments) > 1)...)
 		}
-		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(output(a, p.MAC), limits(db, a, p, rates))...)
+		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(output(a, p.MAC), limits(db, a, p, rates), securitygroup.FailClosed(db, p))...)
 	}
 	if len(attachments) > 0 {
 		rules = appendDirectARP(append(rules, reserveMAC(db, p, attachments)...), db, p, attachments)

@@ -1,0 +1,173 @@
+package securitygroup
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/internal/dedup"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// selected says what the ports with firewall policies need on one bridge.
+type selected struct {
+	profiles map[netip.Addr]profile // by id
+	// floods has each network of these ports, with the profile for floods to its unbound ports.
+	floods map[string]profile
+}
+
+// selectedOn does not change when a port comes or goes whose profile and network another one has.
+var selectedOn = state.NewFamilyFact(func(db state.View, worker string) map[model.DPID]selected {
+	out := map[model.DPID]selected{}
+	unbound := map[use][]profile{}
+	for _, p := range handlers.PortsOn(db, worker) {
+		f := profileOf(db, p)
+		if f.isEmpty() {
+			continue
+		}
+		for _, a := range attachmentsOn(db, p, worker) {
+			if _, ok := out[a.DPID]; !ok {
+				out[a.DPID] = selected{map[netip.Addr]profile{}, map[string]profile{}}
+			}
+			out[a.DPID].add(f)
+			out[a.DPID].floods[p.NetworkID] = profile{}
+			if u := (use{bridge: a.DPID, network: p.NetworkID}); floodedAsUnbound(a) {
+				unbound[u] = append(unbound[u], f)
+			}
+		}
+	}
+	for u, profiles := range unbound {
+		f := strictest(profiles)
+		out[u.bridge].add(f)
+		out[u.bridge].floods[u.network] = f
+	}
+	return out
+})
+
+func (s selected) add(f profile) {
+	if len(f.missing) == 0 {
+		s.profiles[f.id()] = f
+	}
+}
+
+func attachmentsOn(db state.View, p *model.Port, worker string) []handlers.Attachment {
+	all, _ := handlers.Attachments(db, p)
+	return slices.DeleteFunc(all, func(a handlers.Attachment) bool { return a.Worker != worker })
+}
+
+// strictest returns the profile of ports that get a flood together. It has every Deny, and no Allow that would overrule
+// the Deny of a port that it does not select.
+func strictest(profiles []profile) (out profile) {
+	all := map[string]*firewallPolicy{}
+	for _, f := range profiles {
+		if len(f.missing) > 0 {
+			return f
+		}
+		for _, p := range f.policies {
+			all[p.name] = p
+		}
+	}
+	profiles = dedup.By(profiles, profile.id)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		p := all[name]
+		overruled := func(f profile) bool {
+			return !slices.ContainsFunc(f.policies, func(o *firewallPolicy) bool { return o.name == name }) &&
+				slices.ContainsFunc(f.policies, func(o *firewallPolicy) bool { return o.denies && o.rank > p.rank })
+		}
+		if p.denies || !slices.ContainsFunc(profiles, overruled) {
+			out.policies = append(out.policies, p)
+		}
+	}
+	return out
+}
+
+type networkOnBridge struct {
+	network, worker string
+	bridge          model.DPID
+}
+
+// floodsHavePolicies reports whether one of a network's unbound ports on a bridge has a firewall policy.
+var floodsHavePolicies = state.NewFact(func(db state.View, k networkOnBridge) bool {
+	return hasFirewall.Of(db, struct{}{}) && !selectedOn.Of(db, k.worker)[k.bridge].floods[k.network].isEmpty()
+})
+
+// firewall computes the rules of all policies on a worker. They have one owner, so a switch that refuses a part of a Deny
+// also lacks the rules that would pass the packets of its ports.
+func firewall(db state.View, n *model.Node, give handlers.Give) {
+	if _, on := policyOf(db); !on || !hasFirewall.Of(db, struct{}{}) {
+		return
+	}
+	var rules []flow.Rule
+	bridges := selectedOn.Of(db, n.Hostname)
+	for _, bridge := range slices.Sorted(maps.Keys(bridges)) {
+		rules = handlers.AppendOn(rules, bridge, bridges[bridge].policyRules(db.Family())...)
+		rules = handlers.AppendOn(rules, bridge, bridges[bridge].networkRules(db)...)
+	}
+	give(handlers.OwnerOf(name, "node", n.Hostname, "firewall"), flow.Set{Rules: rules}, nil)
+}
+
+func (s selected) policyRules(family model.Family) []flow.Rule {
+	// No policy can tell what these errors are about; see errorsAboutReplies.
+	errors := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, Registers: ingress, CTState: errorAboutReply}
+	rules := []flow.Rule{toGroups(priorityAbovePolicies, errors)}
+	parts := clauses{table: flow.TableFirewallRules}
+	done := map[uint32]bool{}
+	for _, id := range slices.SortedFunc(maps.Keys(s.profiles), netip.Addr.Compare) {
+		ports := flow.Match{EthType: flow.EthTypeIPv4, Address: id}
+		rules = append(rules, toGroups(priorityUndecided, ports))
+		if s.profiles[id].denies() {
+			rules = append(rules, simultaneousOpen(ports)...)
+		}
+		for _, p := range s.profiles[id].policies {
+			for _, l := range p.listsIn(family) {
+				parts.addPart(l.priority, l.clause(firewallProfiles), ports)
+				if done[l.id] {
+					continue
+				}
+				done[l.id] = true
+				parts.addPart(l.priority, l.clause(firewallSides), l.sides()...)
+				parts.addPart(l.priority, l.clause(firewallServices), l.services...)
+				parts.addPart(l.priority, l.clause(firewallPeers), l.peers...)
+				rules = append(rules, p.verdicts(l)...)
+			}
+		}
+	}
+	return append(rules, parts.rules...)
+}
+
+func toGroups(priority uint16, m flow.Match) flow.Rule {
+	return flow.Rule{Table: flow.TableFirewallRules, Priority: priority, Match: m, Goto: flow.TableGroupRules}
+}
+
+// simultaneousOpen drops a SYN that conntrack takes for a reply. Otherwise one packet with the server's address and port as
+// its source, which allowedAddresses permit, would put a denied connection under the rules of the other direction.
+func simultaneousOpen(m flow.Match) []flow.Rule {
+	m.IPProto = flow.ProtoTCP
+	m.TCPFlags = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
+	m.CTState = reply
+	out := flow.Rule{Table: flow.TableFirewallRules, Priority: priorityAbovePolicies, Match: m}
+	in := out
+	out.Match.Registers = egress
+	in.Match.Registers = ingress
+	return []flow.Rule{denied(out, true), denied(in, false)}
+}
+
+// networkRules exempt neighbour discovery, and apply the policies to floods for unbound ports.
+func (s selected) networkRules(db state.View) (rules []flow.Rule) {
+	for _, network := range slices.Sorted(maps.Keys(s.floods)) {
+		for _, m := range linkMessagesOf(db, network) {
+			rules = append(rules, toGroups(priorityAbovePolicies, m))
+		}
+		if f, zone := s.floods[network], handlers.ZoneOf(db, network); !f.isEmpty() {
+			floods := unboundPorts(zone, ipv4)
+			rules = append(rules, f.enter(floods)...)
+			rules = append(rules, flow.Rule{Table: flow.TableIngress, Priority: priorityFirewall, Match: floods, Actions: []flow.Action{toFirewall}})
+		}
+	}
+	return dedup.By(rules, flow.Rule.Key) // networks without a zone share theirs
+}
+
+var toFirewall = flow.Resubmit{Table: flow.TableFirewallPort}

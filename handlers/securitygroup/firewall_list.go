@@ -1,0 +1,266 @@
+package securitygroup
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// firewallPolicy is a model.FirewallPolicy as lists.
+type firewallPolicy struct {
+	name   string
+	denies bool
+	rank   int
+	lists  []firewallList
+	// digest changes with the lists.
+	digest [sha256.Size]byte
+}
+
+// firewallList is the conjunction of a policy's rules with one family, direction and set of peers.
+type firewallList struct {
+	id       uint32
+	priority uint16
+	family   model.Family
+	egress   bool
+	// ownTuple lists match related packets by their own addresses and ports. Conntrack shows those of the control
+	// connection for them, and the ends of an FTP session can announce any others.
+	ownTuple        bool
+	services, peers []flow.Match // no peers: all
+}
+
+// Dimensions of a firewallList.
+const (
+	firewallProfiles = 1 + iota
+	firewallSides
+	firewallServices
+	firewallPeers
+)
+
+func (l *firewallList) clause(dimension uint8) flow.Action {
+	if len(l.peers) == 0 {
+		return flow.Conjunction{ID: l.id, Dimension: dimension, Of: firewallServices}
+	}
+	return flow.Conjunction{ID: l.id, Dimension: dimension, Of: firewallPeers}
+}
+
+// Priorities in flow.TableFirewallRules, from low to high. A split bundle installs the highest first, so no rule passes
+// a packet before the Deny above it is complete.
+const (
+	priorityUndecided     = flow.PriorityGeneral
+	priorityByConnection  = 1000
+	priorityByOwnTuple    = priorityByConnection + ranks*slotsOfRank*prioritiesOfList
+	priorityAbovePolicies = priorityByOwnTuple + ranks*slotsOfRank*prioritiesOfList
+
+	ranks = 2 * (model.MaxFirewallPriority + 1)
+	// slotsOfRank spread the policies of one rank, because lists of one priority share rules of a limited size.
+	slotsOfRank = 8
+)
+
+// maxFirewallID leaves the higher numbers of the log to the groups.
+const maxFirewallID = 1<<30 - 1
+
+// firewallPolicies are all policies by name. The number of a list follows from its content, so a rule that outlasts a
+// change takes no part in the new list. A list whose number is taken gets the next free one.
+var firewallPolicies = state.NewFact(func(db state.View, _ struct{}) map[string]*firewallPolicy {
+	all := map[string]*firewallPolicy{}
+	used := map[uint32]bool{0: true}
+	for stored := range db.FirewallPolicies() {
+		p := unnumbered.Of(db, stored.Name)
+		p.lists = slices.Clone(p.lists)
+		content := slices.Clone(p.digest[:])
+		for i := range p.lists {
+			l := &p.lists[i]
+			for used[l.id] {
+				l.id = (l.id + 1) & maxFirewallID
+			}
+			used[l.id] = true
+			content = binary.BigEndian.AppendUint32(content, l.id)
+		}
+		p.digest = sha256.Sum256(content)
+		all[p.name] = &p
+	}
+	return all
+})
+
+// firewallPolicyOf is nil for a missing policy.
+var firewallPolicyOf = state.NewFact(func(db state.View, name string) *firewallPolicy {
+	return firewallPolicies.Of(db, struct{}{})[name]
+})
+
+// unnumbered is a policy whose lists have the numbers that they prefer.
+var unnumbered = state.NewFact(func(db state.View, name string) firewallPolicy {
+	stored := db.FirewallPolicy(name)
+	if stored == nil {
+		return firewallPolicy{}
+	}
+	p := firewallPolicy{name: name, denies: stored.Denies(), rank: stored.Rank()}
+	for _, f := range model.Families {
+		for _, l := range connectionLists(stored, f) {
+			p.lists = append(p.lists, l, l.byOwnTuple(p.denies))
+		}
+	}
+	var content []byte
+	for i := range p.lists {
+		l := &p.lists[i]
+		sum := sha256.Sum256(fmt.Appendln(nil, name, l.priority, l.family, l.egress, l.services, l.peers))
+		l.id = binary.BigEndian.Uint32(sum[:]) & maxFirewallID
+		content = append(content, sum[:]...)
+	}
+	p.digest = sha256.Sum256(content)
+	return p
+})
+
+// connectionLists returns the lists that match a connection by its first packet, as those of groups do.
+func connectionLists(p *model.FirewallPolicy, f model.Family) (lists []firewallList) {
+	slot := (ranks-1-p.Rank())*slotsOfRank + int(crc32.ChecksumIEEE([]byte(p.Name))%slotsOfRank)
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		prefixes := r.Peers(f)
+		if len(prefixes) == 0 {
+			continue
+		}
+		l := firewallList{priority: uint16(priorityByConnection + slot*prioritiesOfList), family: f, egress: r.IsEgress()}
+		for _, prefix := range slices.DeleteFunc(prefixes, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
+			l.peers = append(l.peers, inFamily(f, remote(l.egress, prefix)))
+		}
+		at := slices.IndexFunc(lists, func(o firewallList) bool { return o.egress == l.egress && slices.Equal(o.peers, l.peers) })
+		if at < 0 {
+			at = len(lists)
+			lists = append(lists, l)
+		}
+		for _, m := range service(r.In(f), model.SecurityGroupsOn) {
+			lists[at].services = append(lists[at].services, inFamily(f, m))
+			if p.Denies() && m.IPProto == flow.ProtoSCTP { // userspace conntrack may report port 0 for all SCTP
+				m.TPDst = flow.ExactPort(0)
+				lists[at].services = append(lists[at].services, inFamily(f, m))
+			}
+		}
+	}
+	return lists
+}
+
+func inFamily(f model.Family, m flow.Match) flow.Match {
+	if f == model.IPv6 {
+		return m.ToIPv6()
+	}
+	return m
+}
+
+// byOwnTuple returns the list for related packets.
+func (l *firewallList) byOwnTuple(denies bool) firewallList {
+	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, ownTuple: true}
+	for _, m := range l.peers {
+		own.peers = append(own.peers, relatedBothWays(m)...)
+	}
+	for _, m := range l.services {
+		switch m.IPProto {
+		case 0, flow.ProtoTCP, flow.ProtoUDP, flow.ProtoSCTP:
+		default:
+			m = withICMPFields(m)
+		}
+		if m.TPDst != (flow.PortMask{}) { // no match sees the ports of a fragment
+			m.Fragment = flow.FragmentNo
+			if denies {
+				own.services = append(own.services, flow.Match{EthType: m.EthType, IPProto: m.IPProto, Fragment: flow.FragmentYes, CTState: ifRelated(known)})
+			}
+		}
+		own.services = append(own.services, relatedBothWays(m)...)
+	}
+	return own
+}
+
+// withICMPFields takes type and code from the ports, where conntrack has them.
+func withICMPFields(m flow.Match) flow.Match {
+	m.ICMPType = flow.OptUint8{Value: uint8(m.TPSrc.Value), Set: m.TPSrc.Mask != 0}
+	m.ICMPCode = flow.OptUint8{Value: uint8(m.TPDst.Value), Set: m.TPDst.Mask != 0}
+	m.TPSrc = flow.PortMask{}
+	m.TPDst = flow.PortMask{}
+	return m
+}
+
+// relatedBothWays turns a match on a connection into matches on the headers of related packets and their replies.
+func relatedBothWays(m flow.Match) []flow.Match {
+	m.Connection = false
+	m.CTState = ifRelated(original)
+	back := m
+	back.CTState = ifRelated(reverse)
+	back.IPSrc, back.IPDst = m.IPDst, m.IPSrc
+	back.TPSrc, back.TPDst = m.TPDst, m.TPSrc
+	return []flow.Match{m, back}
+}
+
+func ifRelated(s flow.Masked32) flow.Masked32 {
+	return flow.Masked32{Value: s.Value | flow.CTRel, Mask: s.Mask | flow.CTRel}
+}
+
+// sides match the packets of any port that the list is about. The ICMP errors that a request causes count as its replies.
+func (l *firewallList) sides() []flow.Match {
+	first, answer := directionsOf(l.egress)
+	relatedAnswer := func(protocol uint8) flow.Match {
+		m := answer
+		m.IPProto = protocol
+		m.CTState = ifRelated(reverse)
+		return m
+	}
+	if l.ownTuple {
+		first.CTState = ifRelated(original)
+		return []flow.Match{first, relatedAnswer(flow.ProtoTCP), relatedAnswer(flow.ProtoUDP)}
+	}
+	first.CTState.Mask |= flow.CTRel
+	answer.CTState.Mask |= flow.CTRel
+	return []flow.Match{first, answer, relatedAnswer(flow.ProtoICMP)}
+}
+
+// coversHelper reports whether the list can match a control connection of FTP or TFTP.
+func (l *firewallList) coversHelper() bool {
+	return !l.ownTuple && slices.ContainsFunc(l.services, func(m flow.Match) bool {
+		return m.IPProto == 0 || slices.ContainsFunc(handlers.ConntrackHelpers, func(h handlers.ConntrackHelper) bool {
+			return m.IPProto == h.Match.IPProto && h.Match.TPDst.Value&m.TPDst.Mask == m.TPDst.Value
+		})
+	})
+}
+
+// listsIn returns the lists of one family.
+func (p *firewallPolicy) listsIn(f model.Family) (lists []*firewallList) {
+	for i := range p.lists {
+		if p.lists[i].family == f {
+			lists = append(lists, &p.lists[i])
+		}
+	}
+	return lists
+}
+
+// verdicts returns the rules for the packets that one of the policy's lists matches. The first is that for a VM's unicast.
+func (p *firewallPolicy) verdicts(l *firewallList) []flow.Rule {
+	usual := flow.Rule{Table: flow.TableFirewallRules, Priority: l.priority, Match: flow.Match{ConjID: l.id}}
+	other := usual
+	if p.denies {
+		other.Match.Registers = flow.Register(handlers.RegMulticast, 1) // the later receivers of a flood need RegDirection
+		return []flow.Rule{denied(usual, l.egress), other}
+	}
+	usual.Match.Metadata = flow.Masked64{Mask: clusterBit}
+	usual.Goto = flow.TableGroupAllowed
+	other.Match.Metadata = flow.Masked64{Value: clusterBit, Mask: clusterBit}
+	other.Goto = flow.TableGroupRules // only a group admits the cluster
+	return []flow.Rule{usual, other}
+}
+
+// denied makes a rule drop unicast, and count it for the firewall.
+func denied(r flow.Rule, outbound bool) flow.Rule {
+	reason := uint32(handlers.DirectionDeniedIngress)
+	if outbound {
+		reason = handlers.DirectionDeniedEgress
+	}
+	r.Match.Registers = r.Match.Registers.And(handlers.RegMulticast, 0, allBits)
+	r.Actions = []flow.Action{handlers.Load(handlers.RegDirection, reason)}
+	r.Goto = flow.TableDrops
+	return r
+}

@@ -1,0 +1,115 @@
+package securitygroup
+
+import (
+	"crypto/sha256"
+	"net/netip"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// profile is the set of firewall policies that a port has. Ports with equal profiles share their rules.
+type profile struct {
+	policies []*firewallPolicy // by name
+	missing  []string
+}
+
+var hasFirewall = state.NewFact(func(db state.View, _ struct{}) bool { return len(firewallPolicies.Of(db, struct{}{})) > 0 })
+
+func profileOf(db state.View, p *model.Port) (out profile) {
+	if !hasFirewall.Of(db, struct{}{}) {
+		return profile{missing: p.FirewallPolicies}
+	}
+	for _, name := range db.FirewallPolicyNames(p) {
+		if policy := firewallPolicyOf.Of(db, name); policy != nil {
+			out.policies = append(out.policies, policy)
+		} else {
+			out.missing = append(out.missing, name)
+		}
+	}
+	return out
+}
+
+func (f profile) isEmpty() bool { return len(f.policies)+len(f.missing) == 0 }
+
+func (f profile) denies() bool {
+	return len(f.missing) > 0 || slices.ContainsFunc(f.policies, func(p *firewallPolicy) bool { return p.denies })
+}
+
+func (f profile) allowsIngress() bool {
+	return slices.ContainsFunc(f.policies, func(p *firewallPolicy) bool {
+		return !p.denies && slices.ContainsFunc(p.lists, func(l firewallList) bool { return !l.egress })
+	})
+}
+
+// id stands for the profile in flow.FieldAddress. It changes with every rule of the policies, so a port passes nothing
+// unless the switch has their present versions.
+func (f profile) id() netip.Addr {
+	h := sha256.New()
+	for _, p := range f.policies {
+		h.Write(p.digest[:])
+	}
+	return netip.AddrFrom16([16]byte(h.Sum(nil)))
+}
+
+// firstTable is where the port's packets continue after conntrack.
+func (f profile) firstTable() uint8 {
+	if f.isEmpty() {
+		return flow.TableGroupRules
+	}
+	return flow.TableFirewallPort
+}
+
+// FirstTable returns the table in which a port's packets continue after conntrack.
+func FirstTable(db state.View, p *model.Port) uint8 { return profileOf(db, p).firstTable() }
+
+// FailClosed returns the rules that drop whatever a port with a Deny does not lead to its policies. They belong to the
+// owner that connects the port, so that no switch accepts that one's rules without them.
+func FailClosed(db state.View, p *model.Port) []flow.Rule {
+	if _, on := policyOf(db); !on || !profileOf(db, p).denies() {
+		return nil
+	}
+	return dropAll(p.MAC, priorityFailClosed)
+}
+
+// clusterBit tells handlers.ClusterSubjectOf a port from its own subject.
+var clusterBit = uint64(handlers.ClusterSubjectOf(model.MAC{}))
+
+// withCluster returns m for both subjects of a port.
+func withCluster(mac model.MAC, m flow.Match) flow.Match {
+	m.Metadata = flow.Masked64{Value: uint64(handlers.SubjectOf(mac)), Mask: ^clusterBit}
+	return m
+}
+
+// enter gives the profile to the packets of a match. That follows the recirculation, so a change loses no packet in flight.
+func (f profile) enter(m flow.Match) []flow.Rule {
+	r := flow.Rule{Table: flow.TableFirewallPort, Priority: flow.PrioritySpecific, Match: m}
+	if len(f.missing) == 0 {
+		r.Actions = []flow.Action{flow.SetIP{Field: flow.FieldAddress, IP: f.id()}}
+		r.Goto = flow.TableFirewallRules
+		return []flow.Rule{r}
+	}
+	in := r
+	r.Match.Registers = m.Registers.And(handlers.RegDirection, 0, handlers.DirectionIngress)
+	in.Match.Registers = m.Registers.And(handlers.RegDirection, handlers.DirectionIngress, handlers.DirectionIngress)
+	return []flow.Rule{denied(r, true), denied(in, false)}
+}
+
+// firewall returns the port's own rules in the tables of policies.
+func (v *vm) firewall() []flow.Rule {
+	if v.profile.isEmpty() {
+		return nil
+	}
+	parts := clauses{table: flow.TableFirewallRules}
+	for _, p := range v.profile.policies {
+		for _, l := range p.listsIn(v.db.Family()) {
+			if l.coversHelper() {
+				parts.addPart(l.priority, l.clause(firewallSides), v.expected(l.egress)...)
+			}
+		}
+	}
+	return append(parts.rules, v.profile.enter(withCluster(v.MAC, ipv4))...)
+}

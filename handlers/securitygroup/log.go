@@ -1,0 +1,271 @@
+package securitygroup
+
+import (
+	"hash/crc32"
+	"slices"
+
+	"kvnet/handlers"
+	"kvnet/internal/connlog"
+	"kvnet/internal/dedup"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+// Each rule that decides for a logged port is repeated one priority higher, with a copy to the agent. These rules have their
+// own owner, so traffic does not depend on them.
+
+// verdicts is a set of connlog.Verdict, as in handlers.RegLogVerdict.
+type verdicts uint32
+
+const (
+	logsAllowed verdicts = 1 << iota
+	logsDenied
+	logsAudited
+	logsAll = logsAllowed | logsDenied | logsAudited
+)
+
+var (
+	verdictBits    = map[connlog.Verdict]verdicts{connlog.Allow: logsAllowed, connlog.Deny: logsDenied, connlog.Audit: logsAudited}
+	verdictsOfMode = map[model.LogMode]verdicts{model.LogDenied: logsDenied, model.LogAll: logsAll}
+)
+
+// How many packets a second the switch copies for a port, and for all ports of a node.
+const (
+	portLogRate = 50
+	nodeLogRate = 2000
+)
+
+// Numbers in handlers.RegLog, besides the ids of firewall lists.
+const (
+	numberOfNoRule   = 0
+	numberOfOpenPort = maxFirewallID + 1
+	numberOfGroups   = 1 << 31 // set in the id of a list, so that no group can pass for a policy
+)
+
+func verdictsOfGroup(g *model.SecurityGroup) verdicts {
+	switch {
+	case g == nil:
+		return 0
+	case g.Audit:
+		return verdictsOfMode[g.Log] | logsAudited
+	}
+	return verdictsOfMode[g.Log]
+}
+
+var groupLogs = state.NewFact(func(db state.View, id string) verdicts { return verdictsOfGroup(db.SecurityGroup(id)) })
+
+// policyLogs has the policies that log, by name.
+var policyLogs = state.NewFact(func(db state.View, _ struct{}) map[string]verdicts {
+	out := map[string]verdicts{}
+	for p := range db.FirewallPolicies() {
+		if p.Log != model.LogNone {
+			out[p.Name] = verdictsOfMode[p.Log]
+		}
+	}
+	return out
+})
+
+// anythingLogs spares a cluster without a log the search for logged ports.
+var anythingLogs = state.NewFact(func(db state.View, _ struct{}) bool {
+	for g := range db.SecurityGroups() {
+		if verdictsOfGroup(g) != 0 {
+			return true
+		}
+	}
+	return len(policyLogs.Of(db, struct{}{})) > 0
+})
+
+// logsOf returns what is logged for a port: all that one of its groups or policies asks for.
+func logsOf(db state.View, p *model.Port) (all verdicts) {
+	for _, id := range p.SecurityGroups {
+		all |= groupLogs.Of(db, id)
+	}
+	if byName := policyLogs.Of(db, struct{}{}); len(byName) > 0 {
+		for _, name := range db.FirewallPolicyNames(p) {
+			all |= byName[name]
+		}
+	}
+	return all
+}
+
+// loggedPort is a port on one worker.
+type loggedPort struct {
+	mac                model.MAC
+	network, namespace string
+	groups             []string
+	profile            profile
+	bridges            []handlers.Switch
+	logs               verdicts
+	meter, rate        uint32
+}
+
+var loggedOn = state.NewFact(func(db state.View, worker string) (ports []loggedPort) {
+	if _, on := policyOf(db); !on || !anythingLogs.Of(db, struct{}{}) {
+		return nil
+	}
+	for _, p := range handlers.PortsOn(db, worker) {
+		l := loggedPort{mac: p.MAC, network: p.NetworkID, namespace: p.Origin.Namespace, groups: p.SecurityGroups, logs: logsOf(db, p)}
+		if l.logs == 0 {
+			continue
+		}
+		l.profile = profileOf(db, p)
+		for _, a := range attachmentsOn(db, p, worker) {
+			l.bridges = append(l.bridges, a.Switch)
+		}
+		if len(l.bridges) > 0 {
+			ports = append(ports, l)
+		}
+	}
+	assignMeters(ports)
+	return ports
+})
+
+// assignMeters gives each port its own meter. A copy can pass only one, so the ports of a namespace divide its share.
+func assignMeters(ports []loggedPort) {
+	sizes := map[string]int{}
+	for i := range ports {
+		sizes[ports[i].namespace]++
+	}
+	used := map[uint32]bool{}
+	for i := range ports {
+		p := &ports[i]
+		slot := crc32.ChecksumIEEE(p.mac[:]) % flow.LogMeters
+		for used[slot] {
+			slot = (slot + 1) % flow.LogMeters
+		}
+		used[slot] = true
+		p.meter = flow.MeterIDLog + slot
+		p.rate = uint32(max(1, min(portLogRate, nodeLogRate/len(sizes)/sizes[p.namespace])))
+	}
+}
+
+// decider is a rule that decides about packets, with its meaning in the log.
+type decider struct {
+	connlog.Decision
+	rule   flow.Rule
+	number uint32
+}
+
+// loggedObject is a group or policy on a bridge.
+type loggedObject struct {
+	connlog.Decision
+	bridge model.DPID
+}
+
+// deciders returns the rules whose packets are logged for a port, except for the objects in done, to which it adds.
+func (p *loggedPort) deciders(db state.View, bridge model.DPID, done map[loggedObject]bool) (out []decider) {
+	needs := func(d connlog.Decision) bool {
+		if p.logs&verdictBits[d.Verdict] == 0 || done[loggedObject{d, bridge}] {
+			return false
+		}
+		done[loggedObject{d, bridge}] = true
+		return true
+	}
+	for _, id := range p.groups {
+		if d := decisionOfGroup(db, id); needs(d) {
+			for _, l := range listsOf.Of(db, id) {
+				out = append(out, decider{d, l.accept(), l.ID | numberOfGroups})
+			}
+		}
+	}
+	for _, policy := range p.profile.policies {
+		if d := policy.decision(); needs(d) {
+			for i := range policy.lists {
+				out = append(out, decider{d, policy.verdicts(&policy.lists[i])[0], policy.lists[i].id})
+			}
+		}
+	}
+	if p.logs&logsDenied != 0 {
+		refuse := flow.Rule{Table: flow.TableGroupRules, Match: withCluster(p.mac, flow.Match{CTState: known}), Goto: flow.TableDrops}
+		out = append(out, decider{connlog.Decision{Verdict: connlog.Deny}, refuse, numberOfNoRule})
+	}
+	if settings, _ := policyOf(db); p.logs&logsAllowed != 0 && !settings.closed && len(p.groups) == 0 {
+		out = append(out, decider{connlog.Decision{Verdict: connlog.Allow}, withoutGroups(p.mac, flow.Match{}), numberOfOpenPort})
+	}
+	return out
+}
+
+// logging returns the rule with a copy: of every packet that it drops, or of first packets. It leaves out the receivers
+// of a flood, because each resubmit shortens its reach.
+func (d *decider) logging() flow.Rule {
+	r := d.rule
+	r.Priority++
+	r.Match.Registers = r.Match.Registers.And(handlers.RegMulticast, 0, allBits)
+	if d.Verdict != connlog.Deny {
+		r.Match.CTState = began
+	}
+	toLog := flow.Clone{
+		handlers.Load(handlers.RegLog, d.number),
+		handlers.Load(handlers.RegLogVerdict, uint32(verdictBits[d.Verdict])),
+		flow.Resubmit{Table: flow.TableLog},
+	}
+	r.Actions = append([]flow.Action{toLog}, r.Actions...)
+	return r
+}
+
+// toAgent filters by verdict, because ports with different settings share the rules of their lists.
+func (p *loggedPort) toAgent() flow.Rule {
+	wanted := flow.Registers{}.And(handlers.RegLogVerdict, 0, uint32(logsAll&^p.logs))
+	return flow.Rule{
+		Table: flow.TableLog, Priority: flow.PrioritySpecific, Match: withCluster(p.mac, flow.Match{Registers: wanted}),
+		Actions: []flow.Action{flow.CopyToController{ID: connlog.ControllerID, Meter: p.meter, Rate: p.rate}},
+	}
+}
+
+// connectionLog computes the rules that copy packets to a worker's agent. They serve both families.
+func connectionLog(db state.View, n *model.Node, give handlers.Give) {
+	var rules []flow.Rule
+	done := map[loggedObject]bool{}
+	for _, p := range loggedOn.Of(db, n.Hostname) {
+		for _, s := range p.bridges {
+			rules = handlers.AppendOn(rules, s.DPID, p.toAgent())
+			for _, d := range p.deciders(db, s.DPID, done) {
+				rules = handlers.AppendOn(rules, s.DPID, d.logging())
+			}
+		}
+	}
+	if len(rules) > 0 {
+		give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
+		handlers.IfIPv6(db, n, give, unloggedLink)
+	}
+}
+
+// unloggedLink passes neighbour discovery above the groups, so that it does not seem to need an audit group.
+func unloggedLink(db state.View, n *model.Node, give handlers.Give) {
+	var uses []use
+	for _, p := range loggedOn.Of(db, n.Hostname) {
+		for _, s := range p.bridges {
+			uses = append(uses, use{bridge: s.DPID, network: p.network})
+		}
+	}
+	var rules []flow.Rule
+	for _, u := range dedup.List(uses) {
+		for _, m := range linkMessagesOf(db, u.network) {
+			rules = append(rules, flow.Rule{Switch: u.bridge, Table: flow.TableGroupRules, Priority: priorityUnlogged, Match: m, Goto: flow.TableGroupAllowed})
+		}
+	}
+	give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
+}
+
+// LogOn returns what the packets stand for that a worker copies to its agent. Ports have only their zone and meter.
+func LogOn(db state.View, hostname string) connlog.Sources {
+	ports := loggedOn.Of(db, hostname)
+	if len(ports) == 0 {
+		return connlog.Sources{}
+	}
+	out := connlog.Sources{Ports: map[string]connlog.Port{}, Lists: map[uint32]connlog.Decision{}}
+	done := map[loggedObject]bool{}
+	for _, p := range ports {
+		out.Ports[p.mac.String()] = connlog.Port{Zone: handlers.ZoneOf(db, p.network), Meter: p.meter}
+		for _, s := range p.bridges {
+			out.Bridges = append(out.Bridges, s.Name)
+			for _, d := range p.deciders(db, s.DPID, done) {
+				out.Lists[d.number] = d.Decision
+			}
+		}
+	}
+	slices.Sort(out.Bridges)
+	out.Bridges = slices.Compact(out.Bridges)
+	return out
+}
