@@ -11,9 +11,9 @@ import (
 	"kvnet/northbound/cli"
 )
 
-const kindsHelp = `Kinds: nodes, networks, security-groups (sg), routers, ports, loadbalancers (lb),
-floating-ips (fip), gateways, addresses, hold-downs, switches, flows, members, events,
-api-configs.
+const kindsHelp = `Kinds: nodes, networks, security-groups (sg), firewall-policies (fwp), routers, ports,
+loadbalancers (lb), floating-ips (fip), gateways, addresses, hold-downs, switches, flows,
+members, events, api-configs.
 NAME is a name or id. A port may be named by its VM, MAC or IP address, a load balancer or
 floating IP by its address, a switch as NODE/BRIDGE, and an object's events as KIND/NAME.`
 

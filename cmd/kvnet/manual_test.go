@@ -48,7 +48,7 @@ func TestGeneratedFlags(t *testing.T) {
 
 // Examples may refer to the objects of the first one in docs/reference/files.md.
 func TestTheManifestsOfTheManualAreAccepted(t *testing.T) {
-	manifest := regexp.MustCompile("(?s)```yaml\n((?:nodes|networks|security-groups|routers|ports|loadbalancers|floating-ips):.*?)```")
+	manifest := regexp.MustCompile("(?s)```yaml\n((?:nodes|networks|security-groups|firewall-policies|routers|ports|loadbalancers|floating-ips):.*?)```")
 	examples := func(pattern string) (out []string) {
 		pages, err := filepath.Glob("../../docs/" + pattern)
 		if err != nil {

@@ -123,6 +123,23 @@ test('the page of an object says what describe says', async () => {
   }
 });
 
+test('a port shows the rules of its firewall policy, and links to it', async () => {
+  const mac = 'fa:16:3e:00:01:12';
+  await create('firewall-policy', {
+    name: 'no-smtp', priority: 0, action: 'Deny', ports: [mac], rules: [{ direction: 'egress', protocol: 'TCP', portRangeMin: 25, except: ['10.0.0.0/8'] }],
+  });
+  await status.go(`#/port/${mac}`);
+  await showsTexts(status.region('Firewall rules').getByRole('cell'), ['0', 'Deny', 'egress', 'both', 'TCP', '25', 'to any except 10.0.0.0/8', 'no-smtp']);
+  await status.region('Firewall rules').getByRole('link', { name: 'no-smtp' }).click();
+  await heading('no-smtp');
+  await status.region('Spec').getByRole('link', { name: mac }).waitFor();
+  await status.picture('object-firewall-policy');
+  await status.go('#/');
+  await page.getByRole('link', { name: 'Firewall policies 1' }).waitFor();
+  await status.picture('overview-firewall');
+  await remove('firewall-policy', 'no-smtp');
+});
+
 test('a packet that a security group drops shows on its port, with the reason', async () => {
   const paths = new Set();
   const record = (request) => paths.add(decodeURIComponent(new URL(request.url()).pathname));

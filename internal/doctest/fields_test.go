@@ -79,6 +79,7 @@ func (d definitions) fields(prefix string, s schema) (out []field) {
 var restKinds = []struct{ definition, name string }{
 	{"KubevirtNetwork", "network"}, {"KubevirtPort", "port"}, {"KubevirtRouter", "router"}, {"KubevirtFloatingIp", "floating-ip"},
 	{"KubevirtSecurityGroup", "security-group"}, {"KubevirtLoadBalancer", "loadbalancer"}, {"KubevirtNode", "node"}, {"KubevirtApiConfig", "api-config"},
+	{"FirewallPolicy", "firewall-policy"},
 }
 
 // teamKind pairs a CRD with its Swagger definition. renamed has the REST name of each field of the spec that has
@@ -155,7 +156,7 @@ func inheritedNote(spec, ofNetwork []field) string {
 
 func TestGeneratedFields(t *testing.T) {
 	d := definitions{}
-	for _, name := range []string{"openapi/kubevirtnetworking.json", "openapi/kubevirtnode.json"} {
+	for _, name := range []string{"openapi/kvnet.json", "openapi/kubevirtnetworking.json", "openapi/kubevirtnode.json"} {
 		var document schema
 		decode(t, name, &document)
 		maps.Copy(d, document.Definitions)

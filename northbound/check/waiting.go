@@ -138,6 +138,10 @@ func (c *checker) missing(o model.Ref) *finding {
 			f.affects(vmName(p))
 		}
 	}
+	if o.Kind == model.KindFirewallPolicy { // its ports have no traffic at all
+		f.Severity = problem
+		f.Cure = "kvnet stores it when it reads the FirewallPolicy: check the connection to Kubernetes, and run kubectl describe firewallpolicies"
+	}
 	if o.Kind == model.KindSecurityGroup {
 		for p := range c.DB.PortsByGroup(o.Key) {
 			if len(p.SecurityGroups) == 1 { // it has no traffic at all

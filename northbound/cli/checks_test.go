@@ -134,6 +134,8 @@ func (l exampleLab) observe(check string) {
 		l.db.SwitchDisconnected(1, "closed")
 	case "SharedPortInUse":
 		l.decide(onW1)
+	case "SCTPPortsInUserspace":
+		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeComplete})
 	case "HeldDown":
 		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeComplete})
 		l.decide(&model.HoldDown{Meta: model.Meta{Created: 1, Modified: 1}, Identifier: model.HoldDownSurvey})

@@ -63,6 +63,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 		decided = append(decided, []string{d.Name + ":", d.Value})
 	}
 	p.section("Status", decided)
+	p.section("Firewall rules", firewallRows(story.FirewallRules))
 	p.sentences("Problems", story.Problems)
 	p.sentences("Warnings", story.Warnings)
 	p.section("Waiting for", waitingRows(story))

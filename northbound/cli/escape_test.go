@@ -56,6 +56,7 @@ func TestNoOutputHasTheControlCharactersOfAName(t *testing.T) {
 	hostileList(answers, client.Nodes)
 	hostileList(answers, client.Networks)
 	hostileList(answers, client.SecurityGroups)
+	hostileList(answers, client.FirewallPolicies)
 	hostileList(answers, client.Routers)
 	hostileList(answers, client.Ports)
 	hostileList(answers, client.LoadBalancers)

@@ -63,6 +63,12 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		if isRule && f.Restricts {
 			f.Restricts = restrictsRule(n, member.Name)
 		}
+		if f.Restricts && isFirewall(v.Addr().Interface()) {
+			if err := checkFirewallField(n, member, path); err != nil {
+				return err
+			}
+			f.Restricts = member.Name == "except" // an empty selection beside another one needs no warning
+		}
 		if known && f.typed(v.Type()) && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" {
 			value = &document.Node{Kind: document.Blank, Line: value.Line} // "" is no number or address either
 			member.Value = value

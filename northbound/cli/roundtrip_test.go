@@ -20,7 +20,8 @@ nodes: [{hostname: gw1, managementIp: 192.0.2.1, enableGateway: true, gatewayBri
 networks:
 - {name: in, cidr: 10.0.0.0/24, cidr6: auto}
 - {name: out, type: FLAT, cidr: 203.0.113.0/24, cidr6: "2001:db8::/64"}
-security-groups: [{name: g, rules: [{direction: egress}]}]
+security-groups: [{name: g, log: All, audit: true, rules: [{direction: egress}]}]
+firewall-policies: [{name: p, priority: 0, action: Deny, networks: [in], log: Denied, rules: [{direction: egress, protocol: gre, except: [10.0.0.0/8]}]}]
 routers: [{name: r, description: first, internal: [in], external: out, enableSnat: true, routeExternal6: true}]
 ports: [{vmName: a, networkId: in, macAddress: "02:00:00:00:00:01", ipAddress: auto, securityGroups: [g]}]
 loadbalancers: [{name: web, networkId: in, vip6: auto, members: [10.0.0.5], rules: [{protocol: ICMP}], healthCheck: {type: PING}}]

@@ -81,6 +81,9 @@ func (s Session) carryOut(ctx context.Context, changes []change, verb string) er
 			}
 			written = true
 		}
+		if c.kind == firewallPolicies {
+			warnings = withoutPlannedPorts(warnings, changes[i:])
+		}
 		progress.clear()
 		if err := s.report(c.object, c.result, warnings); err != nil {
 			return err

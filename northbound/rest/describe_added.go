@@ -218,6 +218,59 @@ package rest
 // @x-added true
 // @Router  /onos/kubevirtnetworking/security-group/{key} [delete]
 
+// @ID      listFirewallPolicies
+// @Summary List firewall policies
+// @Tags    firewall-policy
+// @Produce json
+// @Success 200 {object} object{firewall-policies=[]api.FirewallPolicy} "the firewall policies, in no particular order"
+// @x-added true
+// @Router  /onos/kubevirtnetworking/firewall-policy [get]
+
+// @ID          createFirewallPolicy
+// @Summary     Create a firewall policy
+// @Description A policy allows or denies connections whatever the ports' groups say. Unknown and blank fields are refused. There are at most 64 policies.
+// @Tags        firewall-policy
+// @Accept      json
+// @Produce     json
+// @Param       policy body api.FirewallPolicy true "the firewall policy"
+// @Success     201 "the firewall policy is stored"
+// @Failure     409 "a firewall policy with this name exists, security groups are off, a server is of an older release, or concurrent changes kept conflicting"
+// @Failure     507
+// @x-added     true
+// @Router      /onos/kubevirtnetworking/firewall-policy [post]
+
+// @ID      getFirewallPolicy
+// @Summary Get a firewall policy
+// @Tags    firewall-policy
+// @Produce json
+// @Param   key path string true "name of the firewall policy" extensions(x-example=no-smtp)
+// @Success 200 {object} api.FirewallPolicy "the firewall policy"
+// @Failure 400,404
+// @x-added true
+// @Router  /onos/kubevirtnetworking/firewall-policy/{key} [get]
+
+// @ID          updateFirewallPolicy
+// @Summary     Replace a firewall policy
+// @Description The body is the whole firewall policy; its name must match the path. A policy from Kubernetes cannot be replaced or deleted while it selects a port.
+// @Tags        firewall-policy
+// @Accept      json
+// @Produce     json
+// @Param       key path string true "name of the firewall policy" extensions(x-example=no-smtp)
+// @Param       policy body api.FirewallPolicy true "the firewall policy"
+// @Success     200 "the firewall policy is replaced"
+// @Failure     404,409,507
+// @x-added     true
+// @Router      /onos/kubevirtnetworking/firewall-policy/{key} [put]
+
+// @ID      deleteFirewallPolicy
+// @Summary Delete a firewall policy
+// @Tags    firewall-policy
+// @Param   key path string true "name of the firewall policy" extensions(x-example=no-smtp)
+// @Success 204 "the firewall policy is deleted"
+// @Failure 400,404,409,507
+// @x-added true
+// @Router  /onos/kubevirtnetworking/firewall-policy/{key} [delete]
+
 // @ID      listPorts
 // @Summary List ports
 // @Tags    port

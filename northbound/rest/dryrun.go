@@ -31,7 +31,7 @@ func (s *Server) dryRunRoutes() []route {
 //
 // @ID          dryRun
 // @Summary     Try writes without storing anything
-// @Description The requests run in order on a copy of the store, so each sees the effect of the earlier ones. They may create, replace or delete nodes, networks, security groups, routers, ports, load balancers and floating IPs.
+// @Description The requests run in order on a copy of the store, so each sees the effect of the earlier ones. They may create, replace or delete nodes, networks, security groups, firewall policies, routers, ports, load balancers and floating IPs.
 // @Tags        diagnosis
 // @Accept      json
 // @Produce     json

@@ -130,7 +130,7 @@ const maxPastEvents = 1000
 // @Description The recent events that this server has seen since it started, oldest first.
 // @Tags        inspection
 // @Produce     json
-// @Param       kind    query string  false "only events about this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,api-config)
+// @Param       kind    query string  false "only events about this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy,api-config)
 // @Param       offset  query integer false "the number of latest events to skip" minimum(0) maximum(1073741824)
 // @Param       limit   query integer false "the size of the page" minimum(0) maximum(1000) default(1000)
 // @Param       objects query bool    false "false leaves out old and new, the whole objects" default(true)

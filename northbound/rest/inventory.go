@@ -47,7 +47,7 @@ func (s *Server) inventory(c *gin.Context) error {
 // @Tags        inspection
 // @Produce     json
 // @Param       q         query string  false "a part of a name, an address or a MAC; case is ignored"
-// @Param       kind      query string  false "only this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node)
+// @Param       kind      query string  false "only this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy)
 // @Param       router    query string  false "only what is behind this router"
 // @Param       network   query string  false "only what is in this network"
 // @Param       namespace query string  false "only what is in this namespace"

@@ -21,7 +21,7 @@ const storyEvents = 10
 // @Description Its spec and status, what it waits for, its OpenFlow rules and its latest events.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node)
+// @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy)
 // @Param       key  path string true "the name or id; for a port, its MAC" extensions(x-example=edge)
 // @Success     200 {object} api.Story "the description"
 // @Failure     400,404

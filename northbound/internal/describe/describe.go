@@ -22,7 +22,7 @@ func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, r
 	spec, err := specOf(body, text)
 	return api.Story{
 		Object: text, Spec: spec, Origin: originOf(o), Decided: detailsOf(db, o), SecurityRules: inventory.SecurityRules(db, o),
-		Problems: inventory.Problems(db, o), Warnings: diagnosis.Standing(db, o),
+		Problems: inventory.Problems(db, o), Warnings: diagnosis.Standing(db, o), FirewallRules: inventory.FirewallRules(db, o),
 		Flows: rules.Flows, Waiting: rules.Waiting, Switches: switchNames(db, o, rules.Flows),
 	}, err
 }

@@ -67,6 +67,9 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.Port:
 		d.port(db, x)
 		d.clusterIngress(db, x)
+		d.firewallPoliciesOf(db, x)
+	case *model.FirewallPolicy:
+		d.firewallPolicy(db, x)
 	case *model.Router:
 		d.site(db, x.Name)
 		d.bandwidth("external bandwidth", x.Bandwidth, model.Bandwidth{})

@@ -17,6 +17,9 @@ func droppedFields(w Write) (out lint.Findings) {
 	if w.Request == nil {
 		return nil
 	}
+	if p, ok := w.New.(*model.FirewallPolicy); ok {
+		return widenedSelection(w.Old.(*model.FirewallPolicy), p)
+	}
 	for _, text := range api.LiftedRestrictions(w.Old, w.New) {
 		out.Add("%s", text)
 	}

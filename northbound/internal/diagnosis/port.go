@@ -47,10 +47,14 @@ func needsGroups(db state.Snapshot, o model.Object) lint.Findings {
 }
 
 func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
-	if len(p.SecurityGroups) == 0 && db.Policy().Closed() {
-		return lint.Found("the port has no security group, so its VM has no traffic but DHCP and ARP")
+	if len(p.SecurityGroups) > 0 || !db.Policy().Closed() {
+		return nil
 	}
-	return nil
+	policies, _ := db.FirewallPoliciesOf(p)
+	if slices.ContainsFunc(policies, func(policy *model.FirewallPolicy) bool { return !policy.Denies() }) {
+		return lint.Found("the port has no security group, so its VM has only the traffic that firewall policies allow")
+	}
+	return lint.Found("the port has no security group, so its VM has no traffic but DHCP and ARP")
 }
 
 func openPort(db state.Snapshot, p *model.Port) lint.Findings {

@@ -98,8 +98,8 @@ var stateChecks = lint.Table{
 
 	// Security groups
 	{
-		Name: "SecurityGroupsOff", Severity: lint.Blocking, Field: "rules", Run: lint.For(unenforcedGroup),
-		Summary: "The servers do not enforce security groups.",
+		Name: "SecurityGroupsOff", Severity: lint.Blocking, Field: "rules", Run: lint.Join(lint.For(unenforcedGroup), lint.For(unenforcedPolicy)),
+		Summary: "The servers do not enforce security groups, and so no firewall policies either.",
 		Example: "security-group/ssh {}",
 	},
 	{
@@ -111,6 +111,26 @@ var stateChecks = lint.Table{
 		Name: "IdleIPv6Rule", Severity: lint.Advisory, Field: "rules", Run: lint.For(idleIPv6Rules),
 		Summary: "A group has IPv6 rules, and none of its VMs has IPv6.",
 		Example: "security-group/web {rules: [{direction: ingress, etherType: IPv6}]}",
+	},
+
+	// Firewall policies
+	{
+		Name: "MissingPolicyTarget", Severity: lint.Advisory, Field: "networks", Run: lint.For(missingTargets),
+		Summary:         "A firewall policy selects a network or port that does not exist.",
+		Example:         "firewall-policy/p {priority: 1, action: Deny, networks: [db], rules: [{direction: egress}]}",
+		NotInKubernetes: lint.NoSuchField,
+	},
+	{
+		Name: "SCTPPortsInUserspace", Severity: lint.Degraded, Field: "rules[0].portRangeMin", Run: lint.For(sctpPortsInUserspace),
+		Summary: "A firewall policy names SCTP ports, which a node's datapath cannot tell apart.",
+		Example: "firewall-policy/p {priority: 1, action: Deny, rules: [{direction: egress, protocol: SCTP, portRangeMin: 3868}]}",
+	},
+	{
+		Name: "AsymmetricPathsEnd", Severity: lint.OnWrite, Field: "action", Run: lint.For(asymmetricPathsEnd),
+		Summary: "A Deny selects VMs that could use asymmetric paths without it.",
+		Example: "security-group/web {rules: [{direction: ingress}, {direction: egress}]}; " +
+			"firewall-policy/p {priority: 1, action: Deny, rules: [{direction: egress, protocol: GRE}]}",
+		NotInKubernetes: "kubectl gets no response from kvnet, and an event would show the VMs of all teams",
 	},
 
 	// Ports

@@ -12,7 +12,8 @@ import (
 
 // kinds are the kinds that are searched, in the order of results that match equally well.
 var kinds = []model.Kind{
-	model.KindRouter, model.KindNetwork, model.KindLoadBalancer, model.KindPort, model.KindFloatingIP, model.KindSecurityGroup, model.KindNode,
+	model.KindRouter, model.KindNetwork, model.KindLoadBalancer, model.KindPort, model.KindFloatingIP, model.KindSecurityGroup,
+	model.KindFirewallPolicy, model.KindNode,
 }
 
 // HasKind reports whether objects of a kind can be searched.

@@ -136,7 +136,13 @@ func detailsOf(db state.Snapshot, o model.Object) []string {
 	case *model.LoadBalancer:
 		return []string{spelling.Count(len(x.Members), "member"), labeled("network", x.NetworkID)}
 	case *model.SecurityGroup:
-		return []string{spelling.Count(len(x.Rules), "rule")}
+		details := []string{spelling.Count(len(x.Rules), "rule"), labeled("log", string(x.Log))}
+		if x.Audit {
+			details = append(details, "audit")
+		}
+		return details
+	case *model.FirewallPolicy:
+		return []string{string(x.Action), fmt.Sprint("priority ", x.Priority), spelling.Count(len(x.Rules), "rule")}
 	case *model.Node:
 		return []string{api.RolesOf(x), string(db.NodeState(x.Hostname))}
 	}
@@ -170,6 +176,11 @@ func problemOf(db state.Snapshot, o model.Object) string {
 			return strings.TrimSuffix(fmt.Sprintf("it is %s: %s", st, db.NodeReason(x.Hostname)), ": ")
 		}
 	case *model.Port:
+		for _, name := range x.FirewallPolicies {
+			if db.FirewallPolicy(name) == nil && db.Policy().Enforced() {
+				return fmt.Sprintf("its firewall policy %s does not exist, so only DHCP and ARP pass", name)
+			}
+		}
 		return nodeProblem(db, handlers.PlaceOf(db.View, x).Worker)
 	case *model.Router:
 		if !handlers.WorksWithoutGateway(db.View, x.Name) {

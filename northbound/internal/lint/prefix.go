@@ -31,6 +31,10 @@ func emptyPrefixes(o model.Object) (out Findings) {
 		for i, r := range x.Routes {
 			check("routes[%d].destination", i, r.Destination)
 		}
+	case *model.FirewallPolicy:
+		for i := range x.Rules {
+			check("rules[%d].remoteIpPrefix", i, x.Rules[i].RemoteIPPrefix)
+		}
 	case *model.SecurityGroup:
 		for i := range x.Rules {
 			if r := &x.Rules[i]; HasNoPeer(r) {

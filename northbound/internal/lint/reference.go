@@ -35,6 +35,11 @@ func missing(db state.Snapshot, r Reference) Findings {
 	if db.Get(r.Kind, r.Key) != nil {
 		return nil
 	}
+	return Absent(r)
+}
+
+// Absent returns the finding for a reference to an object that does not exist.
+func Absent(r Reference) Findings {
 	target := model.Ref{Kind: r.Kind, Key: r.Key}
 	return Found("{%s}: there is no %s yet", r.Field, target).CausedBy(target, "")
 }

@@ -163,6 +163,18 @@ var Checks = Table{
 		Summary: "A rule's only peer is turned off, so it admits every address. The stored rule does not show that.",
 		Example: "security-group/web {rules: [{direction: ingress, cluster: false}]}",
 	},
+	{
+		Name: "AuditGroup", Severity: Advisory, Field: "audit", Run: single(auditGroup),
+		Summary: "A group that is being audited still allows its traffic.",
+		Example: "security-group/web {audit: true}",
+	},
+
+	// Firewall policies
+	{
+		Name: "DenyOfOneFamily", Severity: Advisory, Field: "rules[0].remoteIpPrefix", Run: single(denyOfOneFamily),
+		Summary: "A firewall policy denies a service for all IPv4 addresses and not for IPv6, or the reverse.",
+		Example: "firewall-policy/p {priority: 1, action: Deny, rules: [{direction: egress, remoteIpPrefix: 0.0.0.0/0}]}",
+	},
 
 	// Several kinds
 	{

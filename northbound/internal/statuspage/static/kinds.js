@@ -10,6 +10,7 @@ export const kinds = new Map([
   ['loadbalancer', { one: 'Load balancer', many: 'Load balancers', icon: 'M1.5 8h13M5 8c3 0 2-5 5.5-5h4M5 8c3 0 2 5 5.5 5h4' }],
   ['floating-ip', { one: 'Floating IP', many: 'Floating IPs', icon: 'M8 14.5S3.5 10 3.5 6.2a4.5 4.5 0 0 1 9 0C12.5 10 8 14.5 8 14.5zM8 5a1.2 1.2 0 1 0 0 2.4A1.2 1.2 0 0 0 8 5z' }],
   ['security-group', { one: 'Security group', many: 'Security groups', icon: 'M8 1.5l5.5 2v4c0 3.5-2.5 5.8-5.5 7-3-1.2-5.5-3.5-5.5-7v-4z' }],
+  ['firewall-policy', { one: 'Firewall policy', many: 'Firewall policies', icon: 'M1.5 3h13v10h-13zM1.5 6.3h13M1.5 9.7h13M8 3v3.3M5 6.3v3.4M11 6.3v3.4M8 9.7V13' }],
   ['node', { one: 'Node', many: 'Nodes', icon: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h1M4.5 11.25h1' }],
 ]);
 

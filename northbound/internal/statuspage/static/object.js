@@ -15,6 +15,7 @@ const references = new Map([
   ['networkId', 'network'], ['networkName', 'network'], ['internal', 'network'], ['external.network', 'network'],
   ['routerName', 'router'], ['router', 'router'], ['external network of', 'router'],
   ['securityGroups', 'security-group'], ['used as remote group by', 'security-group'],
+  ['firewall policies', 'firewall-policy'], ['networks', 'network'], ['ports', 'port'],
   ['load balancers', 'loadbalancer'], ['member of', 'loadbalancer'], ['forwards to load balancer', 'loadbalancer'],
   ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['migration target', 'node'], ['forwards to port', 'port'],
 ]);
@@ -37,9 +38,9 @@ export function objectView({ view: kind, key }, signal) {
     if (!actions.hasChildNodes()) actions.append(...actionsOf(kind, key, story.object).map(([text, href]) => h('a.button', { href }, text)));
     update(warnings, troubleCard(story));
     const spec = { ...story.spec ?? story.object }; // the leader may be of an older version
-    if (story.securityRules) delete spec.rules;
+    if (story.securityRules || story.firewallRules) delete spec.rules;
     const columns = h('div.columns', {}, card('Spec', muted(`From ${story.origin}`), fields(spec)), statusCard(story));
-    const rules = securityRulesCard(kind, story);
+    const rules = [firewallRulesCard(kind, story), securityRulesCard(kind, story)];
     return [kind === 'port' ? [columns, rules] : [rules, columns], eventsCard(story), flowsCard(story)];
   }
   return {
@@ -113,6 +114,20 @@ function detailValue({ name, value, list }) {
 }
 
 const statusCard = ({ decided = [] }) => decided.length > 0 && card('Status', null, pairs(decided.map((d) => [d.name, detailValue(d)])));
+
+function firewallRulesCard(kind, { firewallRules: rules = [] }) {
+  if (rules.length === 0) return false;
+  const headings = ['Priority', 'Action', 'Direction', 'Family', 'Protocol', 'Ports', 'Remote', 'Policy'];
+  const row = (r) => [
+    String(r.priority), h('strong', {}, r.action), r.direction, r.family, r.protocol, r.ports ? h('code', {}, r.ports) : muted('all'),
+    [muted(r.direction === 'egress' ? 'to ' : 'from '), h('code', {}, r.peers)],
+    kind === 'port' ? objectLink('firewall-policy', r.policy) : muted(r.policy),
+  ];
+  const rest = rules.slice(firstSecurityRules);
+  return card('Firewall rules', muted('The first match decides, before any security group'),
+    table(headings, rules.slice(0, firstSecurityRules).map(row)),
+    rest.length > 0 && disclosure('firewall rules', `${number(rest.length)} more`, () => table(headings, rest.map(row))));
+}
 
 function securityRulesCard(kind, { securityRules: rules = [] }) {
   if (kind !== 'security-group' && rules.length === 0) return false;

@@ -31,8 +31,9 @@ export function overviewView(route, signal) {
   };
 }
 
+// Most sites have no firewall policy, and an older server does not count them.
 const counts = (inventory) =>
-  h('div.counts', {}, [...kinds].map(([kind, { many }]) =>
+  h('div.counts', {}, [...kinds].filter(([kind]) => kind !== 'firewall-policy' || inventory.counts[kind] > 0).map(([kind, { many }]) =>
     h('a', { href: viewURL('search', { kind }) }, h('span.label', {}, icon(kind), many), h('strong', {}, number(inventory.counts[kind])))));
 
 function findingsCard(findings) {

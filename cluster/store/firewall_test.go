@@ -1,0 +1,71 @@
+package store
+
+import (
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"kvnet/model"
+)
+
+func denyPolicy(n int) *model.FirewallPolicy {
+	return &model.FirewallPolicy{Name: strconv.Itoa(n), Action: model.FirewallDeny}
+}
+
+func TestConcurrentWritersCannotExceedTheLimitOfPolicies(t *testing.T) {
+	t.Parallel()
+	const free, writers = 2, 8
+	f := open(t, config(t))
+	var writes []Write
+	for i := range model.MaxFirewallPolicies - free {
+		writes = append(writes, Write{New: denyPolicy(i)})
+	}
+	f.at(f.Put(ctx(t), writes))
+	var created atomic.Int32
+	var wg sync.WaitGroup
+	for i := range writers {
+		wg.Go(func() {
+			_, err := f.Create(ctx(t), denyPolicy(model.MaxFirewallPolicies+i))
+			if err == nil {
+				created.Add(1)
+			} else if _, ok := errors.AsType[*model.LimitError](err); !ok {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if created.Load() != free {
+		t.Errorf("%d policies were created, want %d", created.Load(), free)
+	}
+	_, err := f.Create(ctx(t), denyPolicy(0))
+	wantErr(t, err, ErrExists)
+	f.at(f.Put(ctx(t), []Write{{Old: f.db.Snapshot().FirewallPolicy("0"), New: denyPolicy(0)}}))
+}
+
+func TestAPolicyThatWouldNotBeEnforcedIsRefused(t *testing.T) {
+	t.Parallel()
+	var upgraded atomic.Bool
+	c := config(t)
+	c.ServersBefore = func(version int) []string {
+		if upgraded.Load() || version < 20 {
+			return nil
+		}
+		return []string{"old"}
+	}
+	f := open(t, c)
+	for _, o := range []model.Object{denyPolicy(0), &model.SecurityGroup{ID: "g", Audit: true}, &model.SecurityGroup{ID: "g", Log: model.LogAll}} {
+		_, err := f.Create(ctx(t), o)
+		if _, ok := errors.AsType[*model.UpgradeError](err); !ok {
+			t.Errorf("%+v beside an older server: %v", o, err)
+		}
+	}
+	upgraded.Store(true)
+	f.at(f.Create(ctx(t), denyPolicy(0)))
+
+	f.at(f.Put(ctx(t), []Write{{Old: f.db.Snapshot().Policy(), New: &model.Policy{SecurityGroups: model.SecurityGroupsOff}}}))
+	_, err := f.Create(ctx(t), denyPolicy(1))
+	wantErr(t, err, model.ErrFirewallOff)
+	f.at(f.Delete(ctx(t), model.KindFirewallPolicy, "0"))
+}

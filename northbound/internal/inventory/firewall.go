@@ -1,0 +1,47 @@
+package inventory
+
+import (
+	"strings"
+
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+)
+
+// FirewallRules returns the rules of a firewall policy, or those of a port's policies in the order in which they decide.
+func FirewallRules(db state.Snapshot, o model.Object) (out []api.FirewallRuleSummary) {
+	var policies []*model.FirewallPolicy
+	switch x := o.(type) {
+	case *model.FirewallPolicy:
+		policies = append(policies, x)
+	case *model.Port:
+		policies, _ = db.FirewallPoliciesOf(x)
+	}
+	for _, p := range policies {
+		for i := range p.Rules {
+			out = append(out, firewallRuleSummary(p, &p.Rules[i]))
+		}
+	}
+	return out
+}
+
+func firewallRuleSummary(p *model.FirewallPolicy, r *model.FirewallRule) api.FirewallRuleSummary {
+	families := r.Families()
+	inGroup := ruleSummary("", r.In(families[0]), false)
+	s := api.FirewallRuleSummary{
+		Policy: p.Name, Priority: p.Priority, Action: string(p.Action),
+		Direction: inGroup.Direction, Family: inGroup.Family, Protocol: inGroup.Protocol, Ports: inGroup.Ports, Peers: "any",
+	}
+	if len(families) > 1 {
+		s.Family = "both"
+	}
+	if r.RemoteIPPrefix.IsValid() {
+		s.Peers = r.RemoteIPPrefix.String()
+	}
+	var except []string
+	for _, prefix := range r.Except {
+		except = append(except, prefix.String())
+	}
+	s.Peers += labeled(" except", strings.Join(except, ", "))
+	return s
+}
