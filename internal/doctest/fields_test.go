@@ -103,6 +103,10 @@ var teamKinds = []teamKind{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
 		"securityGroup": "remoteGroupId", "ipFamilies": "rules.etherType", "network": "", "vmSelector": "",
 	}},
+	{"firewallpolicies", "FirewallPolicy", map[string]string{
+		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
+		"namespaceSelector": "", "vmSelector": "",
+	}},
 	{plural: "ports"},
 	{plural: "availablenetworks"},
 }

@@ -99,6 +99,10 @@ func (l *teamLab) observe(need string) {
 		l.storeDecision(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Interface: "tap0", Declined: p.IP})
 	case "an underlay":
 		host(model.Host{Agent: model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1500}}}})
+	case "a userspace datapath":
+		for n := range l.db.Snapshot().Workers() {
+			l.storeDecision(&model.NodeStatus{Hostname: n.Hostname, Life: n.Created, State: model.NodeComplete})
+		}
 	case "a broken host":
 		elect()
 		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})

@@ -51,12 +51,18 @@ spec:
               type: object
             spec:
               properties:
+                audit:
+                  description: 'Log the connections that only this group allows, to show what would break without it. It still allows them. ONOS has no such field. Example: false'
+                  x-kubernetes-preserve-unknown-fields: true
                 description:
                   description: 'Free text for your own use. Example: lets the web in'
                   x-kubernetes-int-or-string: true
                 id:
                   description: 'The unique id, by which ports and rules refer to the group. Example: sg-1'
                   minLength: 1
+                  x-kubernetes-int-or-string: true
+                log:
+                  description: 'Which connections of the group''s ports are logged. If absent, the group turns no logging on. ONOS has no such field. Example: Denied'
                   x-kubernetes-int-or-string: true
                 name:
                   description: 'The name of the group. Example: web'

@@ -6,6 +6,8 @@ parts:
 - &provider {apiVersion: kvnet.io/v1alpha1, kind: ProviderNetwork}
 - &router {apiVersion: kvnet.io/v1alpha1, kind: Router, metadata: {name: edge}, spec: {networks: [app]}}
 - &group {apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: web}}
+- &policy {apiVersion: kvnet.io/v1alpha1, kind: FirewallPolicy, metadata: {name: example}}
+- &denyNobody {priority: 1, action: Deny, namespaceSelector: {matchLabels: {team: nobody}}}
 - &definition {apiVersion: k8s.cni.cncf.io/v1, kind: NetworkAttachmentDefinition}
 - &balanced {type: LoadBalancer, loadBalancerClass: kvnet.io/lb, selector: {kubevirt.io: virt-launcher}, ports: [{port: 80}]}
 - &service {apiVersion: v1, kind: Service, metadata: {name: shop}, spec: *balanced}
@@ -108,6 +110,16 @@ examples:
 - check: IdleIPv6Rule
   says: 'the IPv6 rules have no effect yet'
   objects: [*app, *vm, {<<: *group, spec: {vmSelector: {}, ipFamilies: [IPv6], ingress: [{}]}}]
+- check: AuditGroup
+  says: 'the group still allows its traffic'
+  objects: [*app, *vm, {<<: *group, spec: {vmSelector: {}, audit: true, ingress: [{}]}}]
+- check: DenyOfOneFamily
+  says: 'egress[0].cidr limits the Deny to IPv4'
+  objects: [{<<: *policy, spec: {<<: *denyNobody, ingress: [{}], egress: [{cidr: 0.0.0.0/0}]}}]
+- check: SCTPPortsInUserspace
+  says: 'egress[0].port needs the kernel datapath'
+  needs: a userspace datapath
+  objects: [{<<: *policy, spec: {<<: *denyNobody, egress: [{protocol: SCTP, port: 3868}]}}]
 - check: ClosedPort
   says: 'the port has no security group'
   objects:
