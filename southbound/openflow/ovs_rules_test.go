@@ -196,7 +196,7 @@ func ruleKinds() map[string]flow.Rule {
 	}
 	for name, d := range dos {
 		out["do "+name] = flow.Rule{Match: d.match, Actions: d.actions}
-		if name == "conjunctions" {
+		if name == "conjunctions" || name == "controller copy" {
 			continue // which do nothing else
 		}
 		out["do "+name+", goto"] = flow.Rule{Match: d.match, Actions: d.actions, Goto: 253}

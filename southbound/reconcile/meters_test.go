@@ -139,5 +139,30 @@ func TestLimitOnASwitchWithoutMetersShowsAsRefused(t *testing.T) {
 		w.connect(s)
 		w.want("a", meteredBy(1, limit(0, 1000)))
 		w.refused("a")
+		w.want("a", logRule(50))
+		until(t, "a rule without copies", func() bool {
+			rules := s.Rules()
+			return len(rules) == 1 && rules[0].Table == flow.TableLog && len(rules[0].Actions) == 0
+		})
+		w.refused("a")
+	})
+}
+
+func logRule(rate uint32) flow.Rule {
+	return flow.Rule{Switch: 1, Table: flow.TableLog, Actions: []flow.Action{flow.CopyToController{ID: 8, Meter: flow.MeterIDLog, Rate: rate}}}
+}
+
+func TestMeterOfACopyFollowsItsRule(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := w.connect(oftest.New(1))
+		for _, rate := range []uint32{50, 20} {
+			w.want("a", logRule(rate))
+			hasMeters(t, s, "the meter", flow.Meter{ID: flow.MeterIDLog, Packets: rate})
+			w.settled()
+			holds(t, s, logRule(rate).String())
+		}
+		w.want("a")
+		hasMeters(t, s, "no meter")
 	})
 }

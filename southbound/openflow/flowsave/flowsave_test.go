@@ -83,6 +83,26 @@ func TestAnyRuleComesBackAsItWas(t *testing.T) {
 	}
 }
 
+func TestOnlyKvnetsRulesForTheLogAreLeftOut(t *testing.T) {
+	t.Parallel()
+	ovs := ovstest.Start(t)
+	ovs.AddBridge("br0", 1)
+	ovs.Ofctl("add-flow", "br0", "cookie=0x6b00000000000001,table=247,priority=1,actions=controller(id=8,meter_id=1)")
+	ovs.Ofctl("add-flow", "br0", "cookie=0x6b00000000000002,table=248,actions=drop")
+	ovs.Ofctl("add-flow", "br0", "table=247,priority=2,actions=drop")
+	c := dial(t, ovs, "br0")
+	rules, err := c.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Replace(rules.WithoutLog()); err != nil {
+		t.Fatal(err)
+	}
+	if left := ovs.Flows("br0"); len(left) != rules.Len()-1 || strings.Contains(strings.Join(left, ""), "controller") {
+		t.Errorf("the bridge has %q", left)
+	}
+}
+
 // FuzzSave gives any answers of a bridge.
 func FuzzSave(f *testing.F) {
 	flow := make([]byte, 56)
