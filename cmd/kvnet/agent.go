@@ -5,9 +5,11 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,6 +57,8 @@ or by a key in the --config file. Flags override the environment, which override
 			if err != nil {
 				return usage.Wrap(err)
 			}
+			c.ConnectionLog = cmd.OutOrStdout()
+			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // the agent must outlive the reader of that log
 			return agent.Run(cmd.Context(), c.Config, log)
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"kvnet/handlers"
+	"kvnet/internal/connlog"
 	"kvnet/internal/dedup"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pause"
@@ -16,14 +17,16 @@ import (
 
 // Feed keeps a directory of all local names, and passes to each subscribed node the changes that its VMs see.
 type Feed struct {
-	db    *state.DB
-	names localdns.Directory
-	// follower belongs to Run. It is nil until some network has a dnsDomain.
+	db      *state.DB
+	names   localdns.Directory
+	withLog bool
+	// follower belongs to Run. It is nil until some object needs it.
 	follower *state.Follower[struct{}]
 
 	mu     sync.Mutex
 	loaded bool
 	nodes  map[string]nodeView
+	logs   map[string]*connlog.Sources // by node
 	byNode index[string]
 	byZone index[localdns.ZoneID]
 }
@@ -38,6 +41,7 @@ type nodeView struct {
 const (
 	sourceNetwork = iota
 	sourceNode
+	sourceLog
 )
 
 // NewFeed makes a Feed, which is empty until it runs.
@@ -55,10 +59,11 @@ func (f *Feed) Run(ctx context.Context) error {
 		}
 		snap, _ = sub.Take()
 	}
-	for n := range snap.Networks() {
-		if n.DNSDomain != "" {
-			f.start(snap.View)
-			break
+	for _, kind := range []model.Kind{model.KindNetwork, model.KindSecurityGroup, model.KindFirewallPolicy} {
+		for o := range snap.Objects(kind) {
+			if f.follower == nil && f.neededBy(o) {
+				f.start(snap.View)
+			}
 		}
 	}
 	f.setLoaded()
@@ -71,19 +76,19 @@ func (f *Feed) Run(ctx context.Context) error {
 			return err
 		case f.follower != nil:
 			f.update(snap.View, f.follower.Update(snap.View, changes), changes)
-		case slices.ContainsFunc(changes, addsNames):
+		case slices.ContainsFunc(changes, func(c model.Change) bool { return f.neededBy(c.New) }):
 			f.start(snap.View)
 		}
 	}
 }
 
-func addsNames(c model.Change) bool {
-	n, _ := c.New.(*model.Network)
-	return n != nil && n.DNSDomain != ""
+func (f *Feed) neededBy(o model.Object) bool {
+	n, _ := o.(*model.Network)
+	return n != nil && n.DNSDomain != "" || f.withLog && asksForLog(o)
 }
 
 func (f *Feed) start(db state.View) {
-	f.follower = state.NewFollower[struct{}](state.Objects(model.KindNetwork), state.Objects(model.KindNode))
+	f.follower = state.NewFollower[struct{}](state.Objects(model.KindNetwork), state.Objects(model.KindNode), state.Objects(model.KindNode))
 	f.update(db, f.follower.Renew(db), nil)
 }
 
@@ -101,9 +106,12 @@ func (f *Feed) update(db state.View, units []*state.Unit[struct{}], changes []mo
 	nodes := map[string]nodeView{}
 	for _, unit := range units {
 		read := func(tracked state.View) {
-			if unit.Source == sourceNode {
+			switch unit.Source {
+			case sourceLog:
+				f.updateLog(tracked, unit.Key)
+			case sourceNode:
 				nodes[unit.Key] = viewOf(tracked, unit.Key)
-			} else {
+			default:
 				f.updateZone(&u, db, unit.Key, zoneOf(tracked, unit.Key))
 			}
 		}

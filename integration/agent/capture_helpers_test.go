@@ -27,9 +27,11 @@ type capture struct {
 }
 
 // captureCommand talks to the last server, because any of them must serve a capture.
-func (s *site) captureCommand(args ...string) *exec.Cmd {
+func (s *site) captureCommand(args ...string) *exec.Cmd { return s.clientCommand("capture", args...) }
+
+func (s *site) clientCommand(verb string, args ...string) *exec.Cmd {
 	server := s.Servers[len(s.Servers)-1]
-	cmd := server.NS.Command(s.ctx, s.Binary, append([]string{"capture", "--url", "http://" + server.REST}, args...)...)
+	cmd := server.NS.Command(s.ctx, s.Binary, append([]string{verb, "--url", "http://" + server.REST}, args...)...)
 	cmd.Env = append(os.Environ(), "KVNET_USER=onos", "KVNET_PASSWORD=rocks")
 	return cmd
 }

@@ -45,6 +45,9 @@ func (s *site) addNames(t tenant, dnsServer netip.Addr) {
 	s.t.Helper()
 	n := tenantNetwork(fmt.Sprint("net", t.segment), t.segment)
 	body := n.Body()
+	if s.dualStack {
+		body["cidr6"] = tenantPrefix6
+	}
 	body["dnsDomain"] = "internal"
 	body["dnses"] = []netip.Addr{dnsServer}
 	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", n.ID), body)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -21,10 +22,11 @@ import (
 
 // agentProcess is the agent of a node.
 type agentProcess struct {
-	s     *site
-	node  string
-	flags []string
-	cmd   *exec.Cmd // nil: not running
+	s      *site
+	node   string
+	flags  []string
+	cmd    *exec.Cmd // nil: not running
+	stdout *os.File  // nil: agent.log
 }
 
 // binaryWith is server.Binary with one more environment variable, which parallel tests do not get.
@@ -94,7 +96,8 @@ func (a *agentProcess) start() {
 	a.s.must(err)
 	defer log.Close()
 	cmd := a.command(args...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = cmp.Or(a.stdout, log)
+	cmd.Stderr = log
 	a.s.must(netns.Spawn(cmd))
 	a.cmd = cmd
 }

@@ -39,6 +39,15 @@ type Sources struct {
 	Lists map[uint32]Decision `json:"lists,omitempty"`
 }
 
+// Has reports whether a port is logged. s may be nil.
+func (s *Sources) Has(id PortID) bool {
+	if s == nil {
+		return false
+	}
+	p, ok := s.Ports[id.MAC]
+	return ok && p.Created == id.Created
+}
+
 // Port is a logged port.
 type Port struct {
 	Created int64 `json:"created"`
@@ -48,7 +57,6 @@ type Port struct {
 	Meter     uint32 `json:"meter"`
 	Namespace string `json:"namespace,omitempty"`
 	VM        string `json:"vm,omitempty"`
-	Network   string `json:"network"`
 	NetworkID string `json:"networkId"`
 }
 

@@ -68,6 +68,7 @@ const (
 	AgentCapturePort    = Agent + "-capture-port"
 	AgentAllowCapture   = Agent + "-allow-capture"
 	AgentLocks          = Agent + "-locks"
+	AgentLogs           = Agent + "-logs"
 )
 
 // PresenceLock is the OVSDB lock that a running agent holds, if its report has AgentLocks.

@@ -159,6 +159,36 @@ func (d *Directory) Record(id ZoneID, key string) *Record {
 	return nil
 }
 
+// NameOf returns a name of an address that the VMs of a zone can resolve, or "".
+func (d *Directory) NameOf(from ZoneID, ip netip.Addr) string {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	own := d.zones[from]
+	if own == nil {
+		return ""
+	}
+	for _, z := range d.visibleFrom(own) {
+		var names []string
+		for _, r := range z.byAddress[ip] {
+			names = append(names, z.Name(r))
+		}
+		if len(names) > 0 {
+			return slices.Min(names)
+		}
+	}
+	return ""
+}
+
+func (d *Directory) visibleFrom(own *zone) []*zone {
+	visible := []*zone{own}
+	for _, id := range own.Neighbours {
+		if z := d.zones[id]; z != nil {
+			visible = append(visible, z)
+		}
+	}
+	return visible
+}
+
 // Copy adds a zone with all its records to an update.
 func (d *Directory) Copy(to *Update, id ZoneID) {
 	d.mu.RLock()

@@ -231,3 +231,19 @@ func FuzzRespond(f *testing.F) {
 		}
 	})
 }
+
+func TestAnAddressIsNamedOnlyForThoseWhoCanResolveIt(t *testing.T) {
+	ip := netip.MustParseAddr("10.0.0.5")
+	var u Update
+	u.SetZone(ZoneOf("own"), &Zone{Domain: "internal"})
+	u.SetZone(ZoneOf("neighbour"), &Zone{Domain: "lab", Neighbours: []ZoneID{ZoneOf("own")}})
+	u.SetZone(ZoneOf("stranger"), &Zone{Domain: "internal"})
+	u.SetRecord(ZoneOf("own"), "port", &Record{Label: "web", Addresses: []netip.Addr{ip}})
+	var d Directory
+	d.Apply(u)
+	for network, want := range map[string]string{"own": "web.internal", "neighbour": "web.internal", "stranger": "", "nameless": ""} {
+		if got := d.NameOf(ZoneOf(network), ip); got != want {
+			t.Errorf("network %s knows it as %q, want %q", network, got, want)
+		}
+	}
+}

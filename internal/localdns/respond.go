@@ -107,12 +107,7 @@ func (d *Directory) lookUp(from ZoneID, server netip.Addr, q dns.Question) (a an
 	if own == nil {
 		return a, false
 	}
-	visible := []*zone{own}
-	for _, id := range own.Neighbours {
-		if z := d.zones[id]; z != nil {
-			visible = append(visible, z)
-		}
-	}
+	visible := d.visibleFrom(own)
 	name := strings.ToLower(q.Name)
 	if ip := reverseAddress(name); !ip.IsValid() {
 		a, local = lookUpName(visible, name, q)

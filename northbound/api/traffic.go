@@ -32,6 +32,28 @@ type MemberTraffic struct {
 	Received TrafficCounter `json:"received" validate:"required"`
 } // @name MemberTraffic
 
+// LoggedConnection stands for the connections of a port that differ only in time and source port.
+type LoggedConnection struct {
+	// Time is that of the latest.
+	Time time.Time `json:"time" validate:"required" example:"2026-01-01T00:00:00Z"`
+	// Verdict is audit if only an audit group has allowed it.
+	Verdict string `json:"verdict" validate:"required" enums:"deny,audit" example:"deny"`
+	// Direction is egress if the VM has opened it.
+	Direction string `json:"direction" validate:"required" enums:"ingress,egress" example:"ingress"`
+	// Protocol is tcp, udp, sctp, icmp, icmpv6, or a number.
+	Protocol string `json:"protocol" validate:"required" example:"tcp"`
+	// Peer is the address of the other end.
+	Peer string `json:"peer" validate:"required" example:"10.0.0.6"`
+	// PeerName is its local DNS name, if the VM can resolve that.
+	PeerName string `json:"peerName,omitempty" example:"web.internal"`
+	// Port is the destination port.
+	Port uint16 `json:"port,omitempty" example:"25"`
+	// Group is the id of the audit group.
+	Group string `json:"group,omitempty" example:"wide"`
+	// Policy is the firewall policy that has denied it. A denial without one means that no group allows it.
+	Policy string `json:"policy,omitempty" example:"no-smtp"`
+} // @name LoggedConnection
+
 // Traffic has the counters of one object, for IPv4 and IPv6 together. They are kept by the switches, and start
 // again when the object moves to another node.
 type Traffic struct {
@@ -52,6 +74,8 @@ type Traffic struct {
 	Drops []Drops `json:"drops,omitempty"`
 	// Members are those of a load balancer.
 	Members []MemberTraffic `json:"members,omitempty"`
+	// Connections are the last ten distinct denied or audited ones of a logged port, newest first. Lists omit them.
+	Connections []LoggedConnection `json:"connections,omitempty"`
 	// Unread names the switches that did not respond. Their share is missing from the counters.
 	Unread []string `json:"unread,omitempty" example:"worker-1/br-int"`
 } // @name Traffic

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/handlers/securitygroup"
 	"kvnet/internal/externalids"
 	"kvnet/model"
 )
@@ -67,6 +68,26 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 }
 
+// connectionLog reports a node with logged ports whose packets nobody reads.
+func (c *checker) connectionLog(n *model.Node) {
+	h := c.DB.Host(n.Hostname)
+	if h != nil && h.Agent.LogsConnections || !c.hasLoggedPorts(n) {
+		return
+	}
+	cause := "it has no agent"
+	remedy := "run kvnet agent there: docs/reference/agent.md#setup"
+	if h != nil && h.Agent.Version != "" {
+		cause = "its agent is too old"
+		remedy = "upgrade the agent: docs/tasks/upgrading.md"
+	}
+	c.addFor(warning, "node", model.RefOf(n), "the connections of its VMs are not logged, because "+cause, remedy).
+		causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname))
+}
+
+func (c *checker) hasLoggedPorts(n *model.Node) bool {
+	return len(securitygroup.LogOn(c.DB.View, n.Hostname).Ports) > 0
+}
+
 // stoppedAgent reports a node whose agent has run before. That is a warning, because its VMs keep their traffic.
 func (c *checker) stoppedAgent(n *model.Node) {
 	remedy := on(n.Hostname, "systemctl start kvnet-agent; journalctl -u kvnet-agent says why it stopped")
@@ -74,6 +95,9 @@ func (c *checker) stoppedAgent(n *model.Node) {
 		remedy = "check the kvnet-agent pod of " + n.Hostname + " and its log (docs/tasks/logs.md); if there is none, check the chart's agents.nodeSelector and agents.tolerations"
 	}
 	f := c.addFor(warning, "node", model.RefOf(n), "its agent is not running", remedy).affects("certificate renewal", "conntrack limits", "uplink changes")
+	if c.hasLoggedPorts(n) {
+		f.affects("the connection log")
+	}
 	if n.HasNodeEgress() {
 		f.affects("the node egress's limits and probes")
 	}

@@ -65,6 +65,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 		if !c.unsupported(n.Hostname) {
 			do(func() { c.host(ctx, n) })
 			c.agentReport(n, time.Now())
+			c.connectionLog(n)
 		}
 	}
 	for d := range c.bridges {

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"kvnet/internal/connlog"
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -54,6 +56,32 @@ func (p *page) traffic(k *Kind, t api.Traffic) {
 		lines = append(lines, []string{d.Description + ":", spelling.Count(d.Packets, "packet")})
 	}
 	p.section("Dropped"+incomplete, lines)
+	lines = nil
+	for _, c := range t.Connections {
+		lines = append(lines, connectionCells(c))
+	}
+	p.section("Denied and audited connections", lines)
+}
+
+func connectionCells(c api.LoggedConnection) []string {
+	service := c.Protocol
+	if c.Port != 0 {
+		service += fmt.Sprint("/", c.Port)
+	}
+	peer := "to " + c.Peer
+	if c.Direction == string(connlog.Ingress) {
+		peer = "from " + c.Peer
+	}
+	if c.PeerName != "" {
+		peer += " (" + c.PeerName + ")"
+	}
+	cause := "no security group allows it"
+	if c.Policy != "" {
+		cause = "firewall policy " + c.Policy
+	} else if c.Group != "" {
+		cause = "security group " + c.Group
+	}
+	return []string{c.Time.UTC().Format(time.RFC3339), c.Verdict, service, peer, cause}
 }
 
 func totals(c api.TrafficCounter) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -64,6 +65,8 @@ type Config struct {
 	Diagnoser Diagnoser
 	// Traffic reads counters; nil: there are no such routes and metrics.
 	Traffic TrafficReader
+	// Connections are shown with the counters of a port; nil: none.
+	Connections *connlog.Recent
 	// Capturer captures the packets of VMs; nil: there is no such route.
 	Capturer Capturer
 	// Leader takes the calls that only the leader can answer; nil: none is passed on.

@@ -16,6 +16,7 @@ import (
 	"github.com/gin-gonic/gin"
 	"golang.org/x/sync/singleflight"
 
+	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/rest/events"
@@ -42,6 +43,7 @@ type Server struct {
 	keeper         Cluster
 	diagnoser      Diagnoser
 	traffic        TrafficReader
+	connections    *connlog.Recent
 	capturer       Capturer
 	leader         Leader
 	feed           *events.Feed
@@ -114,7 +116,7 @@ func New(c Config) (*Server, error) {
 	kept := newForms(c.DB)
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
-		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, leader: c.Leader,
+		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, connections: c.Connections, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
 		bgpPeerings:    c.BGPPeerings,
 		capturer:       c.Capturer,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -84,7 +85,20 @@ func (s *Server) getTraffic(c *gin.Context) error {
 	if err != nil {
 		return err
 	}
+	if p, ok := o.(*model.Port); ok {
+		items[0].Connections = s.connectionsOf(p)
+	}
 	return s.answer(c, http.StatusOK, items[0])
+}
+
+func (s *Server) connectionsOf(p *model.Port) (out []api.LoggedConnection) {
+	for _, c := range s.connections.Of(connlog.PortID{MAC: p.Key(), Created: p.Created}) {
+		out = append(out, api.LoggedConnection{
+			Time: c.Time, Verdict: string(c.Verdict), Direction: string(c.Direction), Protocol: c.Protocol,
+			Peer: c.Peer.String(), PeerName: c.PeerName, Port: c.Port, Group: c.Group, Policy: c.Policy,
+		})
+	}
+	return out
 }
 
 func trafficKind(c *gin.Context) (model.Kind, error) {

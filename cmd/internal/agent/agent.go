@@ -5,12 +5,13 @@
 //
 // One goroutine gets the certificate and the settings from the servers (enrol.go). Another
 // compares the host with them, and changes it. The kernel's conntrack table, the uplinks, the
-// probe of the node egress, DNS, captures and the presence lock cannot wait for that one, and have their own.
+// probe of the node egress, DNS, the connection log, captures and the presence lock cannot wait for that one, and have their own.
 package agent
 
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -19,6 +20,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvnet/cmd/internal/agent/connections"
 	"kvnet/cmd/internal/agent/conntrack"
 	"kvnet/cmd/internal/agent/firewall"
 	"kvnet/cmd/internal/agent/preflight"
@@ -61,6 +63,8 @@ type Config struct {
 	// Capture opens CapturePort, where servers get the packets of VMs.
 	Capture     bool
 	CapturePort uint16
+	// ConnectionLog gets a line of JSON for each logged connection.
+	ConnectionLog io.Writer
 }
 
 type agent struct {
@@ -71,7 +75,8 @@ type agent struct {
 	metrics *metrics
 	guard   *conntrack.Guard
 
-	resolver *resolver.Resolver
+	resolver    *resolver.Resolver
+	connections *connections.Log
 	// namesChanged is signalled when the resolver has names that are not stored.
 	namesChanged chan struct{}
 
@@ -122,6 +127,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		RunDir: c.OVSRunDir, Local: a.metrics.queries.WithLabelValues("local"), Forwarded: a.metrics.queries.WithLabelValues("forwarded"),
 		Report: func(err error) { a.status.record(taskDNS, err) },
 	})
+	a.connections = a.newConnectionLog()
 	source, err := newTokenSource(c)
 	if err != nil {
 		return err
@@ -163,6 +169,14 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 	})
 	g.Go(func() error {
 		a.resolver.Run(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		a.connections.Run(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		a.reportConnections(ctx)
 		return nil
 	})
 	g.Go(func() error {

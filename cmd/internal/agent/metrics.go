@@ -19,7 +19,8 @@ type metrics struct {
 	expiry, egressFault     prometheus.Gauge
 	renewals, dropped       prometheus.Counter
 	failing, entries, limit *prometheus.GaugeVec
-	queries                 *prometheus.CounterVec
+	logLines                prometheus.Counter
+	queries, lostLines      *prometheus.CounterVec
 }
 
 func newMetrics() *metrics {
@@ -43,6 +44,12 @@ func newMetrics() *metrics {
 		queries: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_dns_queries_total", Help: "DNS queries of VMs, by result: local or forwarded.",
 		}, []string{"result"}),
+		logLines: with.NewCounter(prometheus.CounterOpts{
+			Name: "kvnet_agent_connection_log_lines_total", Help: "Connections written to the connection log.",
+		}),
+		lostLines: with.NewCounterVec(prometheus.CounterOpts{
+			Name: "kvnet_agent_connection_log_lost_total", Help: "Lines missing from the connection log, by reason: rate, switch, unknown or output.",
+		}, []string{"reason"}),
 		failing: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "kvnet_agent_task_failing", Help: "1 if the last attempt of a task failed.",
 		}, []string{"task"}),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/connlog"
 	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
@@ -31,14 +32,33 @@ func (a *agent) loadNames() {
 		a.log.Warn("the stored DNS names are unusable", "error", err)
 		return
 	}
-	a.resolver.Update(names, true)
+	a.updateNames(names, true)
 	a.resolver.SetStale()
+}
+
+// updateNames takes in a line of a server's stream.
+func (a *agent) updateNames(names protocol.Names, first bool) {
+	a.resolver.Update(names, first)
+	if names.Log != nil {
+		a.connections.Update(*names.Log)
+	} else if first {
+		a.connections.Update(connlog.Sources{})
+	}
+}
+
+// allNames returns the sum of all lines.
+func (a *agent) allNames() protocol.Names {
+	names := a.resolver.Names()
+	if sources := a.connections.Sources(); len(sources.Ports) > 0 {
+		names.Log = &sources
+	}
+	return names
 }
 
 // storeNames writes the names after each change, until ctx ends.
 func (a *agent) storeNames(ctx context.Context) {
 	store := func() {
-		err := a.state.writeJSON(namesFile, a.resolver.Names())
+		err := a.state.writeJSON(namesFile, a.allNames())
 		a.status.record(taskNames, err)
 		if err != nil {
 			pause.Wake(a.namesChanged)
@@ -104,8 +124,8 @@ func (a *agent) readNames(ctx context.Context, address string, creds *credential
 	first := true
 	var bridges []string
 	return jsonl.Follow(ctx, stream, func(names protocol.Names) (bool, error) {
-		a.resolver.Update(names, first)
-		if first || len(names.Zones)+len(names.Records) > 0 || !slices.Equal(names.Bridges, bridges) {
+		a.updateNames(names, first)
+		if first || names.Log != nil || len(names.Zones)+len(names.Records) > 0 || !slices.Equal(names.Bridges, bridges) {
 			pause.Wake(a.namesChanged)
 		}
 		first = false

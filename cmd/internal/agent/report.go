@@ -46,6 +46,7 @@ func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]stri
 	report[externalids.AgentSwitchVersion] = localswitch.Version(a.c.OVSRunDir)
 	report[externalids.AgentNode] = pki.IdentityOf(creds.Leaf).Node
 	report[externalids.AgentLocks] = "true"
+	report[externalids.AgentLogs] = "true"
 	if a.megaflows.affected {
 		report[externalids.AgentPurges] = "true"
 	}

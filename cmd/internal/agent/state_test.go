@@ -10,6 +10,7 @@ import (
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/cmd/internal/agent/resolver"
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/connlog"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pki"
 	"kvnet/internal/testsample"
@@ -90,12 +91,19 @@ func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 		Servers:    localdns.Servers{Named: only("10.10.0.53"), Guests: only("10.10.0.53"), Gateways: only("10.10.0.1")},
 	})
 	want.SetRecord(app, "loadbalancer/red/shop", &localdns.Record{Label: "shop", Namespace: "red", LoadBalancer: true, Addresses: only("10.10.0.250")})
+	want.Log = &connlog.Sources{
+		Bridges: []string{"br-int"},
+		Ports:   map[string]connlog.Port{"02:00:00:00:00:01": {Created: 7, Zone: 49152, Meter: 1800404993, Namespace: "blue", VM: "web", NetworkID: "blue/app"}},
+		Lists:   map[uint32]connlog.Decision{5: {Verdict: connlog.Deny, Group: "blue/web", Policy: "no-smtp"}},
+	}
 	testsample.RequireAllFields(t, want)
 
 	for dir, want := range map[stateDir]protocol.Names{"testdata/format-1-v0.6.0": {}, "testdata/format-1-v0.7.0": want} {
 		a := &agent{state: dir, log: slog.New(slog.NewTextHandler(t.Output(), nil)), resolver: resolver.New(resolver.Config{})}
+		a.metrics = newMetrics()
+		a.connections = a.newConnectionLog()
 		a.loadNames()
-		if got := a.resolver.Names(); !reflect.DeepEqual(got, want) {
+		if got := a.allNames(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: names %+v, want %+v", dir, got, want)
 		}
 	}

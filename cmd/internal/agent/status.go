@@ -32,6 +32,8 @@ const (
 	taskMegaflows   task = "megaflows"
 	taskDNS         task = "dns"
 	taskNames       task = "names"
+	taskLog         task = "log"
+	taskLogOutput   task = "log-output"
 	taskCapture     task = "capture"
 	taskReport      task = "report"
 )
@@ -52,6 +54,8 @@ var goals = map[task]string{
 	taskMegaflows:   "purge outdated megaflows",
 	taskDNS:         "answer local DNS names",
 	taskNames:       "store the local DNS names",
+	taskLog:         "read the connections to log",
+	taskLogOutput:   "write the connection log",
 	taskCapture:     "listen for captures",
 	taskReport:      "inspect the host",
 }

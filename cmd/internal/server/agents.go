@@ -44,7 +44,7 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		return nil, err
 	}
 	config := service.Config{
-		DB: s.db, CatchUp: s.catchUp, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry,
+		DB: s.db, CatchUp: s.catchUp, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry, Connections: s.connections,
 		Settings: protocol.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
 		},

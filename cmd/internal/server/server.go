@@ -23,6 +23,7 @@ import (
 	"kvnet/cmd/internal/bgp"
 	"kvnet/cmd/internal/overload"
 	"kvnet/handlers/all"
+	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/model/state"
 	"kvnet/northbound/rest"
@@ -51,6 +52,7 @@ type server struct {
 	controllers *controllers
 	ovsdbTLS    func() *tls.Config
 	agents      *agents                 // nil without --agent-listen
+	connections *connlog.Recent         // what agents have reported
 	leading     atomic.Pointer[leading] // nil: not leading
 	stale       chan uint64             // generations of switches that refused ours
 	newest      atomic.Uint64           // generation that a switch has refused ours for
@@ -77,7 +79,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := &server{
 		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), services: all.NewServices(registry),
-		stale: make(chan uint64, 1),
+		stale: make(chan uint64, 1), connections: connlog.NewRecent(),
 	}
 
 	// The sockets come first: a port that is taken is said before the store is
@@ -121,7 +123,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
 		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,
-		Capturer: s.capture,
+		Capturer: s.capture, Connections: s.connections,
 	})
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/connlog"
 	"kvnet/internal/localdns"
 )
 
@@ -104,4 +105,6 @@ type Names struct {
 	localdns.Update
 	// Bridges are all on which the agent answers.
 	Bridges []string `json:"bridges,omitempty"`
+	// Log replaces the sources of the connection log. Without it they stay, or in the first line there are none.
+	Log *connlog.Sources `json:"log,omitempty"`
 }

@@ -4,20 +4,15 @@ package resolver
 import (
 	"context"
 	"errors"
-	"fmt"
-	"maps"
-	"path/filepath"
-	"slices"
-	"sync"
+	"net/netip"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sync/errgroup"
 
+	"kvnet/cmd/internal/agent/bridgeconn"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/handlers/dns"
 	"kvnet/internal/localdns"
-	"kvnet/internal/pause"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/openflow"
 )
@@ -37,16 +32,14 @@ type Resolver struct {
 	c       Config
 	names   atomic.Pointer[localdns.Directory]
 	stale   atomic.Bool
-	changed chan struct{}
-
-	mu sync.Mutex
-	// bridges has the last failure of each bridge on which to answer.
-	bridges map[string]error
+	bridges *bridgeconn.Set
 }
 
 // New makes a Resolver.
 func New(c Config) *Resolver {
-	return &Resolver{c: c, changed: make(chan struct{}, 1), bridges: map[string]error{}}
+	r := &Resolver{c: c}
+	r.bridges = bridgeconn.New(bridgeconn.Config{RunDir: c.RunDir, ID: dns.AgentID, Open: r.open, Interval: dns.RenewInterval, Report: c.Report})
+	return r
 }
 
 // Update takes in a line of a server's stream. The first replaces all names.
@@ -58,118 +51,36 @@ func (r *Resolver) Update(n protocol.Names, first bool) {
 	names.Apply(n.Update)
 	r.names.Store(names)
 	r.stale.Store(false)
-
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	bridges := map[string]error{}
-	for _, name := range n.Bridges {
-		bridges[name] = r.bridges[name]
-	}
-	r.bridges = bridges
-	pause.Wake(r.changed)
+	r.bridges.Want(n.Bridges)
 }
 
 // Names returns the sum of all updates, of which there must have been one.
 func (r *Resolver) Names() protocol.Names {
-	all := r.names.Load().All()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return protocol.Names{Update: all, Bridges: slices.Sorted(maps.Keys(r.bridges))}
+	return protocol.Names{Update: r.names.Load().All(), Bridges: r.bridges.Wanted()}
 }
 
 // SetStale says that the stream has ended. The names are still used where no leader answers.
 func (r *Resolver) SetStale() { r.stale.Store(true) }
 
+// NameOf returns the name by which the VMs of a network know an address, or "". There must have been an Update.
+func (r *Resolver) NameOf(network string, ip netip.Addr) string {
+	return r.names.Load().NameOf(localdns.ZoneOf(network), ip)
+}
+
 // Run serves the bridges until ctx ends.
-func (r *Resolver) Run(ctx context.Context) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	running := map[string]context.CancelFunc{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-r.changed:
-		}
-		r.mu.Lock()
-		bridges := maps.Clone(r.bridges)
-		r.mu.Unlock()
-		for name, stop := range running {
-			if _, wanted := bridges[name]; !wanted {
-				stop()
-				delete(running, name)
-			}
-		}
-		var failures []error
-		for _, name := range slices.Sorted(maps.Keys(bridges)) {
-			failures = append(failures, bridges[name])
-			if running[name] == nil {
-				bridgeCtx, stop := context.WithCancel(ctx)
-				running[name] = stop
-				wg.Go(func() { r.serve(bridgeCtx, name) })
-			}
-		}
-		r.c.Report(errors.Join(failures...))
-	}
-}
+func (r *Resolver) Run(ctx context.Context) { r.bridges.Run(ctx) }
 
-func (r *Resolver) setResult(bridge string, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if _, wanted := r.bridges[bridge]; wanted {
-		r.bridges[bridge] = err
-		pause.Wake(r.changed)
-	}
-}
-
-// serve connects to a bridge again and again, until ctx ends.
-func (r *Resolver) serve(ctx context.Context, bridge string) {
-	for {
-		conn, err := openflow.DialLocal(ctx, filepath.Join(r.c.RunDir, filepath.Base(bridge)+".mgmt"), dns.AgentID)
-		if err == nil {
-			r.setResult(bridge, nil)
-			err = r.answer(ctx, conn)
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		r.setResult(bridge, fmt.Errorf("bridge %s: %w", bridge, err))
-		if !pause.For(ctx, dns.RenewInterval) {
-			return
-		}
-	}
-}
-
-// answer holds the lease and reacts to queries until the connection fails or ctx ends.
-func (r *Resolver) answer(ctx context.Context, conn *openflow.Local) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		defer conn.Close()
-		for {
-			lease := dns.AgentLease
+// open holds the lease of a bridge, and reacts to its queries.
+func (r *Resolver) open(conn *openflow.Local) bridgeconn.Handler {
+	return bridgeconn.Handler{
+		Tick: func() error {
 			if r.stale.Load() {
-				lease = dns.StaleAgentLease
+				return conn.Hold(dns.StaleAgentLease)
 			}
-			if err := conn.Hold(lease); err != nil || !pause.For(ctx, dns.RenewInterval) {
-				return err
-			}
-		}
-	})
-	g.Go(func() error {
-		for {
-			p, err := conn.Next()
-			if _, refused := errors.AsType[*openflow.RefusedError](err); refused {
-				continue // the port of a query has gone meanwhile
-			}
-			if err == nil {
-				err = r.react(conn, p)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	})
-	return g.Wait()
+			return conn.Hold(dns.AgentLease)
+		},
+		Packet: func(p openflow.PacketIn) error { return r.react(conn, p) },
+	}
 }
 
 func (r *Resolver) react(conn *openflow.Local, p openflow.PacketIn) error {

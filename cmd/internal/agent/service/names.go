@@ -1,12 +1,14 @@
 package service
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
 
 	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/internal/connlog"
 	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
 )
@@ -40,11 +42,17 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 	verified := time.Now()
 	keepalive := time.NewTicker(protocol.NamesKeepalive)
 	defer keepalive.Stop()
+	var sent *connlog.Sources
 	for {
+		line := protocol.Names{Update: update, Bridges: bridges}
+		if sources := s.names.LogOn(node); sources != sent {
+			line.Log = cmp.Or(sources, &connlog.Sources{})
+			sent = sources
+		}
 		// The server's timeouts are for whole requests.
 		deadline := time.Now().Add(3 * protocol.NamesKeepalive)
 		err := errors.Join(stream.SetReadDeadline(deadline), stream.SetWriteDeadline(deadline))
-		if err != nil || json.NewEncoder(w).Encode(protocol.Names{Update: update, Bridges: bridges}) != nil || stream.Flush() != nil {
+		if err != nil || json.NewEncoder(w).Encode(line) != nil || stream.Flush() != nil {
 			return // the agent connects again
 		}
 		select {

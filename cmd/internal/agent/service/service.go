@@ -23,6 +23,7 @@ import (
 	"kvnet/cmd/internal/agent/kube"
 	"kvnet/cmd/internal/agent/protocol"
 	"kvnet/handlers/dns"
+	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/model/state"
@@ -42,6 +43,8 @@ type Config struct {
 	Settings protocol.Settings
 	// TunnelPorts are those that flags set.
 	TunnelPorts bridges.UDPPorts
+	// Connections gets what agents report.
+	Connections *connlog.Recent
 	// Kubernetes is nil if only join tokens are accepted.
 	Kubernetes *Kubernetes
 	Logger     *slog.Logger
@@ -79,7 +82,7 @@ func New(c Config) (*Service, error) {
 		return nil, fmt.Errorf("issue the server's certificate: %w", err)
 	}
 	s := &Service{
-		c: c, certificate: certificate, names: dns.NewFeed(c.DB), refusalLog: rate.NewLimiter(1, 20),
+		c: c, certificate: certificate, names: dns.NewFeed(c.DB).WithLog(), refusalLog: rate.NewLimiter(1, 20),
 		requests: promauto.With(c.Registry).NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
 		}, []string{"result"}),
@@ -98,6 +101,7 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 	mux.HandleFunc("GET "+protocol.SettingsPath, s.serveSettings)
 	mux.HandleFunc("GET "+protocol.NamesPath, s.serveNames)
 	mux.HandleFunc("PUT "+protocol.FailurePath, s.serveFailure)
+	mux.HandleFunc("POST "+protocol.ConnectionsPath, s.serveConnections)
 	server := &http.Server{
 		Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 2 * protocol.MaxWait, WriteTimeout: 2 * protocol.MaxWait,

@@ -39,6 +39,7 @@ func (s *Service) watchState(ctx context.Context) {
 		provisional = provisional && !hasOwnSwitch(snap)
 		if snap.Complete() {
 			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
+			s.forgetConnections(snap, changes)
 		}
 		if old := s.shared.Load(); snap.Complete() && (old == nil || old.Provisional != provisional || slices.ContainsFunc(changes, affectsSettings)) {
 			settings := s.sharedOf(snap)

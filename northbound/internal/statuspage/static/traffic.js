@@ -1,6 +1,6 @@
 // The traffic of one object. The server has only totals, so the graphs begin when the view is opened.
 import { get } from './api.js';
-import { card, h, muted, number, svg, table } from './dom.js';
+import { badge, card, h, muted, number, svg, table } from './dom.js';
 import { viewURL } from './kinds.js';
 import { live } from './live.js';
 
@@ -30,7 +30,8 @@ export function trafficPanel(kind, key, signal) {
     if (samples.length === 0 || sample.at - samples.at(-1).at >= shortestInterval) samples.push(sample);
     return samples;
   }
-  return live(signal, load, (list) => list.length > 0 && trafficCard(counters.get(kind), list), { period, loading: 'Reading counters…' });
+  const cards = (list) => list.length > 0 && [trafficCard(counters.get(kind), list), connectionsCard(list.at(-1).connections)];
+  return live(signal, load, cards, { period, loading: 'Reading counters…' });
 }
 
 /** The rate per second in each interval. It is unknown if a counter has restarted or a switch was not read. */
@@ -91,6 +92,20 @@ const membersTable = (samples) => table(['Member', 'To it', 'Total', 'From it', 
     return [[graph(bits), scaled(bits.at(-1)?.rate, 'bit/s')], muted(totals(member[direction]))];
   }),
 ]));
+
+function decidedBy({ group, policy }) {
+  if (policy) return `Firewall policy ${policy}`;
+  return group ? `Security group ${group}` : muted('No security group allows it');
+}
+
+const connectionsCard = (connections) => connections && card('Denied and audited connections', muted('The last ten distinct ones'),
+  table(['Last seen', 'Verdict', 'Service', 'Peer', 'Decided by'], connections.map((c) => [
+    new Date(c.time).toLocaleString('en-GB'),
+    badge(c.verdict === 'deny' ? 'problem' : 'warning', c.verdict),
+    c.port ? `${c.protocol}/${c.port}` : c.protocol,
+    [c.direction === 'ingress' ? 'from ' : 'to ', h('code', {}, c.peer), c.peerName && muted(` ${c.peerName}`)],
+    decidedBy(c),
+  ])));
 
 function trafficCard(labels, samples) {
   const latest = samples.at(-1);

@@ -1,0 +1,161 @@
+// Package bridgeconn keeps an OpenFlow connection to each of some bridges of the host.
+package bridgeconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/internal/pause"
+	"kvnet/southbound/openflow"
+)
+
+const retryDelay = 700 * time.Millisecond
+
+// Config configures a Set.
+type Config struct {
+	// RunDir has the management sockets of the bridges.
+	RunDir string
+	// ID selects the packets. A switch has a queue for each connection, so those for one id do not wait for another's.
+	ID uint16
+	// Open is called for each new connection.
+	Open func(*openflow.Local) Handler
+	// Interval is the time between two calls of Handler.Tick.
+	Interval time.Duration
+	// Report gets the failures of all bridges, or nil, whenever they may have changed.
+	Report func(error)
+}
+
+// Handler serves one connection, which an error ends. Each function has its own goroutine.
+type Handler struct {
+	Tick   func() error
+	Packet func(openflow.PacketIn) error
+}
+
+// Set is the connections with one id.
+type Set struct {
+	c       Config
+	changed chan struct{}
+
+	mu sync.Mutex
+	// bridges has the last failure of each wanted bridge.
+	bridges map[string]error
+}
+
+// New makes a Set without bridges.
+func New(c Config) *Set { return &Set{c: c, changed: make(chan struct{}, 1)} }
+
+// Want replaces the bridges.
+func (s *Set) Want(names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bridges := map[string]error{}
+	for _, name := range names {
+		bridges[name] = s.bridges[name]
+	}
+	s.bridges = bridges
+	pause.Wake(s.changed)
+}
+
+// Wanted returns the bridges, sorted.
+func (s *Set) Wanted() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.bridges))
+}
+
+// Run serves the bridges until ctx ends.
+func (s *Set) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	running := map[string]context.CancelFunc{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.changed:
+		}
+		s.mu.Lock()
+		bridges := maps.Clone(s.bridges)
+		s.mu.Unlock()
+		for name, stop := range running {
+			if _, wanted := bridges[name]; !wanted {
+				stop()
+				delete(running, name)
+			}
+		}
+		var failures []error
+		for _, name := range slices.Sorted(maps.Keys(bridges)) {
+			failures = append(failures, bridges[name])
+			if running[name] == nil {
+				bridgeCtx, stop := context.WithCancel(ctx)
+				running[name] = stop
+				wg.Go(func() { s.serve(bridgeCtx, name) })
+			}
+		}
+		s.c.Report(errors.Join(failures...))
+	}
+}
+
+func (s *Set) setResult(bridge string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, wanted := s.bridges[bridge]; wanted {
+		s.bridges[bridge] = err
+		pause.Wake(s.changed)
+	}
+}
+
+// serve connects to a bridge again and again, until ctx ends.
+func (s *Set) serve(ctx context.Context, bridge string) {
+	for {
+		conn, err := openflow.DialLocal(ctx, filepath.Join(s.c.RunDir, filepath.Base(bridge)+".mgmt"), s.c.ID)
+		if err == nil {
+			s.setResult(bridge, nil)
+			err = s.handle(ctx, conn)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		s.setResult(bridge, fmt.Errorf("bridge %s: %w", bridge, err))
+		if !pause.For(ctx, retryDelay) {
+			return
+		}
+	}
+}
+
+// handle calls a handler until the connection fails or ctx ends.
+func (s *Set) handle(ctx context.Context, conn *openflow.Local) error {
+	h := s.c.Open(conn)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		defer conn.Close()
+		for {
+			if err := h.Tick(); err != nil || !pause.For(ctx, s.c.Interval) {
+				return err
+			}
+		}
+	})
+	g.Go(func() error {
+		for {
+			p, err := conn.Next()
+			if _, refused := errors.AsType[*openflow.RefusedError](err); refused {
+				continue // as when the port of a response has gone meanwhile
+			}
+			if err == nil {
+				err = h.Packet(p)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	})
+	return g.Wait()
+}

@@ -1,0 +1,415 @@
+package agent
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
+	"kvnet/internal/connlog"
+	"kvnet/model"
+)
+
+// logLine is a line of the connection log, without time and source port.
+type logLine struct {
+	Verdict, Group, Policy, Direction string
+	VM, Network, Protocol, PeerName   string
+	Source, Destination               netip.Addr
+	DestinationPort                   uint16
+	Lost                              int
+	Reason                            string
+}
+
+const echoPort = 7
+
+// loggedSite has a dual-stack tenant with names, whose group logs everything. Only w1 has an agent.
+type loggedSite struct {
+	*site
+	red tenant
+	// sourcePort is the last one used. A new one makes a new connection.
+	sourcePort int
+}
+
+func newLoggedSite(t *testing.T, servers int) *loggedSite {
+	t.Helper()
+	s := &loggedSite{site: newSite(t, lab.BareConfig{Workers: 2}, servers, agentListen), sourcePort: 2000}
+	s.dualStack = true
+	s.startAgents([]string{w1})
+	s.waitTLSOnly(w1)
+	s.waitComplete(s.nodes()...)
+	s.red = s.addTenant(1)
+	s.addNames(s.red, internet)
+	rules := inBothFamilies(testbed.Object{"direction": "egress"}, portRule("ingress", "udp", echoPort), portRule("ingress", "tcp", 80))
+	group := testbed.GroupBody("net1", rules...)
+	group["log"] = "All"
+	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", "net1"), group)
+	for _, f := range model.Families {
+		echo, err := probe.ServeUDP(s.red.vm2.NS, netip.AddrPortFrom(inFamily(f, vm2IP), echoPort))
+		s.must(err)
+		t.Cleanup(func() { echo.Close() })
+	}
+	s.waitLogging()
+	return s
+}
+
+func portRule(direction, protocol string, port int) testbed.Object {
+	return testbed.Object{"direction": direction, "protocol": protocol, "portRangeMin": port, "portRangeMax": port}
+}
+
+func inBothFamilies(rules ...testbed.Object) (out []testbed.Object) {
+	for _, r := range rules {
+		ipv6 := maps.Clone(r)
+		ipv6["etherType"] = "IPv6"
+		out = append(out, r, ipv6)
+	}
+	return out
+}
+
+func (s *loggedSite) lines() (out []logLine) {
+	s.t.Helper()
+	text, err := os.ReadFile(s.agents[w1].path("agent.log"))
+	s.must(err)
+	for line := range bytes.Lines(text) {
+		if line[0] == '{' && line[len(line)-1] == '\n' {
+			var l logLine
+			s.must(json.Unmarshal(line, &l))
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
+// waitLine waits for a line about vm1 and vm2, and returns how often it is there.
+func (s *loggedSite) waitLine(f model.Family, want logLine) (count int) {
+	s.t.Helper()
+	want.VM = "vm1-1"
+	want.Network = "net1"
+	want.PeerName = "vm1-2.internal"
+	want.Source = inFamily(f, vm1IP)
+	want.Destination = inFamily(f, vm2IP)
+	if want.Direction == "ingress" {
+		want.Source, want.Destination = want.Destination, want.Source
+	}
+	s.eventually("a line of the connection log", func() error {
+		if count = len(slices.DeleteFunc(s.lines(), func(l logLine) bool { return l != want })); count == 0 {
+			return fmt.Errorf("there is no %+v", want)
+		}
+		return nil
+	})
+	return count
+}
+
+// send opens a UDP connection with some datagrams. The caller closes it.
+func (s *loggedSite) send(from *lab.Host, to netip.Addr, port uint16, lengths ...int) (conn *net.UDPConn) {
+	s.t.Helper()
+	s.sourcePort++
+	s.must(from.NS.Do(func() (err error) {
+		conn, err = net.ListenUDP("udp", &net.UDPAddr{Port: s.sourcePort})
+		return err
+	}))
+	for _, n := range lengths {
+		_, err := conn.WriteToUDPAddrPort(make([]byte, n), netip.AddrPortFrom(to, port))
+		s.must(err)
+	}
+	return conn
+}
+
+// waitLogging waits until a new connection of vm1 gets a line.
+func (s *loggedSite) waitLogging() {
+	s.t.Helper()
+	marker := uint16(s.sourcePort)
+	s.eventually("the agent logs", func() error {
+		s.send(s.red.vm1, vm2IP, marker, 1).Close()
+		if !slices.ContainsFunc(s.lines(), func(l logLine) bool { return l.DestinationPort == marker }) {
+			return errors.New("it has written no line")
+		}
+		return nil
+	})
+}
+
+// burst opens connections from vm1 in both families. It repeats no datagram, and each must get its response.
+func (s *loggedSite) burst() (connections int) {
+	s.t.Helper()
+	for range 10 {
+		var open []*net.UDPConn
+		for i := range 20 { // more might overflow a socket of the lab
+			open = append(open, s.send(s.red.vm1, inFamily(model.Families[i%2], vm2IP), echoPort, 1))
+		}
+		for _, conn := range open {
+			s.must(conn.SetReadDeadline(time.Now().Add(timeout)))
+			_, err := conn.Read(make([]byte, 1))
+			s.must(errors.Join(err, conn.Close()))
+		}
+		connections += len(open)
+	}
+	return connections
+}
+
+// requireLimited opens connections until the switch's meter drops copies. Each must be logged or counted as lost.
+func (s *loggedSite) requireLimited() {
+	s.t.Helper()
+	const dropped = "ovs-ofctl -O OpenFlow13 meter-stats %s | grep '^0:' | grep -v packet_count:0 || true"
+	script := fmt.Sprintf(dropped, tenantNetwork("", s.red.segment).Bridge())
+	droppedBefore := s.shell(w1, script)
+	linesBefore := len(s.lines())
+	var sent int
+	s.eventually("the meter drops", func() error {
+		sent += s.burst()
+		if s.shell(w1, script) == droppedBefore {
+			return fmt.Errorf("it has passed %d packets", sent)
+		}
+		return nil
+	})
+	s.eventually("all connections are accounted for", func() error {
+		var logged, lost int
+		for _, l := range s.lines()[linesBefore:] {
+			if l.DestinationPort == echoPort {
+				logged++
+			} else if l.Reason == "rate" && l.VM == "vm1-1" || l.Reason == "switch" {
+				lost += l.Lost
+			}
+		}
+		const guestsOwn = 10 // such as reports of MLD
+		if lost == 0 || logged+lost < sent || logged+lost > sent+guestsOwn {
+			return fmt.Errorf("of %d, %d are logged and %d lost", sent, logged, lost)
+		}
+		return nil
+	})
+}
+
+func (s *loggedSite) waitLost(reason string) {
+	s.t.Helper()
+	counted := regexp.MustCompile(`kvnet_agent_connection_log_lost_total\{reason="` + reason + `"\} [1-9]`)
+	s.eventually("lost lines in the metrics", func() error {
+		page, err := s.agents[w1].get("/metrics")
+		if err == nil && !counted.MatchString(page) {
+			err = fmt.Errorf("nothing matches %s", counted)
+		}
+		return err
+	})
+}
+
+func (s *loggedSite) trafficPath(vm int) string { return "/kvnet/v1/traffic/port/" + s.red.mac(vm) }
+
+func (s *loggedSite) deny(name string, rule testbed.Object) {
+	s.t.Helper()
+	s.Create(s.ctx, "firewall-policy", testbed.Object{"name": name, "priority": 1, "action": "Deny", "ports": []string{s.red.mac(1)}, "rules": []testbed.Object{rule}})
+}
+
+func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
+	t.Parallel()
+	s := newLoggedSite(t, 1)
+	wide := testbed.GroupBody("wide", inBothFamilies(portRule("ingress", "udp", 123), portRule("ingress", "tcp", 80))...)
+	wide["audit"] = true
+	s.Create(s.ctx, "security-group", wide)
+	s.Must(s.ctx, http.MethodPut, server.ObjectPath("port", s.red.mac(1)), testbed.PortBody("vm1-1", "net1", s.red.mac(1), vm1IP.String(), "", "net1", "wide"))
+	s.deny("no-syslog", portRule("egress", "udp", 514))
+	s.WaitInstalled(s.ctx)
+	s.waitLog(s.agents[w1].path("agent/names.json"), "no-syslog")
+
+	var open []*probe.Connection
+	for _, f := range model.Families {
+		s.send(s.red.vm2, inFamily(f, vm1IP), 161, 1, 1, 1).Close()
+		s.send(s.red.vm2, inFamily(f, vm1IP), 123, 1).Close()
+		s.send(s.red.vm1, inFamily(f, vm2IP), 514, 2600).Close() // in fragments
+		web := harness.ServeTCP(t, s.red.vm1.NS, netip.AddrPortFrom(inFamily(f, vm1IP), 80))
+		conn, err := probe.OpenTCP(s.within(timeout), s.red.vm2.NS, web.Address)
+		s.must(err)
+		defer conn.Close()
+		open = append(open, conn)
+		for _, want := range []logLine{
+			{Verdict: "allow", Group: "net1", Direction: "ingress", Protocol: "tcp", DestinationPort: 80},
+			{Verdict: "deny", Policy: "no-syslog", Direction: "egress", Protocol: "udp", DestinationPort: 514},
+			{Verdict: "audit", Group: "wide", Direction: "ingress", Protocol: "udp", DestinationPort: 123},
+			{Verdict: "deny", Direction: "ingress", Protocol: "udp", DestinationPort: 161},
+		} {
+			if n := s.waitLine(f, want); n != 1 {
+				t.Errorf("%+v is logged %d times", want, n)
+			}
+		}
+	}
+
+	s.deny("no-web", portRule("ingress", "tcp", 80))
+	for i, f := range model.Families {
+		s.eventually("the open connection ends", func() error {
+			_ = open[i].Echo("refused", 100*time.Millisecond) // it passes until the rule is installed
+			if !slices.ContainsFunc(s.lines(), func(l logLine) bool { return l.Policy == "no-web" && f.Has(l.Source) }) {
+				return errors.New("it is not logged")
+			}
+			return nil
+		})
+		s.waitLine(f, logLine{Verdict: "deny", Policy: "no-web", Direction: "ingress", Protocol: "tcp", DestinationPort: 80})
+	}
+
+	s.waitResponse(s.trafficPath(1), `"port":80,"policy":"no-web"`)
+	out, err := s.clientCommand("describe", "port", s.red.mac(1)).CombinedOutput()
+	s.must(errors.Join(err, contains(strings.Join(strings.Fields(string(out)), " "), "audit udp/123 from 10.10.0.12 (vm1-2.internal) security group wide")))
+	s.must(contains(s.waitFindings("are not logged, because it has no agent", 1)[0].Subject, w2))
+}
+
+func TestConnectionLogNeverDropsTraffic(t *testing.T) {
+	t.Parallel()
+	s := newLoggedSite(t, 1)
+	s.WaitInstalled(s.ctx)
+	s.requireLimited()
+	s.waitLost("rate")
+	s.must(s.agents[w1].cmd.Process.Signal(syscall.SIGSTOP))
+	s.burst()
+	s.agents[w1].kill()
+	s.burst()
+}
+
+func TestConnectionLogOutlivesItsReader(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newLoggedSite(t, 1)
+	reader, writer, err := os.Pipe()
+	s.must(err)
+	defer reader.Close()
+	defer writer.Close()
+	size, err := unix.FcntlInt(writer.Fd(), unix.F_GETPIPE_SZ, 0)
+	s.must(err)
+	_, err = writer.Write(make([]byte, size))
+	s.must(err)
+	a := s.agents[w1]
+	a.kill()
+	a.stdout = writer
+	a.start()
+
+	s.waitDenialShown(s.Server, 161)
+	s.burst()
+	s.waitAgentAnswers(s.red)
+	a.waitPage("/metrics", "kvnet_agent_connection_log_lines_total 0")
+	s.must(reader.Close())
+	s.waitLost("output")
+	a.waitPage("/metrics", `kvnet_agent_task_failing{task="log-output"} 1`)
+}
+
+// waitDenialShown sends to a closed port of vm1 until a server shows that.
+func (s *loggedSite) waitDenialShown(m *server.Server, port uint16) {
+	s.t.Helper()
+	s.eventually("a denied connection in REST", func() error {
+		s.send(s.red.vm2, vm1IP, port, 1).Close()
+		_, body, err := m.Do(s.ctx, http.MethodGet, s.trafficPath(1), nil)
+		return errors.Join(err, contains(string(body), fmt.Sprintf(`"port":%d`, port)))
+	})
+}
+
+func TestConnectionLogIsLimitedAfterRestarts(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newLoggedSite(t, 1)
+	s.must(s.Node(w1).KillSwitch())
+	s.must(s.Node(w1).StartSwitch(s.ctx))
+	s.waitLogging()
+	s.waitEcho()
+	s.requireLimited()
+
+	s.waitLog(s.agents[w1].path("agent/names.json"), `"log"`)
+	s.must(s.Kill())
+	s.agents[w1].kill()
+	s.agents[w1].start()
+	s.waitLogging()
+	s.requireLimited()
+
+	// Like ovs-save, this restores rules without their meters.
+	s.shell(w1, fmt.Sprintf(`of="ovs-ofctl -O OpenFlow13"; rules=$($of --no-stats dump-flows %[1]s table=247)
+		$of del-meters %[1]s; echo "$rules" | $of add-flows %[1]s -`, tenantNetwork("", s.red.segment).Bridge()))
+	s.agents[w1].kill()
+	s.must(s.Start(s.ctx))
+	s.agents[w1].start()
+	s.waitOutput(w1, allRules, "rate=50")
+	s.waitLogging()
+	s.waitEcho()
+	s.requireLimited()
+}
+
+func (s *loggedSite) waitEcho() {
+	s.t.Helper()
+	s.WaitInstalled(s.ctx)
+	for _, f := range model.Families {
+		s.eventually("an echo", func() error {
+			return probe.AskUDP(s.within(attempt), s.red.vm1.NS, 0, netip.AddrPortFrom(inFamily(f, vm2IP), echoPort))
+		})
+	}
+	s.waitLogging()
+}
+
+func TestConnectionLogReachesEveryServer(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newLoggedSite(t, 3)
+	for _, m := range s.Servers {
+		s.waitDenialShown(m, 161)
+	}
+	for _, m := range s.Servers { // then none has it any more
+		s.must(m.Kill())
+		s.must(m.Start(s.ctx))
+	}
+	harness.Eventually(t, timeout+time.Minute, "the agent repeats its report", func() error {
+		_, body, err := s.Do(s.ctx, http.MethodGet, s.trafficPath(1), nil)
+		return errors.Join(err, contains(string(body), `"port":161`))
+	})
+}
+
+func TestConnectionLogTakesOnlyValidReportsOfThePortsNode(t *testing.T) {
+	t.Parallel()
+	s := newLoggedSite(t, 1)
+	s.startAgents([]string{w2})
+	s.waitLog(s.agents[w2].path("agent/node.pem"), "CERTIFICATE")
+	stored := s.agents[w1].path("agent/names.json")
+	s.waitLog(stored, `"log"`)
+	var names struct{ Log connlog.Sources }
+	text, err := os.ReadFile(stored)
+	s.must(errors.Join(err, json.Unmarshal(text, &names)))
+	created := names.Log.Ports[s.red.mac(1)].Created
+
+	s.reportDenial(w2, created, "refused: another node")
+	s.reportDenial(w1, created-1, "refused: an earlier port")
+	s.reportDenial(w1, created, "refused: \x1b")
+	s.reportDenial(w1, created, "refused: "+strings.Repeat("long", 1000))
+	s.reportDenial(w1, created, "accepted")
+	_, body, err := s.Do(s.ctx, http.MethodGet, s.trafficPath(1), nil)
+	s.must(errors.Join(err, contains(string(body), "accepted")))
+	if bytes.Contains(body, []byte("refused")) {
+		t.Errorf("the port has %s", body)
+	}
+}
+
+// reportDenial tells the server of a connection of vm1, with the certificate of a node.
+func (s *loggedSite) reportDenial(node string, created int64, policy string) {
+	s.t.Helper()
+	file := s.agents[node].path("agent/node.pem")
+	pair, err := tls.LoadX509KeyPair(file, file)
+	s.must(err)
+	c := connlog.Connection{Time: time.Now(), Verdict: connlog.Deny, Direction: connlog.Egress, Protocol: "tcp", Peer: vm2IP, Policy: policy}
+	body, err := json.Marshal([]testbed.Object{{"mac": s.red.mac(1), "created": created, "connections": []connlog.Connection{c}}})
+	s.must(err)
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{
+		DisableKeepAlives: true, DialContext: s.Node(node).NS.Dial,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{pair}},
+	}}
+	response, err := client.Post("https://"+net.JoinHostPort(s.Server.Host, "8184")+"/v1/connections", "application/json", bytes.NewReader(body))
+	s.must(err)
+	defer response.Body.Close()
+	s.must(contains(response.Status, "200"))
+}
