@@ -225,7 +225,8 @@ test-apiserver: root kubernetes build ## Test against a real kube-apiserver
 
 # These tests cover most of the Kubernetes code in under five minutes.
 QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
-	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted
+	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
+	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild
 
 .PHONY: test-apiserver-quick
 test-apiserver-quick: root kubernetes build ## Run the part of test-apiserver that .ci/run has
