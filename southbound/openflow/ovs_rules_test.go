@@ -120,6 +120,7 @@ func ruleKinds() map[string]flow.Rule {
 		"controller all":  {flow.Match{}, []flow.Action{flow.Output{Port: flow.Controller, MaxLen: 0xffff}}},
 		"controller some": {flow.Match{}, []flow.Action{flow.Output{Port: flow.Controller, MaxLen: 128}}},
 		"controller none": {flow.Match{}, []flow.Action{flow.Output{Port: flow.Controller}}},
+		"controller copy": {flow.Match{}, []flow.Action{flow.CopyToController{ID: 8, Meter: 7}}},
 		"controller id":   {flow.Match{}, []flow.Action{flow.ToControllerID{ID: 7}}},
 		"group":           {flow.Match{}, []flow.Action{flow.ToGroup{ID: 0x6b000001}}},
 		"resubmit":        {flow.Match{}, []flow.Action{flow.Resubmit{Table: 254}, flow.Resubmit{}, output(1)}},
@@ -195,7 +196,7 @@ func ruleKinds() map[string]flow.Rule {
 	}
 	for name, d := range dos {
 		out["do "+name] = flow.Rule{Match: d.match, Actions: d.actions}
-		if name == "conjunctions" {
+		if name == "conjunctions" || name == "controller copy" {
 			continue // which do nothing else
 		}
 		out["do "+name+", goto"] = flow.Rule{Match: d.match, Actions: d.actions, Goto: 253}
