@@ -116,7 +116,7 @@ func (l exampleLab) observe(check string) {
 	switch check {
 	case "SecurityGroupsOff", "NeedsSecurityGroups":
 		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOff})
-	case "OpenPort":
+	case "OpenPort", "DenyWithoutPortSecurity":
 		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
 	case "DeclinedAddress":
 		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Declined: port.IP})

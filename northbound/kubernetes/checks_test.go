@@ -95,6 +95,8 @@ func (l *teamLab) observe(need string) {
 	case "":
 	case "groups off":
 		l.storeDecision(&model.Policy{SecurityGroups: model.SecurityGroupsOff})
+	case "port security off":
+		l.storeDecision(&model.Policy{SecurityGroups: model.SecurityGroupsOn})
 	case "a guest":
 		l.storeDecision(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Interface: "tap0", Declined: p.IP})
 	case "an underlay":

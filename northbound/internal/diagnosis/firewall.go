@@ -12,6 +12,18 @@ func unenforcedPolicy(db state.Snapshot, _ *model.FirewallPolicy) lint.Findings 
 	return ifGroupsOff(db, "the firewall policy has no effect")
 }
 
+// denyWithoutPortSecurity warns that a VM can send without being recognised as a selected port.
+func denyWithoutPortSecurity(db state.Snapshot, p *model.FirewallPolicy) lint.Findings {
+	switch settings := db.Policy(); {
+	case !p.Denies() || !settings.Enforced():
+	case !settings.Guarded():
+		return lint.Found("a VM can get past the Deny with another source MAC or address, because port security is off: start the servers with --guard")
+	case !settings.Closed():
+		return lint.Found("a VM without a port gets past the Deny, because the store predates security groups: start the servers with --security-groups=true")
+	}
+	return nil
+}
+
 // missingTargets warns of what a policy is meant to select, and does not.
 func missingTargets(db state.Snapshot, p *model.FirewallPolicy) (out lint.Findings) {
 	for _, id := range p.Networks {

@@ -121,6 +121,11 @@ var stateChecks = lint.Table{
 		NotInKubernetes: lint.NoSuchField,
 	},
 	{
+		Name: "DenyWithoutPortSecurity", Severity: lint.Degraded, Field: "action", Run: lint.For(denyWithoutPortSecurity),
+		Summary: "Port security is off, or VMs without a port are open, so a VM can get past a Deny.",
+		Example: "firewall-policy/p {priority: 1, action: Deny, rules: [{direction: egress}]}",
+	},
+	{
 		Name: "SCTPPortsInUserspace", Severity: lint.Degraded, Field: "rules[0].portRangeMin", Run: lint.For(sctpPortsInUserspace),
 		Summary: "A firewall policy names SCTP ports, which a node's datapath cannot tell apart.",
 		Example: "firewall-policy/p {priority: 1, action: Deny, rules: [{direction: egress, protocol: SCTP, portRangeMin: 3868}]}",

@@ -116,6 +116,10 @@ examples:
 - check: DenyOfOneFamily
   says: 'egress[0].cidr limits the Deny to IPv4'
   objects: [{<<: *policy, spec: {<<: *denyNobody, ingress: [{}], egress: [{cidr: 0.0.0.0/0}]}}]
+- check: DenyWithoutPortSecurity
+  says: 'a VM can get past the Deny'
+  needs: port security off
+  objects: [{<<: *policy, spec: {<<: *denyNobody, egress: [{}]}}]
 - check: SCTPPortsInUserspace
   says: 'egress[0].port needs the kernel datapath'
   needs: a userspace datapath
