@@ -226,6 +226,8 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 	s.WaitInstalled(s.ctx)
 	s.waitLog(s.agents[w1].path("agent/names.json"), "no-syslog")
 
+	broadcast := netip.MustParseAddr("10.10.0.255")
+	s.send(s.red.vm2, broadcast, 161, 1).Close()
 	var open []*probe.Connection
 	for _, f := range model.Families {
 		s.send(s.red.vm2, inFamily(f, vm1IP), 161, 1, 1, 1).Close()
@@ -246,6 +248,9 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 				t.Errorf("%+v is logged %d times", want, n)
 			}
 		}
+	}
+	if slices.ContainsFunc(s.lines(), func(l logLine) bool { return l.Destination == broadcast }) {
+		t.Error("the receiver of a flood is logged")
 	}
 
 	s.deny("no-web", portRule("ingress", "tcp", 80))
@@ -361,6 +366,9 @@ func TestConnectionLogReachesEveryServer(t *testing.T) {
 	for _, m := range s.Servers {
 		s.waitDenialShown(m, 161)
 	}
+	s.send(s.red.vm2, vm1IP, 162, 1).Close()
+	s.waitResponse(s.trafficPath(1), `"port":162`) // so no report is pending
+
 	for _, m := range s.Servers { // then none has it any more
 		s.must(m.Kill())
 		s.must(m.Start(s.ctx))

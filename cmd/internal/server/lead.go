@@ -79,6 +79,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
 		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, OVSRunDir: s.c.CNIOVSRunDir, ServersBefore: s.node.ServersBefore,
 		DefaultLoadBalancer: s.c.DefaultLoadBalancer,
+		Connections:         s.connections,
 		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 	corrected := watcher.Correction(ctx)
 	// The decider and the services call each other, but not before they run.
