@@ -269,6 +269,9 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 	out, err := s.clientCommand("describe", "port", s.red.mac(1)).CombinedOutput()
 	s.must(errors.Join(err, contains(strings.Join(strings.Fields(string(out)), " "), "audit udp/123 from 10.10.0.12 (vm1-2.internal) security group wide")))
 	s.must(contains(s.waitFindings("are not logged, because it has no agent", 1)[0].Subject, w2))
+	s.agents[w1].kill()
+	s.shell(w1, "ovs-vsctl remove open_vswitch . external_ids kvnet-agent-logs")
+	s.waitFindings("are not logged, because its agent is too old", 1)
 }
 
 func TestConnectionLogNeverDropsTraffic(t *testing.T) {
