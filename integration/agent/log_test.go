@@ -226,6 +226,8 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 	s.WaitInstalled(s.ctx)
 	s.waitLog(s.agents[w1].path("agent/names.json"), "no-syslog")
 
+	broadcast := netip.MustParseAddr("10.10.0.255")
+	s.send(s.red.vm2, broadcast, 161, 1).Close()
 	var open []*probe.Connection
 	for _, f := range model.Families {
 		s.send(s.red.vm2, inFamily(f, vm1IP), 161, 1, 1, 1).Close()
@@ -247,6 +249,9 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 			}
 		}
 	}
+	if slices.ContainsFunc(s.lines(), func(l logLine) bool { return l.Destination == broadcast }) {
+		t.Error("the receiver of a flood is logged")
+	}
 
 	s.deny("no-web", portRule("ingress", "tcp", 80))
 	for i, f := range model.Families {
@@ -264,6 +269,9 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 	out, err := s.clientCommand("describe", "port", s.red.mac(1)).CombinedOutput()
 	s.must(errors.Join(err, contains(strings.Join(strings.Fields(string(out)), " "), "audit udp/123 from 10.10.0.12 (vm1-2.internal) security group wide")))
 	s.must(contains(s.waitFindings("are not logged, because it has no agent", 1)[0].Subject, w2))
+	s.agents[w1].kill()
+	s.shell(w1, "ovs-vsctl remove open_vswitch . external_ids kvnet-agent-logs")
+	s.waitFindings("are not logged, because its agent is too old", 1)
 }
 
 func TestConnectionLogNeverDropsTraffic(t *testing.T) {
@@ -361,6 +369,9 @@ func TestConnectionLogReachesEveryServer(t *testing.T) {
 	for _, m := range s.Servers {
 		s.waitDenialShown(m, 161)
 	}
+	s.send(s.red.vm2, vm1IP, 162, 1).Close()
+	s.waitResponse(s.trafficPath(1), `"port":162`) // so no report is pending
+
 	for _, m := range s.Servers { // then none has it any more
 		s.must(m.Kill())
 		s.must(m.Start(s.ctx))
