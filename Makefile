@@ -500,6 +500,10 @@ bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with an earlier 
 bench-page: root deps build ## Compare the cost of a port's page among 10,000 ports and among 100
 	$(GOTEST) -v ./integration/tenants -run '^TestCostOfAPortsPage$$' -page-ports 10000 $(TESTFLAGS)
 
+.PHONY: bench-policies
+bench-policies: root deps build ## Compare the switch's CPU time with 64 firewall policies and with none
+	$(GOTEST) -v ./integration/tenants -run '^TestCostOfPolicies$$' -policy-rounds 7 $(TESTFLAGS)
+
 BENCHOVN := ./integration/cmd/benchovn
 
 .PHONY: bench-ovn

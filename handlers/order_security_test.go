@@ -13,8 +13,9 @@ import (
 )
 
 var (
-	securityGroups = []string{"admin", "db", "web"}
-	prefixes       = []string{"10.0.0.1/32", "10.0.0.0/24", "0.0.0.0/0", "0.0.0.0/32", "fd00::/64", "fd00::a00:1/128", "::/0"}
+	securityGroups   = []string{"admin", "db", "web"}
+	firewallPolicies = []string{"quarantine", "web"}
+	prefixes         = []string{"10.0.0.1/32", "10.0.0.0/24", "0.0.0.0/0", "0.0.0.0/32", "fd00::/64", "fd00::a00:1/128", "::/0"}
 )
 
 func drawPolicy(t *rapid.T) *model.Policy {
@@ -46,7 +47,7 @@ func drawAdvertisement(t *rapid.T) *model.Advertisement {
 }
 
 func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
-	g := &model.SecurityGroup{ID: id, Salt: usually(t, "salt", "", "1")}
+	g := &model.SecurityGroup{ID: id, Salt: usually(t, "salt", "", "1"), Log: drawLog(t), Audit: usually(t, "audit", false, true)}
 	for range rapid.IntRange(0, 3).Draw(t, "rules") {
 		r := model.SecurityGroupRule{
 			Direction:    pick(t, "direction", []string{"ingress", "egress"}),
@@ -66,6 +67,44 @@ func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
 		g.Rules = append(g.Rules, r)
 	}
 	return g
+}
+
+func drawLog(t *rapid.T) model.LogMode {
+	return usually(t, "log", model.LogNone, model.LogDenied, model.LogAll)
+}
+
+func drawFirewallPolicy(t *rapid.T, name string) *model.FirewallPolicy {
+	p := &model.FirewallPolicy{
+		Name: name, Priority: pick(t, "priority", []int32{0, model.MaxFirewallPriority}), Log: drawLog(t),
+		Action: pick(t, "action", []model.FirewallAction{model.FirewallDeny, model.FirewallAllow}),
+	}
+	switch pick(t, "selection", []string{"networks", "port", "named"}) {
+	case "networks":
+		p.Networks = some(t, "networks", networks)
+	case "port":
+		p.Ports = []model.MAC{mac(t, "port")}
+	default:
+		p.NamedByPorts = true
+	}
+	for range rapid.IntRange(1, 2).Draw(t, "rules") {
+		r := model.FirewallRule{
+			ID:        usually(t, "id", "", "1"),
+			Direction: pick(t, "direction", []string{"ingress", "egress"}),
+			Protocol:  pick(t, "protocol", []string{"", "TCP", "SCTP", "ICMP"}),
+			Except:    usually(t, "except", nil, []netip.Prefix{netip.MustParsePrefix("192.0.0.0/2")}),
+		}
+		if r.Protocol != "" && rapid.Bool().Draw(t, "has ports") {
+			r.PortRangeMin = new(int32(21))
+			r.PortRangeMax = usually(t, "last port", nil, new(int32(25)))
+		}
+		if rapid.Bool().Draw(t, "has a prefix") {
+			r.RemoteIPPrefix = netip.MustParsePrefix(pick(t, "prefix", prefixes))
+		} else {
+			r.EtherType = usually(t, "ether type", "", "IPv4", "IPv6")
+		}
+		p.Rules = append(p.Rules, r)
+	}
+	return p
 }
 
 // The property tests say nothing about a handler whose input they never draw.

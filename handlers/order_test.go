@@ -189,6 +189,7 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 
 		Incarnation:      usually[uint32](t, "incarnation", 0, 1),
 		SecurityGroups:   some(t, "groups", securityGroups),
+		FirewallPolicies: usually(t, "policies", nil, firewallPolicies[:1], firewallPolicies),
 		AllowedAddresses: drawPrefixes(t),
 		AllowedMACs:      drawAllowedMACs(t, mac),
 		Bandwidth:        drawBandwidth(t),
@@ -224,7 +225,9 @@ func drawOrigin(t *rapid.T, kind model.Kind) model.Origin {
 }
 
 func drawObject(t *rapid.T) model.Object {
-	switch rapid.IntRange(0, 18).Draw(t, "kind") {
+	switch rapid.IntRange(0, 19).Draw(t, "kind") {
+	case 19:
+		return drawFirewallPolicy(t, pick(t, "policy", firewallPolicies))
 	case 18:
 		return drawHoldDown(t)
 	case 15:
@@ -330,6 +333,9 @@ func (w *world) populate() {
 	w.write(drawPolicy(w.t))
 	for _, id := range securityGroups {
 		w.write(withOrigin(w.t, drawSecurityGroup(w.t, id)))
+	}
+	for _, name := range some(w.t, "policies", firewallPolicies) {
+		w.write(withOrigin(w.t, drawFirewallPolicy(w.t, name)))
 	}
 	for _, name := range routers {
 		w.write(withOrigin(w.t, drawRouter(w.t, name)))

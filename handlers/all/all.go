@@ -244,6 +244,7 @@ var features = []feature{
 		owners: []owner{
 			{kind: model.KindNetwork, pattern: "network/="},
 			{kind: model.KindSecurityGroup, pattern: "group/="},
+			{kind: model.KindFirewallPolicy, pattern: "node/*/firewall"}, // all policies share these
 			{kind: model.KindLoadBalancer, pattern: "check/="},
 			{kind: model.KindNode, pattern: "node/="},
 			{kind: model.KindPort, pattern: "port/="},

@@ -30,8 +30,9 @@ type firewallList struct {
 	priority uint16
 	family   model.Family
 	egress   bool
-	// ownTuple lists match related packets by their own addresses and ports. Conntrack shows those of the control
-	// connection for them, and the ends of an FTP session can announce any others.
+	// ownTuple lists match the packet's own addresses and ports, where conntrack may show others. For related packets
+	// it shows the control connection, whose ends can announce any port. In userspace it calls the second SYN of a
+	// simultaneous open new, and shows the first.
 	ownTuple        bool
 	services, peers []flow.Match // no peers: all
 }
@@ -154,11 +155,11 @@ func inFamily(f model.Family, m flow.Match) flow.Match {
 	return m
 }
 
-// byOwnTuple returns the list for related packets.
+// byOwnTuple returns the ownTuple list with the same rules.
 func (l *firewallList) byOwnTuple(denies bool) firewallList {
 	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, ownTuple: true}
 	for _, m := range l.peers {
-		own.peers = append(own.peers, relatedBothWays(m)...)
+		own.peers = append(own.peers, ownHeaders(m)...)
 	}
 	for _, m := range l.services {
 		switch m.IPProto {
@@ -169,10 +170,10 @@ func (l *firewallList) byOwnTuple(denies bool) firewallList {
 		if m.TPDst != (flow.PortMask{}) { // no match sees the ports of a fragment
 			m.Fragment = flow.FragmentNo
 			if denies {
-				own.services = append(own.services, flow.Match{EthType: m.EthType, IPProto: m.IPProto, Fragment: flow.FragmentYes, CTState: ifRelated(known)})
+				own.services = append(own.services, flow.Match{EthType: m.EthType, IPProto: m.IPProto, Fragment: flow.FragmentYes, CTState: known})
 			}
 		}
-		own.services = append(own.services, relatedBothWays(m)...)
+		own.services = append(own.services, ownHeaders(m)...)
 	}
 	return own
 }
@@ -186,10 +187,11 @@ func withICMPFields(m flow.Match) flow.Match {
 	return m
 }
 
-// relatedBothWays turns a match on a connection into matches on the headers of related packets and their replies.
-func relatedBothWays(m flow.Match) []flow.Match {
+// ownHeaders turns a match on a connection into matches on the headers of its packets. Only related replies match,
+// so the cached flows of other replies do not depend on them.
+func ownHeaders(m flow.Match) []flow.Match {
 	m.Connection = false
-	m.CTState = ifRelated(original)
+	m.CTState = original
 	back := m
 	back.CTState = ifRelated(reverse)
 	back.IPSrc, back.IPDst = m.IPDst, m.IPSrc
@@ -211,8 +213,11 @@ func (l *firewallList) sides() []flow.Match {
 		return m
 	}
 	if l.ownTuple {
+		syn := first
+		syn.IPProto = flow.ProtoTCP
+		syn.CTState = began
 		first.CTState = ifRelated(original)
-		return []flow.Match{first, relatedAnswer(flow.ProtoTCP), relatedAnswer(flow.ProtoUDP)}
+		return []flow.Match{syn, first, relatedAnswer(flow.ProtoTCP), relatedAnswer(flow.ProtoUDP)}
 	}
 	first.CTState.Mask |= flow.CTRel
 	answer.CTState.Mask |= flow.CTRel

@@ -36,6 +36,24 @@ func TestALargeChangeIsOneBundle(t *testing.T) {
 	})
 }
 
+// The refusal of the second bundle shows what the first one holds.
+func TestASplitChangeAdmitsFramesLast(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w, s := refusing(t)
+		filters := rulesOf(t, 20, switchsync.MaxBundle+666)[665:] // the lowest priority is 666
+		w.want("a", append(filters, rule(t, 1, "table=0,priority=1,actions=goto_table:20"))...)
+		w.refused("a")
+		if n := len(s.Rules()); n != switchsync.MaxBundle {
+			t.Fatalf("%d rules are installed, want those of one bundle", n)
+		}
+		for _, r := range s.Rules() {
+			if r.Table == flow.TableClassify {
+				t.Errorf("%s is installed before all filters", r)
+			}
+		}
+	})
+}
+
 func TestRefusalLateInALargeBundleLeavesNothingOfIt(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w, s := refusing(t)

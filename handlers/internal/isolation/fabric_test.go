@@ -3,6 +3,7 @@ package isolation
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
@@ -71,7 +72,7 @@ func newFabric(c *cluster) *fabric {
 		db = db.SharingRules()
 	}
 	handlers.Compute(db, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
-		if len(waiting) > 0 {
+		if slices.ContainsFunc(waiting, func(w handlers.Waiting) bool { return !strings.Contains(string(w), missingPolicy) }) {
 			c.T.Errorf("%s waits for %v", o, waiting)
 		}
 		for _, r := range set.Rules {

@@ -3,6 +3,7 @@ package isolation
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -133,7 +134,13 @@ var ofAnObject = regexp.MustCompile(`(metadata|reg4|in_port|dl_src|dl_dst|dl_vla
 // kindOf is equal for the rules that one line of a handler makes in one family.
 func kindOf(r *trace.Rule) string {
 	handler, _, _ := strings.Cut(string(r.Owner), "/")
-	match, _, _ := strings.Cut(r.String(), ",actions=")
+	rule := r.Rule
+	if rule.Match.ConjID != 0 { // one line makes the rules of all lists
+		rule.Priority = 1
+		rule.Match.ConjID = 1
+	}
+	rule.Match.Address = netip.Addr{}
+	match, _, _ := strings.Cut(rule.String(), ",actions=")
 	return handler + " " + ofAnObject.ReplaceAllString(match, "$1=*")
 }
 
@@ -167,7 +174,7 @@ func TestForgedPacketsDoNotArrive(t *testing.T) {
 	for _, l := range layouts {
 		plain := newFabric(newCluster(t, l))
 		fabrics = append(fabrics, plain)
-		for _, s := range slices.Concat(switching, portSecurity, securityGroups, leases, routers, translation, balancers) {
+		for _, s := range slices.Concat(switching, portSecurity, securityGroups, firewallPolicies, leases, routers, translation, balancers) {
 			f := plain
 			if s.with != nil {
 				c := newCluster(t, l)
@@ -244,5 +251,6 @@ var secondDefences = []string{
 	"reach table=0,",                 // no port has the MAC of probes
 	"network table=81,priority=300,", // nor that of a router
 	"switching table=63,",            // an empty flood list
+	"securitygroup table=68,",        // they only count: the table has no default rule
 	"routing table=32,",              // the default rule of that table
 }

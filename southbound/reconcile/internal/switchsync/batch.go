@@ -48,9 +48,15 @@ type batch struct {
 	additions []*ruleset.Flow
 }
 
-// inOrder makes traces readable. Any order would work.
+// inOrder puts a rule before those that it overrules, so that a split bundle passes nothing that a firewall policy denies.
 func inOrder(a, b *ruleset.Flow) int {
 	return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Cookie, b.Cookie))
+}
+
+// classifiersLast reorders sorted rules, so that a new port sends nothing before the later tables can filter it.
+func classifiersLast(flows []*ruleset.Flow) []*ruleset.Flow {
+	n := max(0, slices.IndexFunc(flows, func(f *ruleset.Flow) bool { return f.Table > flow.TableClassifyMAC }))
+	return slices.Concat(flows[n:], flows[:n])
 }
 
 // nextBatch leaves out the owners that back off, and the deletions that must wait.
@@ -113,6 +119,9 @@ func (s *Syncer) addFlows(b *batch, now time.Time) (replaced map[*ruleset.Flow]b
 		}
 	}
 	slices.SortFunc(b.additions, inOrder)
+	if len(b.ops)+len(b.additions) > MaxBundle {
+		b.additions = classifiersLast(b.additions)
+	}
 	var encoder openflow.Encoder
 	for _, f := range b.additions {
 		b.ops = append(b.ops, op{kind: flowAdd, owner: f.Rule().Owner(), flow: f, replaced: occupants[f.Slot], message: encoder.AddFlow(f.EncodedRule, f.Cookie)})

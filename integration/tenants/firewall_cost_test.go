@@ -1,0 +1,89 @@
+package tenants
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"kvnet/model"
+)
+
+// addAllPolicies gives VMs as many policies as there can be. None matches TCP to tcpPort, so the switch must consider all.
+func (s *site) addAllPolicies(vms ...*host) (names []string) {
+	for i := range model.MaxFirewallPolicies {
+		peers := object{"direction": "ingress", "remoteIpPrefix": fmt.Sprintf("10.200.%d.0/%d", i, 24+i%8)}
+		names = append(names, s.addPolicy([]string{"Deny", "Allow"}[i%2], i, vms, portRule("egress", "tcp", uint16(100+i)), peers))
+	}
+	return names
+}
+
+func policyRecirculations(s *site) {
+	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
+	client := s.addVM("client", n, w1, 11)
+	server := s.addVM("server", n, w1, 12)
+	s.settle()
+	open := s.openFrom(client, 0, server.ip)
+	count := func() int {
+		s.takeMegaflows()
+		s.must(open.Echo("ping", timeout))
+		return s.takeMegaflows()[w1].Recirculations()
+	}
+	without := count()
+	s.addAllPolicies(client, server)
+	s.settle()
+	if with := count(); with != without || with == 0 {
+		s.t.Errorf("%d recirculations with policies, and %d without", with, without)
+	}
+}
+
+var policyRounds = flag.Int("policy-rounds", 0, "compare the switch's CPU time with 64 firewall policies and with none, in this many rounds")
+
+// TestCostOfPolicies is a benchmark of the userspace datapath, and needs an idle machine. The median round counts.
+func TestCostOfPolicies(t *testing.T) {
+	if *policyRounds == 0 {
+		t.Skip("it runs with -policy-rounds")
+	}
+	const period, tolerance = 2 * time.Second, 1.05
+	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
+	s.must(s.Node(w1).Vsctl(s.ctx, "remove", "Open_vSwitch", ".", "other_config", "max-revalidator"))
+	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
+	client := s.addVM("client", n, w1, 11)
+	server := s.addVM("server", n, w1, 12)
+	for _, vm := range (hosts{client, server}) {
+		_, err := vm.capture.Stop()
+		s.must(err)
+	}
+	s.settle()
+	open := s.openFrom(client, 0, server.ip)
+	roundTrip := func() time.Duration {
+		s.settle()
+		before, err := s.Node(w1).SwitchTime()
+		s.must(err)
+		trips := 0
+		for start := time.Now(); time.Since(start) < period; trips++ {
+			s.must(open.Echo("ping", timeout))
+		}
+		after, err := s.Node(w1).SwitchTime()
+		s.must(err)
+		return (after - before) / time.Duration(trips)
+	}
+	var ratios []float64
+	for range *policyRounds {
+		without := roundTrip()
+		policies := s.addAllPolicies(client, server)
+		with := roundTrip()
+		for _, name := range policies {
+			s.deletePolicy(name)
+		}
+		t.Logf("the switch's CPU time for a round trip: %s without policies, %s with %d", without, with, len(policies))
+		ratios = append(ratios, float64(with)/float64(without))
+	}
+	slices.Sort(ratios)
+	median := ratios[len(ratios)/2]
+	t.Logf("median: %.2f times", median)
+	if median > tolerance {
+		t.Errorf("that is more than %.2f times", tolerance)
+	}
+}
