@@ -105,7 +105,7 @@ func pageRule(protocol string, min, max int32) model.LoadBalancerRule {
 	return model.LoadBalancerRule{Protocol: protocol, PortRangeMin: &min, PortRangeMax: &max}
 }
 
-// guardedPageState is the whole example: with security groups, port security, bound ports on w1, a virtual
+// guardedPageState is the whole example: with security groups, a firewall policy, port security, bound ports on w1, a virtual
 // address, a health check, a live migration, routing on workers and static routes.
 func guardedPageState(t *testing.T) *handlertest.Lab {
 	l := pageState(t)
@@ -122,6 +122,10 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 		{Direction: "ingress", Protocol: new("TCP"), PortRangeMin: new(int32(443)), PortRangeMax: new(int32(443)), Cluster: true},
 		{Direction: "egress"},
 	}})
+	l.Put(&model.FirewallPolicy{
+		Name: "no-smtp", Priority: 100, Action: model.FirewallDeny, Networks: []string{"vlan1"}, Log: model.LogDenied,
+		Rules: []model.FirewallRule{{Direction: "egress", Protocol: "TCP", PortRangeMin: new(int32(25))}},
+	})
 	for p := range snap.Ports() {
 		with := *p
 		if with.IP == netip.MustParseAddr("192.168.10.31") {

@@ -25,6 +25,7 @@ const (
 const (
 	priorityUnlogged = 62000 + iota
 	priorityBypassGroups
+	priorityDivert
 )
 
 // node computes what each bridge of a worker needs besides the rules for its ports.

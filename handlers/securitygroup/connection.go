@@ -139,7 +139,7 @@ func markOf(p *model.Port) uint32 {
 
 // ownConnections mark the connections that a port opens from its address. A reply with another port's mark
 // is evaluated again as the first packet of a connection.
-func ownConnections(p *model.Port, ip netip.Addr, firstTable uint8) []flow.Rule {
+func ownConnections(p *model.Port, ip netip.Addr, policies profile) []flow.Rule {
 	port, mark := handlers.SubjectOf(p.MAC), flow.Masked32{Value: markOf(p), Mask: allBits}
 	return []flow.Rule{
 		allowed(priorityOwnMark, port.Match(flow.Match{Registers: egress, CTMark: mark}), 0, forward),
@@ -147,7 +147,7 @@ func ownConnections(p *model.Port, ip netip.Addr, firstTable uint8) []flow.Rule 
 			handlers.Load(handlers.RegMark, mark.Value)),
 		allowed(priorityOwnMark, port.Match(flow.Match{Registers: ingress, CTState: reply, CTMark: mark}), flow.TableOutput),
 		allowed(priorityOtherMark, port.Match(flow.Match{Registers: ingress, CTState: plainReply, IPDst: flow.Host(ip)}), 0,
-			handlers.Load(handlers.RegDirection, handlers.DirectionStateless), flow.CT{Zone: flow.ZoneEmpty, Table: firstTable}),
+			policies.track(flow.ZoneEmpty, handlers.Load(handlers.RegDirection, handlers.DirectionStateless))...),
 	}
 }
 

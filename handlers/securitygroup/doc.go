@@ -16,5 +16,5 @@
 //
 // A port with firewall policies passes two more tables after conntrack, with conjunctions of the same kind:
 //
-//	ct ─▸ 68 the port's profile ─▸ 69 Deny: drop; Allow: 72; neither: 71
+//	ct ─▸ 71 ─▸ 68 the port's profile ─▸ 69 Deny: drop; Allow: 72; neither: 71
 package securitygroup

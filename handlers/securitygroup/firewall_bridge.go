@@ -15,11 +15,13 @@ import (
 // selected says what the ports with firewall policies need on one bridge.
 type selected struct {
 	profiles map[netip.Addr]profile // by id
+	// ports has the id of each port's profile. No rule reads it: it makes the planner publish a port's new profile
+	// together with that profile's rules, which an unfinished job for another port may have introduced.
+	ports map[model.MAC]netip.Addr
 	// floods has each network of these ports, with the profile for floods to its unbound ports.
 	floods map[string]profile
 }
 
-// selectedOn does not change when a port comes or goes whose profile and network another one has.
 var selectedOn = state.NewFamilyFact(func(db state.View, worker string) map[model.DPID]selected {
 	out := map[model.DPID]selected{}
 	unbound := map[use][]profile{}
@@ -30,9 +32,9 @@ var selectedOn = state.NewFamilyFact(func(db state.View, worker string) map[mode
 		}
 		for _, a := range attachmentsOn(db, p, worker) {
 			if _, ok := out[a.DPID]; !ok {
-				out[a.DPID] = selected{map[netip.Addr]profile{}, map[string]profile{}}
+				out[a.DPID] = selected{map[netip.Addr]profile{}, map[model.MAC]netip.Addr{}, map[string]profile{}}
 			}
-			out[a.DPID].add(f)
+			out[a.DPID].ports[p.MAC] = out[a.DPID].add(f)
 			out[a.DPID].floods[p.NetworkID] = profile{}
 			if u := (use{bridge: a.DPID, network: p.NetworkID}); floodedAsUnbound(a) {
 				unbound[u] = append(unbound[u], f)
@@ -47,10 +49,12 @@ var selectedOn = state.NewFamilyFact(func(db state.View, worker string) map[mode
 	return out
 })
 
-func (s selected) add(f profile) {
+func (s selected) add(f profile) (id netip.Addr) {
 	if len(f.missing) == 0 {
-		s.profiles[f.id()] = f
+		id = f.id()
+		s.profiles[id] = f
 	}
+	return id
 }
 
 func attachmentsOn(db state.View, p *model.Port, worker string) []handlers.Attachment {

@@ -26,16 +26,27 @@ type firewallPolicy struct {
 
 // firewallList is the conjunction of a policy's rules with one family, direction and set of peers.
 type firewallList struct {
-	id       uint32
-	priority uint16
-	family   model.Family
-	egress   bool
-	// ownTuple lists match the packet's own addresses and ports, where conntrack may show others. For related packets
-	// it shows the control connection, whose ends can announce any port. In userspace it calls the second SYN of a
-	// simultaneous open new, and shows the first.
-	ownTuple        bool
+	id              uint32
+	priority        uint16
+	family          model.Family
+	egress          bool
+	view            view
 	services, peers []flow.Match // no peers: all
 }
+
+// view says by which addresses and ports a list matches.
+type view uint8
+
+const (
+	// viewConnection has those of the connection's first packet, as for groups.
+	viewConnection view = iota
+	// viewOwnTuple has the packet's own, where conntrack may show others. For related packets it shows the control connection,
+	// whose ends can announce any port. In userspace it calls the second SYN of a simultaneous open new, and shows the first.
+	viewOwnTuple
+	// viewUDPReply has the destination of a reply that the port sends. Nothing in UDP shows who began, so one datagram
+	// with a server's address and port as its source would turn all requests to that server into replies.
+	viewUDPReply
+)
 
 // Dimensions of a firewallList.
 const (
@@ -104,8 +115,11 @@ var unnumbered = state.NewFact(func(db state.View, name string) firewallPolicy {
 	}
 	p := firewallPolicy{name: name, denies: stored.Denies(), rank: stored.Rank()}
 	for _, f := range model.Families {
-		for _, l := range connectionLists(stored, f) {
+		for _, l := range connectionLists(stored, stored.Rules, f) {
 			p.lists = append(p.lists, l, l.byOwnTuple(p.denies))
+		}
+		for _, l := range connectionLists(stored, deniedUDPServers(stored), f) {
+			p.lists = append(p.lists, l.forUDPReplies())
 		}
 	}
 	var content []byte
@@ -119,11 +133,11 @@ var unnumbered = state.NewFact(func(db state.View, name string) firewallPolicy {
 	return p
 })
 
-// connectionLists returns the lists that match a connection by its first packet, as those of groups do.
-func connectionLists(p *model.FirewallPolicy, f model.Family) (lists []firewallList) {
+// connectionLists returns the lists of some rules of a policy, for viewConnection.
+func connectionLists(p *model.FirewallPolicy, rules []model.FirewallRule, f model.Family) (lists []firewallList) {
 	slot := (ranks-1-p.Rank())*slotsOfRank + int(crc32.ChecksumIEEE([]byte(p.Name))%slotsOfRank)
-	for i := range p.Rules {
-		r := &p.Rules[i]
+	for i := range rules {
+		r := &rules[i]
 		prefixes := r.Peers(f)
 		if len(prefixes) == 0 {
 			continue
@@ -155,9 +169,9 @@ func inFamily(f model.Family, m flow.Match) flow.Match {
 	return m
 }
 
-// byOwnTuple returns the ownTuple list with the same rules.
+// byOwnTuple returns the list with the same rules for viewOwnTuple.
 func (l *firewallList) byOwnTuple(denies bool) firewallList {
-	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, ownTuple: true}
+	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, view: viewOwnTuple}
 	for _, m := range l.peers {
 		own.peers = append(own.peers, ownHeaders(m)...)
 	}
@@ -176,6 +190,35 @@ func (l *firewallList) byOwnTuple(denies bool) firewallList {
 		own.services = append(own.services, ownHeaders(m)...)
 	}
 	return own
+}
+
+// deniedUDPServers returns the egress rules of a Deny for UDP ports that hardly any client sends from: a single one, or system ports.
+func deniedUDPServers(p *model.FirewallPolicy) (rules []model.FirewallRule) {
+	const systemPorts = 1024
+	for _, r := range p.Rules {
+		if protocol, _ := r.In(model.IPv4).ProtocolNumber(); !p.Denies() || !r.IsEgress() || protocol != flow.ProtoUDP || r.PortRangeMin == nil {
+			continue
+		}
+		if last := r.PortRangeMax; last == nil || *last == *r.PortRangeMin || *last < systemPorts {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// forUDPReplies returns the list with the same rules for viewUDPReply. It reads the connection's port only for fragments,
+// which hide their own: otherwise the switch would cache a flow for each client.
+func (l *firewallList) forUDPReplies() firewallList {
+	out := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: true, view: viewUDPReply}
+	for _, m := range l.peers {
+		out.peers = append(out.peers, flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst})
+	}
+	for _, m := range l.services {
+		whole := flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, Fragment: flow.FragmentNo, TPDst: m.TPDst}
+		first := flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, Fragment: flow.FragmentFirst, TPSrc: m.TPDst, Connection: true}
+		out.services = append(out.services, whole, first)
+	}
+	return out
 }
 
 // withICMPFields takes type and code from the ports, where conntrack has them.
@@ -212,7 +255,11 @@ func (l *firewallList) sides() []flow.Match {
 		m.CTState = ifRelated(reverse)
 		return m
 	}
-	if l.ownTuple {
+	if l.view == viewUDPReply {
+		first.CTState = plainReply
+		return []flow.Match{first}
+	}
+	if l.view == viewOwnTuple {
 		syn := first
 		syn.IPProto = flow.ProtoTCP
 		syn.CTState = began
@@ -226,7 +273,7 @@ func (l *firewallList) sides() []flow.Match {
 
 // coversHelper reports whether the list can match a control connection of FTP or TFTP.
 func (l *firewallList) coversHelper() bool {
-	return !l.ownTuple && slices.ContainsFunc(l.services, func(m flow.Match) bool {
+	return l.view == viewConnection && slices.ContainsFunc(l.services, func(m flow.Match) bool {
 		return m.IPProto == 0 || slices.ContainsFunc(handlers.ConntrackHelpers, func(h handlers.ConntrackHelper) bool {
 			return m.IPProto == h.Match.IPProto && h.Match.TPDst.Value&m.TPDst.Mask == m.TPDst.Value
 		})

@@ -55,24 +55,36 @@ func (f profile) id() netip.Addr {
 	return netip.AddrFrom16([16]byte(h.Sum(nil)))
 }
 
-// firstTable is where the port's packets continue after conntrack.
-func (f profile) firstTable() uint8 {
-	if f.isEmpty() {
-		return flow.TableGroupRules
+// pending is in flow.FieldAddress while a packet has yet to meet its port's policies.
+var pending = netip.IPv6Loopback()
+
+// track leads a packet through conntrack. It resumes in the table of the groups even with policies, so that it is not
+// lost if the port's last policy goes meanwhile.
+func (f profile) track(zone uint16, before ...flow.Action) []flow.Action {
+	if !f.isEmpty() {
+		before = append(before, flow.SetIP{Field: flow.FieldAddress, IP: pending})
 	}
-	return flow.TableFirewallPort
+	return append(before, flow.CT{Zone: zone, Table: flow.TableGroupRules})
 }
 
-// FirstTable returns the table in which a port's packets continue after conntrack.
-func FirstTable(db state.View, p *model.Port) uint8 { return profileOf(db, p).firstTable() }
+// Track returns the actions that lead a port's packet through conntrack to its firewall policies and groups.
+func Track(db state.View, p *model.Port, zone uint16) []flow.Action {
+	return profileOf(db, p).track(zone, handlers.Load(handlers.RegZone, uint32(zone)))
+}
 
-// FailClosed returns the rules that drop whatever a port with a Deny does not lead to its policies. They belong to the
+// divert takes a port's tracked packets to its policies.
+func divert(mac model.MAC, m flow.Match) flow.Rule {
+	m.Address = pending
+	return flow.Rule{Table: flow.TableGroupRules, Priority: priorityDivert, Match: withCluster(mac, m), Actions: []flow.Action{toFirewall}}
+}
+
+// FailClosed returns the rules by which a port with a Deny passes nothing without its policies. They belong to the
 // owner that connects the port, so that no switch accepts that one's rules without them.
 func FailClosed(db state.View, p *model.Port) []flow.Rule {
 	if _, on := policyOf(db); !on || !profileOf(db, p).denies() {
 		return nil
 	}
-	return dropAll(p.MAC, priorityFailClosed)
+	return append(dropAll(p.MAC, priorityFailClosed), divert(p.MAC, flow.Match{})) // cluster ingress passes neither drop
 }
 
 // clusterBit tells handlers.ClusterSubjectOf a port from its own subject.
@@ -111,5 +123,5 @@ func (v *vm) firewall() []flow.Rule {
 			}
 		}
 	}
-	return append(parts.rules, v.profile.enter(withCluster(v.MAC, ipv4))...)
+	return slices.Concat(parts.rules, v.profile.enter(withCluster(v.MAC, ipv4)), []flow.Rule{divert(v.MAC, ipv4)})
 }

@@ -68,12 +68,7 @@ var policyLogs = state.NewFact(func(db state.View, _ struct{}) map[string]verdic
 
 // anythingLogs spares a cluster without a log the search for logged ports.
 var anythingLogs = state.NewFact(func(db state.View, _ struct{}) bool {
-	for g := range db.SecurityGroups() {
-		if verdictsOfGroup(g) != 0 {
-			return true
-		}
-	}
-	return len(policyLogs.Of(db, struct{}{})) > 0
+	return db.AnySecurityGroupLogs() || len(policyLogs.Of(db, struct{}{})) > 0
 })
 
 // logsOf returns what is logged for a port: all that one of its groups or policies asks for.

@@ -33,12 +33,13 @@ func TestPoliciesAndLogsWithoutPortsAddNoRule(t *testing.T) {
 	}
 }
 
-func TestANewPortDoesNotRecomputeItsPolicies(t *testing.T) {
+// The planner publishes together only what one change computes.
+func TestAPortIsComputedTogetherWithItsPolicies(t *testing.T) {
 	l := cloud(t, on)
 	l.Put(denyEgress("all"))
 	const owner = "securitygroup/node/w1/firewall"
 	computed := l.Computes(func() { l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c1")) })
-	if len(l.Lines(owner)) == 0 || slices.Contains(computed, owner) {
+	if len(l.Lines(owner)) == 0 || !slices.Contains(computed, owner) {
 		t.Errorf("the policies have %d rules, and a new port computes %v", len(l.Lines(owner)), computed)
 	}
 }

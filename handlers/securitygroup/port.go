@@ -91,7 +91,7 @@ func (v *vm) problems() (waiting []*model.Problem) {
 func (v *vm) connections(settled bool) []flow.Rule {
 	rules := append(make([]flow.Rule, 0, usualRules), v.tracked()...)
 	if v.ip.IsValid() {
-		rules = append(rules, ownConnections(v.Port, v.ip, v.profile.firstTable())...)
+		rules = append(rules, ownConnections(v.Port, v.ip, v.profile)...)
 	}
 	if settled {
 		for _, mac := range handlers.HeldMACs(v.db, v.Port) {
@@ -234,7 +234,6 @@ func (v *vm) tracked() (rules []flow.Rule) {
 	}
 	port := handlers.SubjectOf(v.MAC)
 	network := handlers.Load(handlers.RegZone, uint32(v.zone))
-	track := flow.CT{Table: v.profile.firstTable(), Zone: v.zone}
 	priority := priorityTrack
 	floods := flow.Rule{
 		Table: flow.TableIngress, Priority: priorityStateless, Match: port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: stateless}),
@@ -248,10 +247,10 @@ func (v *vm) tracked() (rules []flow.Rule) {
 		floods.Actions = append(floods.Actions, toFirewall)
 	}
 	return append(rules,
-		flow.Rule{Table: flow.TableEgress, Priority: priority, Match: port.Match(ipv4), Actions: []flow.Action{network, track}},
+		flow.Rule{Table: flow.TableEgress, Priority: priority, Match: port.Match(ipv4), Actions: v.profile.track(v.zone, network)},
 		flow.Rule{
 			Table: flow.TableIngress, Priority: priority, Match: port.Match(ipv4),
-			Actions: []flow.Action{network, handlers.Load(handlers.RegDirection, handlers.DirectionIngress), track},
+			Actions: v.profile.track(v.zone, network, handlers.Load(handlers.RegDirection, handlers.DirectionIngress)),
 		},
 		floods)
 }

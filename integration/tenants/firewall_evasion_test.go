@@ -65,12 +65,26 @@ func craftedPackets(s *site) {
 	s.settle()
 	s.expectReach(vm, peer)
 
+	s.ip(vm, "neighbour", "replace", mailServer.ip.String(), "lladdr", mailServer.mac.String(), "dev", "eth0")
+	asReply := func(payload []byte) error {
+		conn, err := vm.Dial(s.within(timeout), "udp", netip.AddrPortFrom(mailServer.ip, udpPort).String())
+		s.must(err)
+		defer conn.Close()
+		port := layers.UDPPort(netip.MustParseAddrPort(conn.LocalAddr().String()).Port())
+		s.expectDelivery("the forged datagram", func(token []byte) error {
+			return helper.sendUDP(endpoint{helper.mac, mailServer.ip}, vm.endpoint(), udpPort, port, token)
+		}, hosts{vm}, nil)
+		_, err = conn.Write(payload)
+		return err
+	}
 	packets := map[string]sender{
 		"from an allowed address": vm.udpAs(endpoint{vm.mac, nested.ip}, peer.endpoint()),
 		"from an allowed MAC":     vm.udpAs(nested, peer.endpoint()),
 		"fragments":               inFragments(func(payload []byte) error { return sendDatagram(s, vm, netip.AddrPortFrom(peer.ip, udpPort), payload) }),
 		"half a connection":       vm.segmentAs(vm.endpoint(), mailServer, layers.TCP{SrcPort: 40000, DstPort: smtpPort, SYN: true, ACK: true}),
 		"SCTP":                    vm.sctpInit(mailServer, smtpPort),
+		"a datagram after a forged one of the server": asReply,
+		"fragments after a forged datagram":           inFragments(asReply),
 		"a SYN after a forged one of the server": func(payload []byte) error {
 			port := layers.TCPPort(20000 + s.next())
 			forged := helper.segmentAs(endpoint{helper.mac, mailServer.ip}, nested, layers.TCP{SrcPort: smtpPort, DstPort: port, SYN: true})
@@ -88,6 +102,8 @@ func craftedPackets(s *site) {
 	}
 	service := harness.ServeUDP(s.t, peer.NS, netip.AddrPortFrom(peer.ip, udpPort+1))
 	s.must(probe.AskUDPAtLength(s.within(timeout), vm.NS, service.Address, 2600))
+	service = harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+	s.must(probe.AskUDPAtLength(s.within(timeout), peer.NS, service.Address, 5, 2600))
 	if ovs.InKernel() {
 		s.expectDelivery("SCTP to another port", vm.sctpInit(mailServer, smtpPort+1), hosts{peer}, nil)
 	}

@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/pause"
+	"kvnet/internal/testenv"
 	"kvnet/southbound/flow"
 )
 
@@ -59,6 +60,31 @@ func TestFirewall(t *testing.T) {
 			s.run(c.name+" over IPv6", c.ipv6 == short, c.test)
 		}
 	}
+}
+
+func TestPolicyChangesLoseNoPacket(t *testing.T) {
+	testenv.Alone(t)
+	s := newSite(t)
+	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
+	receiver := s.addVM("server", n, w1, 11)
+	near := s.addVM("near", n, w1, 12)
+	far := s.addVM("far", n, w2, 13)
+	s.settle()
+	s.expectReach(far, receiver)
+	paths := map[string]sender{"near": near.udpTo(receiver.endpoint()), "far": far.udpTo(receiver.endpoint()), "flood": far.udpTo(broadcast)}
+	s.expectNoLoss(paths, receiver, func() {
+		first := s.addPolicy("Deny", 5, hosts{receiver}, portRule("egress", "tcp", smtpPort))
+		s.settle()
+		second := s.addPolicy("Allow", 1, hosts{receiver, near, far}, allTraffic...)
+		s.settle()
+		s.write(http.MethodPut, server.ObjectPath(policyKind, first),
+			object{"name": first, "action": "Deny", "priority": 6, "networks": []string{n.id}, "rules": allTraffic, "log": "All"})
+		s.settle()
+		for _, name := range []string{first, second} {
+			s.deletePolicy(name)
+			s.settle()
+		}
+	})
 }
 
 // addPolicy creates a firewall policy for some VMs, and returns its name.
@@ -130,7 +156,7 @@ func policyOrder(s *site) {
 	s.expectVerdict(vm, near, false, "firewall policy "+deny+" denies TCP 22")
 	s.expectVerdict(near, vm, true, "security group all allows it")
 	s.expectVerdict(vm, closed, true, "firewall policy "+scanner+" allows it")
-	s.expectVerdict(near, closed, false, "of security group egress")
+	s.expectVerdict(near, closed, false, "security group egress")
 	s.expectVerdict(vm, audited, true, "only audit group "+audit+" allows it")
 	if trace := s.asJSON(s.trace(http.MethodGet, near.mac, vm.ip)); strings.Contains(trace, "audit group") {
 		s.t.Errorf("an audit group decides although another group allows the connection: %s", trace)

@@ -116,3 +116,20 @@ func (v View) AdmitFirewallPolicies(added int) error {
 	}
 	return nil
 }
+
+const logsKey = "logs"
+
+var securityGroupByLog = byNames("log", func(g *model.SecurityGroup) []string {
+	if g.Log == model.LogNone && !g.Audit {
+		return nil
+	}
+	return one(logsKey)
+})
+
+// AnySecurityGroupLogs reports whether a security group has Log or Audit.
+func (v View) AnySecurityGroupLogs() bool {
+	for range names(v, typed(v.t).securityGroups, securityGroupByLog, logsKey) {
+		return true
+	}
+	return false
+}

@@ -442,7 +442,7 @@ func newTables(db *statedb.DB) *tables {
 		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByFirewallPolicy.secondary, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByNetworkMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),
 		floatingIPs:          newTable[*model.FloatingIP](db, "floating-ips", floatingIPByRouter, floatingIPByAddress, floatingIPByFixed, floatingIPByTarget),
 		loadBalancers:        newTable[*model.LoadBalancer](db, "load-balancers", loadBalancerByNetwork, loadBalancerByHostName, loadBalancerByVIP.secondary, loadBalancerByMember.secondary),
-		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber),
+		securityGroups:       newTable[*model.SecurityGroup](db, "security-groups", securityGroupByRemote, securityGroupByNumber, securityGroupByLog.secondary),
 		firewallPolicies:     newTable[*model.FirewallPolicy](db, "firewall-policies", firewallPolicyBySelector.secondary),
 		nodes:                newTable[*model.Node](db, "nodes", nodeByBridge, nodeByType, nodeByRole),
 		apiConfigs:           newTable[*model.APIConfig](db, "api-configs"),

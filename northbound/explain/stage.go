@@ -67,7 +67,7 @@ func (f *fabric) stageOf(steps []trace.Step) string {
 	}
 	for i, s := range slices.Backward(steps) {
 		// Packets between a VM and its pod go straight to the rules of the groups.
-		toGroups := i < len(steps)-1 && (steps[i+1].Table == flow.TableGroupRules || steps[i+1].Table == flow.TableFirewallPort)
+		toGroups := i < len(steps)-1 && steps[i+1].Table == flow.TableGroupRules
 		switch stage := stages[s.Table]; {
 		case stage == stageClassify && toGroups:
 			return stageIngress

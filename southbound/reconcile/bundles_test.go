@@ -41,15 +41,14 @@ func TestASplitChangeAdmitsFramesLast(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
 		w, s := refusing(t)
 		filters := rulesOf(t, 20, switchsync.MaxBundle+666)[665:] // the lowest priority is 666
-		w.want("a", append(filters, rule(t, 1, "table=0,priority=1,actions=goto_table:20"))...)
+		w.want("a", append(filters, rule(t, 1, "table=0,priority=1,actions=goto_table:20"), rule(t, 1, "table=71,priority=1,actions=drop"))...)
 		w.refused("a")
-		if n := len(s.Rules()); n != switchsync.MaxBundle {
-			t.Fatalf("%d rules are installed, want those of one bundle", n)
-		}
+		byTable := map[uint8]int{}
 		for _, r := range s.Rules() {
-			if r.Table == flow.TableClassify {
-				t.Errorf("%s is installed before all filters", r)
-			}
+			byTable[r.Table]++
+		}
+		if byTable[flow.TableClassify] != 0 || byTable[flow.TableGroupRules] != 1 || len(s.Rules()) != switchsync.MaxBundle {
+			t.Errorf("rules by table: %v, want one bundle with table 71 and without table 0", byTable)
 		}
 	})
 }

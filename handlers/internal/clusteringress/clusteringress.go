@@ -44,9 +44,9 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	for _, a := range attachments {
 		rules = handlers.AppendOn(rules, a.DPID, reserved(p.MAC)...)
 		if a.ClusterIngress != "" && !a.Learning && ip.IsValid() && filtered {
-			ct := flow.CT{Zone: zone, Table: securitygroup.FirstTable(db, p)}
-			rules = handlers.AppendOn(rules, a.DPID, requests(a, p.MAC, ip, ct)...)
-			rules = handlers.AppendOn(rules, a.DPID, responses(a, p.MAC, ip, ct)...)
+			track := append([]flow.Action{handlers.ClusterSubjectOf(p.MAC).Load()}, securitygroup.Track(db, p, zone)...)
+			rules = handlers.AppendOn(rules, a.DPID, requests(a, p.MAC, ip, track)...)
+			rules = handlers.AppendOn(rules, a.DPID, responses(a, p.MAC, ip, track)...)
 		}
 	}
 	give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, nil)
@@ -63,22 +63,14 @@ func reserved(mac model.MAC) []flow.Rule {
 	}
 }
 
-func track(mac model.MAC, ct flow.CT) []flow.Action {
-	return []flow.Action{
-		handlers.ClusterSubjectOf(mac).Load(),
-		handlers.Load(handlers.RegZone, uint32(ct.Zone)),
-		ct,
-	}
-}
-
-func requests(a handlers.Attachment, mac model.MAC, ip netip.Addr, ct flow.CT) (rules []flow.Rule) {
+func requests(a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) (rules []flow.Rule) {
 	actions := append([]flow.Action{
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: model.ResponderMAC},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: mac},
 		flow.SetIP{Field: flow.FieldIPDst, IP: ip},
 		a.Segment.Load(),
 		handlers.Load(handlers.RegDirection, handlers.DirectionIngress),
-	}, track(mac, ct)...)
+	}, track...)
 	for _, protocol := range []uint8{flow.ProtoTCP, flow.ProtoUDP} {
 		m := flow.Match{
 			InPort: flow.NamedPort(a.ClusterIngress), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4, IPProto: protocol,
@@ -94,13 +86,13 @@ func requests(a handlers.Attachment, mac model.MAC, ip netip.Addr, ct flow.CT) (
 
 // responses take the VM's packets whatever their destination MAC: a guest sends them to its gateway, unless its lease has
 // given it a route on the link.
-func responses(a handlers.Attachment, mac model.MAC, ip netip.Addr, ct flow.CT) []flow.Rule {
+func responses(a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) []flow.Rule {
 	port := handlers.SubjectOf(mac)
 	arp := handlers.ARPResponder{From: port.Match(flow.Match{}), IP: model.ClusterIngressSource, MAC: model.ResponderMAC}
 	toPod := flow.Match{EthType: flow.EthTypeIPv4, IPSrc: flow.Host(ip), IPDst: flow.Host(model.ClusterIngressSource)}
 	return []flow.Rule{
 		handlers.InSegment(a.Segment, arp.Rule()),
-		{Table: flow.TableServices, Priority: priorityResponse, Match: port.Match(toPod), Actions: track(mac, ct)},
+		{Table: flow.TableServices, Priority: priorityResponse, Match: port.Match(toPod), Actions: track},
 		{
 			Table: flow.TableForward, Priority: flow.PriorityException,
 			Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{EthType: flow.EthTypeIPv4}),

@@ -53,10 +53,16 @@ func inOrder(a, b *ruleset.Flow) int {
 	return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Cookie, b.Cookie))
 }
 
-// classifiersLast reorders sorted rules, so that a new port sends nothing before the later tables can filter it.
-func classifiersLast(flows []*ruleset.Flow) []*ruleset.Flow {
-	n := max(0, slices.IndexFunc(flows, func(f *ruleset.Flow) bool { return f.Table > flow.TableClassifyMAC }))
-	return slices.Concat(flows[n:], flows[:n])
+// stageInSplit orders the tables of a change that takes several bundles. No packet may reach the security groups before
+// the rule that diverts it to its firewall policies, and a new port may send nothing before all its filters are there.
+func stageInSplit(table uint8) int {
+	switch {
+	case table == flow.TableGroupRules:
+		return 0
+	case table > flow.TableClassifyMAC:
+		return 1
+	}
+	return 2
 }
 
 // nextBatch leaves out the owners that back off, and the deletions that must wait.
@@ -120,7 +126,7 @@ func (s *Syncer) addFlows(b *batch, now time.Time) (replaced map[*ruleset.Flow]b
 	}
 	slices.SortFunc(b.additions, inOrder)
 	if len(b.ops)+len(b.additions) > MaxBundle {
-		b.additions = classifiersLast(b.additions)
+		slices.SortStableFunc(b.additions, func(x, y *ruleset.Flow) int { return stageInSplit(x.Table) - stageInSplit(y.Table) })
 	}
 	var encoder openflow.Encoder
 	for _, f := range b.additions {
