@@ -26,15 +26,27 @@ type firewallPolicy struct {
 
 // firewallList is the conjunction of a policy's rules with one family, direction and set of peers.
 type firewallList struct {
-	id       uint32
-	priority uint16
-	family   model.Family
-	egress   bool
-	// ownTuple lists match related packets by their own addresses and ports. Conntrack shows those of the control
-	// connection for them, and the ends of an FTP session can announce any others.
-	ownTuple        bool
+	id              uint32
+	priority        uint16
+	family          model.Family
+	egress          bool
+	view            view
 	services, peers []flow.Match // no peers: all
 }
+
+// view says by which addresses and ports a list matches.
+type view uint8
+
+const (
+	// viewConnection has those of the connection's first packet, as for groups.
+	viewConnection view = iota
+	// viewOwnTuple has the packet's own, where conntrack may show others. For related packets it shows the control connection,
+	// whose ends can announce any port. In userspace it calls the second SYN of a simultaneous open new, and shows the first.
+	viewOwnTuple
+	// viewUDPReply has the destination of a reply that the port sends. Nothing in UDP shows who began, so one datagram
+	// with a server's address and port as its source would turn all requests to that server into replies.
+	viewUDPReply
+)
 
 // Dimensions of a firewallList.
 const (
@@ -103,8 +115,11 @@ var unnumbered = state.NewFact(func(db state.View, name string) firewallPolicy {
 	}
 	p := firewallPolicy{name: name, denies: stored.Denies(), rank: stored.Rank()}
 	for _, f := range model.Families {
-		for _, l := range connectionLists(stored, f) {
+		for _, l := range connectionLists(stored, stored.Rules, f) {
 			p.lists = append(p.lists, l, l.byOwnTuple(p.denies))
+		}
+		for _, l := range connectionLists(stored, deniedUDPServers(stored), f) {
+			p.lists = append(p.lists, l.forUDPReplies())
 		}
 	}
 	var content []byte
@@ -118,11 +133,11 @@ var unnumbered = state.NewFact(func(db state.View, name string) firewallPolicy {
 	return p
 })
 
-// connectionLists returns the lists that match a connection by its first packet, as those of groups do.
-func connectionLists(p *model.FirewallPolicy, f model.Family) (lists []firewallList) {
+// connectionLists returns the lists of some rules of a policy, for viewConnection.
+func connectionLists(p *model.FirewallPolicy, rules []model.FirewallRule, f model.Family) (lists []firewallList) {
 	slot := (ranks-1-p.Rank())*slotsOfRank + int(crc32.ChecksumIEEE([]byte(p.Name))%slotsOfRank)
-	for i := range p.Rules {
-		r := &p.Rules[i]
+	for i := range rules {
+		r := &rules[i]
 		prefixes := r.Peers(f)
 		if len(prefixes) == 0 {
 			continue
@@ -154,11 +169,11 @@ func inFamily(f model.Family, m flow.Match) flow.Match {
 	return m
 }
 
-// byOwnTuple returns the list for related packets.
+// byOwnTuple returns the list with the same rules for viewOwnTuple.
 func (l *firewallList) byOwnTuple(denies bool) firewallList {
-	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, ownTuple: true}
+	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, view: viewOwnTuple}
 	for _, m := range l.peers {
-		own.peers = append(own.peers, relatedBothWays(m)...)
+		own.peers = append(own.peers, ownHeaders(m)...)
 	}
 	for _, m := range l.services {
 		switch m.IPProto {
@@ -169,12 +184,41 @@ func (l *firewallList) byOwnTuple(denies bool) firewallList {
 		if m.TPDst != (flow.PortMask{}) { // no match sees the ports of a fragment
 			m.Fragment = flow.FragmentNo
 			if denies {
-				own.services = append(own.services, flow.Match{EthType: m.EthType, IPProto: m.IPProto, Fragment: flow.FragmentYes, CTState: ifRelated(known)})
+				own.services = append(own.services, flow.Match{EthType: m.EthType, IPProto: m.IPProto, Fragment: flow.FragmentYes, CTState: known})
 			}
 		}
-		own.services = append(own.services, relatedBothWays(m)...)
+		own.services = append(own.services, ownHeaders(m)...)
 	}
 	return own
+}
+
+// deniedUDPServers returns the egress rules of a Deny for UDP ports that hardly any client sends from: a single one, or system ports.
+func deniedUDPServers(p *model.FirewallPolicy) (rules []model.FirewallRule) {
+	const systemPorts = 1024
+	for _, r := range p.Rules {
+		if protocol, _ := r.In(model.IPv4).ProtocolNumber(); !p.Denies() || !r.IsEgress() || protocol != flow.ProtoUDP || r.PortRangeMin == nil {
+			continue
+		}
+		if last := r.PortRangeMax; last == nil || *last == *r.PortRangeMin || *last < systemPorts {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// forUDPReplies returns the list with the same rules for viewUDPReply. It reads the connection's port only for fragments,
+// which hide their own: otherwise the switch would cache a flow for each client.
+func (l *firewallList) forUDPReplies() firewallList {
+	out := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: true, view: viewUDPReply}
+	for _, m := range l.peers {
+		out.peers = append(out.peers, flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst})
+	}
+	for _, m := range l.services {
+		whole := flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, Fragment: flow.FragmentNo, TPDst: m.TPDst}
+		first := flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, Fragment: flow.FragmentFirst, TPSrc: m.TPDst, Connection: true}
+		out.services = append(out.services, whole, first)
+	}
+	return out
 }
 
 // withICMPFields takes type and code from the ports, where conntrack has them.
@@ -186,10 +230,11 @@ func withICMPFields(m flow.Match) flow.Match {
 	return m
 }
 
-// relatedBothWays turns a match on a connection into matches on the headers of related packets and their replies.
-func relatedBothWays(m flow.Match) []flow.Match {
+// ownHeaders turns a match on a connection into matches on the headers of its packets. Only related replies match,
+// so the cached flows of other replies do not depend on them.
+func ownHeaders(m flow.Match) []flow.Match {
 	m.Connection = false
-	m.CTState = ifRelated(original)
+	m.CTState = original
 	back := m
 	back.CTState = ifRelated(reverse)
 	back.IPSrc, back.IPDst = m.IPDst, m.IPSrc
@@ -210,9 +255,16 @@ func (l *firewallList) sides() []flow.Match {
 		m.CTState = ifRelated(reverse)
 		return m
 	}
-	if l.ownTuple {
+	if l.view == viewUDPReply {
+		first.CTState = plainReply
+		return []flow.Match{first}
+	}
+	if l.view == viewOwnTuple {
+		syn := first
+		syn.IPProto = flow.ProtoTCP
+		syn.CTState = began
 		first.CTState = ifRelated(original)
-		return []flow.Match{first, relatedAnswer(flow.ProtoTCP), relatedAnswer(flow.ProtoUDP)}
+		return []flow.Match{syn, first, relatedAnswer(flow.ProtoTCP), relatedAnswer(flow.ProtoUDP)}
 	}
 	first.CTState.Mask |= flow.CTRel
 	answer.CTState.Mask |= flow.CTRel
@@ -221,7 +273,7 @@ func (l *firewallList) sides() []flow.Match {
 
 // coversHelper reports whether the list can match a control connection of FTP or TFTP.
 func (l *firewallList) coversHelper() bool {
-	return !l.ownTuple && slices.ContainsFunc(l.services, func(m flow.Match) bool {
+	return l.view == viewConnection && slices.ContainsFunc(l.services, func(m flow.Match) bool {
 		return m.IPProto == 0 || slices.ContainsFunc(handlers.ConntrackHelpers, func(h handlers.ConntrackHelper) bool {
 			return m.IPProto == h.Match.IPProto && h.Match.TPDst.Value&m.TPDst.Mask == m.TPDst.Value
 		})

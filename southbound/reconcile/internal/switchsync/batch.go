@@ -48,9 +48,21 @@ type batch struct {
 	additions []*ruleset.Flow
 }
 
-// inOrder makes traces readable. Any order would work.
+// inOrder puts a rule before those that it overrules, so that a split bundle passes nothing that a firewall policy denies.
 func inOrder(a, b *ruleset.Flow) int {
 	return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Cookie, b.Cookie))
+}
+
+// stageInSplit orders the tables of a change that takes several bundles. No packet may reach the security groups before
+// the rule that diverts it to its firewall policies, and a new port may send nothing before all its filters are there.
+func stageInSplit(table uint8) int {
+	switch {
+	case table == flow.TableGroupRules:
+		return 0
+	case table > flow.TableClassifyMAC:
+		return 1
+	}
+	return 2
 }
 
 // nextBatch leaves out the owners that back off, and the deletions that must wait.
@@ -113,6 +125,9 @@ func (s *Syncer) addFlows(b *batch, now time.Time) (replaced map[*ruleset.Flow]b
 		}
 	}
 	slices.SortFunc(b.additions, inOrder)
+	if len(b.ops)+len(b.additions) > MaxBundle {
+		slices.SortStableFunc(b.additions, func(x, y *ruleset.Flow) int { return stageInSplit(x.Table) - stageInSplit(y.Table) })
+	}
 	var encoder openflow.Encoder
 	for _, f := range b.additions {
 		b.ops = append(b.ops, op{kind: flowAdd, owner: f.Rule().Owner(), flow: f, replaced: occupants[f.Slot], message: encoder.AddFlow(f.EncodedRule, f.Cookie)})
