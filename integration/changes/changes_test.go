@@ -92,6 +92,7 @@ func run(t *testing.T, seed uint64, n int) {
 		}
 	}
 	t.Logf("%d changes in %s", n, time.Since(began).Round(time.Second))
+	s.requireDecisions()
 }
 
 // startAnew leaves nothing that guests and flows remember.

@@ -50,13 +50,13 @@ func (s *site) await(check func(patience time.Duration) error) error {
 // updateExpectations follows a change. It closes the TCP connections that need not survive it.
 func (s *site) updateExpectations() {
 	for _, p := range s.paths {
-		p.want = p.expect()
+		p.want = s.expect(p)
 		p.want.unknown = p.want.unknown || s.mayReachOtherTenant(p)
 		to := p.want.to
 		p.steady = slices.DeleteFunc(p.steady, func(f *flow) bool {
 			if f.udp != nil {
 				f.to.Store(&to)
-			} else if f.terms != p.terms(f.receiver) {
+			} else if f.terms != s.terms(p, f.receiver) {
 				f.close()
 				return true
 			}
@@ -66,7 +66,7 @@ func (s *site) updateExpectations() {
 }
 
 // terms lists what a TCP connection depends on. It is empty if no connection to the receiver is sure to last.
-func (p *path) terms(receiver *machine) string {
+func (s *site) terms(p *path, receiver *machine) string {
 	e := p.want
 	if e.unknown || !e.arrives() || !e.source.IsValid() || p.from != nil && p.from.newcomer {
 		return ""
@@ -82,7 +82,7 @@ func (p *path) terms(receiver *machine) string {
 		return terms
 	}
 	for _, v := range slices.Concat(e.receivers, e.former) {
-		if v.machine == receiver && v.allows(traffic{"ingress", p.family, p.protocol}) {
+		if v.machine == receiver && s.passes(v, p.atReceiver(e), &expectation{}) {
 			return fmt.Sprint(terms, v.address(p.family))
 		}
 	}
@@ -211,6 +211,9 @@ func (s *site) checkTrace(p *path) error {
 		agrees = destination.Port() == e.port && (!e.source.IsValid() || source.Addr() == e.source) &&
 			(e.internet || slices.ContainsFunc(e.receivers, func(v *vm) bool { return v.name == receiver }))
 	}
+	if agrees && e.deniedBy != nil && e.balancer == nil { // each member may have another reason
+		agrees = slices.ContainsFunc(e.deniedBy, func(name string) bool { return strings.Contains(trace.Request.End, name) })
+	}
 	if agrees {
 		return nil
 	}
@@ -249,7 +252,10 @@ func (s *site) awaitFlows(withNew, withOld []*path) error {
 			if a.old {
 				continue
 			}
-			if terms := a.path.terms(got.receiver); err == nil && a.flow.tcp != nil && len(a.path.steady) == 0 && terms != "" {
+			if err == nil {
+				s.countDecision(a.path.want)
+			}
+			if terms := s.terms(a.path, got.receiver); err == nil && a.flow.tcp != nil && len(a.path.steady) == 0 && terms != "" {
 				a.flow.receiver, a.flow.terms, a.path.steady = got.receiver, terms, []*flow{a.flow}
 			} else {
 				a.flow.close()

@@ -124,6 +124,7 @@ type vm struct {
 	host       int
 	worker     string
 	deleted    bool
+	hasGroup   bool
 	restricted bool // it has the tenant's changing security group, and not the open one
 	newcomer   bool // it boots after each change of its network
 }
@@ -135,7 +136,9 @@ func (v *vm) address(f model.Family) netip.Addr {
 	return v.network.address(f, v.host)
 }
 
-func (v *vm) allows(t traffic) bool { return !v.restricted || !v.network.tenant.closed[t] }
+func (v *vm) allows(t traffic) bool {
+	return v.hasGroup && (!v.restricted || !v.network.tenant.closed[t])
+}
 
 func (v *vm) body() object {
 	t := v.network.tenant
@@ -144,6 +147,9 @@ func (v *vm) body() object {
 		group = t.name + "-restricted"
 	}
 	body := testbed.PortBody(v.name, v.network.ID, v.mac.String(), v.address(model.IPv4).String(), v.worker, group)
+	if !v.hasGroup {
+		body["securityGroups"] = []string{}
+	}
 	if slices.Contains(t.servers, v) {
 		allowed := []netip.Prefix{t.behind(model.IPv4)}
 		if v.network.has(model.IPv6) {
@@ -190,6 +196,15 @@ func groupBody(id string, closed map[traffic]bool, admitsCluster bool) object {
 		}
 	}
 	return testbed.GroupBody(id, rules...)
+}
+
+func (t *tenant) restrictedBody() object {
+	body := groupBody(t.name+"-restricted", t.closed, t.admitsCluster)
+	body["audit"] = t.audit
+	if t.log != "" {
+		body["log"] = t.log
+	}
+	return body
 }
 
 type balancer struct {
@@ -250,6 +265,8 @@ type tenant struct {
 	servers     []*vm // in back
 	vms         []*vm
 	closed      map[traffic]bool // in the restricted group
+	log         string           // of that group
+	audit       bool
 
 	nested        bool        // the first server has allowedMacs
 	pod           *lab.Mobile // of the first server
@@ -358,7 +375,7 @@ func (s *site) objects() (all []stored) {
 	add("network", testbed.External.ID, external)
 	for _, t := range s.tenants {
 		add("security-group", t.name+"-open", groupBody(t.name+"-open", nil, false))
-		add("security-group", t.name+"-restricted", groupBody(t.name+"-restricted", t.closed, t.admitsCluster))
+		add("security-group", t.name+"-restricted", t.restrictedBody())
 		for _, n := range t.networks() {
 			add("network", n.ID, n.body())
 		}
@@ -385,6 +402,9 @@ func (s *site) objects() (all []stored) {
 		} else if f.balancer != nil {
 			add("floating-ip", id, floatingBody(id, f.balancer.network.tenant, f.address, f.balancer.vip(model.IPv4)))
 		}
+	}
+	for _, x := range s.policies {
+		add("firewall-policy", x.name, x.body())
 	}
 	return all
 }

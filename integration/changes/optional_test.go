@@ -102,7 +102,8 @@ func (s *site) checkClusterIngress(patience time.Duration) error {
 		}
 		connected, err := probe.ConnectsBefore(t.pod.NS, netip.AddrPortFrom(model.ClusterIngressTarget, directPort), func() { s.overtake(patience) })
 		s.must(err)
-		if want := t.back.clusterIngress && v.restricted && t.admitsCluster; connected != want {
+		result, _ := s.verdict(v, connection{traffic{"ingress", model.IPv4, model.ProtocolTCP}, model.ClusterIngressSource, directPort})
+		if want := t.back.clusterIngress && v.restricted && t.admitsCluster && result != deny; connected != want {
 			errs = append(errs, fmt.Errorf("the pod of %s connects to it: %t, want %t", v.name, connected, want))
 		}
 	}

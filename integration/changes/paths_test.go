@@ -33,7 +33,7 @@ func (p *path) String() string {
 	return fmt.Sprintf("%s from %s to %s at %s", p.protocol, from, p.to.name, p.want.to)
 }
 
-// destination knows the fate of a path's flows, apart from security groups.
+// destination knows the fate of a path's flows, apart from policies and security groups.
 type destination struct {
 	name   string
 	expect func(*path) expectation
@@ -54,6 +54,9 @@ type expectation struct {
 	former   []*vm // may keep their old flows
 	// oldUnknown says that an old flow may be with a former member that refuses it.
 	oldUnknown bool
+
+	deniedBy []string // the policies that keep it from arriving
+	opened   bool     // an Allow overrules a group
 }
 
 func (e expectation) arrives() bool { return e.internet || len(e.receivers) > 0 }
@@ -62,6 +65,8 @@ func (e expectation) String() string {
 	switch {
 	case e.unknown:
 		return "anything"
+	case e.deniedBy != nil:
+		return fmt.Sprint("no arrival, because of ", e.deniedBy)
 	case !e.arrives():
 		return "no arrival"
 	}
@@ -87,19 +92,21 @@ func (p *path) address() netip.Addr {
 	return p.from.address(p.family)
 }
 
-func (p *path) expect() expectation {
+func (s *site) expect(p *path) expectation {
 	e := p.to.expect(p)
 	if e.from = p.address(); !e.from.IsValid() || !e.to.IsValid() || p.from != nil && p.from.deleted {
 		return expectation{unknown: true}
 	}
-	if p.from != nil && !p.from.allows(traffic{"egress", p.family, p.protocol}) {
-		return expectation{from: e.from, to: e.to}
-	}
-	refuses := func(v *vm) bool { return !v.allows(traffic{"ingress", p.family, p.protocol}) }
 	e.receivers = slices.DeleteFunc(slices.Clone(e.receivers), func(v *vm) bool { return v.deleted })
-	admitting := slices.DeleteFunc(slices.Clone(e.receivers), refuses)
+	if p.from != nil && !s.passes(p.from, p.atSender(e), &e) {
+		return expectation{from: e.from, to: e.to, deniedBy: e.deniedBy, untraced: e.untraced}
+	}
+	arriving := p.atReceiver(e)
+	admitting := slices.DeleteFunc(slices.Clone(e.receivers), func(v *vm) bool { return !s.passes(v, arriving, &e) })
 	e.unknown = e.unknown || len(admitting) > 0 && len(admitting) < len(e.receivers)
-	e.receivers, e.oldUnknown = admitting, slices.ContainsFunc(e.former, refuses)
+	e.receivers = admitting
+	arriving.peer = netip.Addr{} // a former member may see a former source
+	e.oldUnknown = slices.ContainsFunc(e.former, func(v *vm) bool { return !s.passes(v, arriving, &expectation{}) })
 	return e
 }
 

@@ -38,6 +38,10 @@ type site struct {
 	written  []stored
 	touched  map[*tenant]bool // by the changes since the last check
 
+	policies       []*policy
+	policiesMade   int
+	denied, opened int // how many new flows policies have decided
+
 	outside *machine // the upstream router, and the Internet behind it
 	paths   []*path
 	ledger  *ledger
@@ -53,6 +57,8 @@ func planSite(t *testing.T, seed uint64) *site {
 		{address: testbed.External.Address(201), vm: s.tenants[0].servers[0]},
 		{address: testbed.External.Address(202), balancer: s.tenants[1].web},
 	}
+	s.addFirstPolicies(s.tenants[1])
+	s.addPaths()
 	return s
 }
 
@@ -71,7 +77,6 @@ func newSite(t *testing.T, seed uint64) *site {
 			s.plug(v)
 		}
 	}
-	s.addPaths()
 	s.restartFlows()
 	t.Cleanup(s.closeFlows)
 	return s
@@ -138,7 +143,7 @@ func (s *site) addVM(n *network, role string) *vm {
 	t := n.tenant
 	i := len(t.vms)
 	name, mac := t.name+"-"+role, net.HardwareAddr{2, 0, 0, byte(t.number), 0, byte(i + 1)}
-	v := &vm{guest: &guest{machine: &machine{name: name}, mac: mac}, network: n, host: 11 + i, worker: workers[i%len(workers)]}
+	v := &vm{guest: &guest{machine: &machine{name: name}, mac: mac}, network: n, host: 11 + i, worker: workers[i%len(workers)], hasGroup: true}
 	t.vms = append(t.vms, v)
 	return v
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
-	if !*ipv6 || !*optional {
+	if !*ipv6 || !*optional || !*policies {
 		t.Skip("the flags leave fields out")
 	}
 	drawn := rulefields.Drawn{}
@@ -19,6 +19,9 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		w := &world{topology: drawTopology(d, workers), create: func(kind string, body object) { restfields.Add(t, drawn, kind, body) }}
 		w.topology.drawIPv6(d)
 		w.topology.drawOptional(d)
+		w.topology.drawLogging(d)
+		w.topology.drawPolicies(d)
+		w.createPolicies(w.topology.policies...)
 		w.createNetworksAndGroups()
 		w.createPortsAndRouters()
 		standbys += len(where(w.topology.ports, func(p *port) bool { return p.standby != nil }))

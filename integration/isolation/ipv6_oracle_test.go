@@ -85,7 +85,7 @@ func (f frame) isOnlyForKvnet() bool {
 	return n.mode.isServed() && (f.udpPort == dhcpServerPort || f.icmpType == routerSolicitation && !n.hasLANRouter())
 }
 
-// needsNoRule reports whether a frame passes all groups in a network: IPv6 needs it, and it stays on the link.
+// needsNoRule reports whether a frame passes all policies and groups in a network: IPv6 needs it, and it stays on the link.
 func (f frame) needsNoRule(n *network, direction string) bool {
 	toGroup, toLinkLocal, onLink := f.dstIP.IsLinkLocalMulticast(), linkLocal.Contains(f.dstIP), f.ttl == onLinkHopLimit
 	switch {

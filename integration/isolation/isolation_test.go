@@ -17,6 +17,7 @@ var (
 	tenantBridges = flag.Bool("tenant-bridges", false, "plug all VMs of tunnel networks into tenant bridges, as earlier releases require")
 	combined      = flag.Bool("combined", true, "draw combined nodes, which earlier releases lack")
 	optional      = flag.Bool("optional", true, "draw allowedMacs, clusterIngress, dnsDomain and floatingPool, which earlier releases lack")
+	policies      = flag.Bool("policies", true, "draw log and audit, and send half as many frames again under firewall policies, which earlier releases lack")
 )
 
 const (
@@ -76,6 +77,10 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 	if *optional {
 		drawn.drawOptional(d)
 	}
+	dp := dice{rand.New(rand.NewPCG(^seed, uint64(i)))} // so that -policies changes no other draw
+	if *policies {
+		drawn.drawLogging(dp)
+	}
 	defer func() {
 		if t.Failed() {
 			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
@@ -83,10 +88,20 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 	}()
 	w := build(t, drawn)
 	if *ipv6 {
-		w.check(d6, drawn.inIPv6(), count/2, total6)
+		w.check(d6, drawn.inIPv6(), drawFrame, count/2, total6)
 		count -= count / 2
 	}
-	w.check(d, drawn, count, total)
+	w.check(d, drawn, drawFrame, count, total)
+	if *policies && !t.Failed() { // they come last, because a Deny would hide a leak
+		drawn.drawPolicies(dp)
+		w.enforcePolicies(drawn)
+		w.check(dp, drawn, drawForPolicies, count/2, total)
+		w.checkTraces(dp, drawn)
+		if *ipv6 {
+			w.check(dp, drawn.inIPv6(), drawForPolicies, count/2, total6)
+			w.checkTraces(dp, drawn.inIPv6())
+		}
+	}
 	if *optional {
 		w.checkNames(d, drawn)
 	}
@@ -102,11 +117,11 @@ func useTenantBridges(t *topology) {
 
 // check sends frames and compares their arrivals with the oracle. It compares only after the last
 // batch, so that late copies count too.
-func (w *world) check(d dice, drawn *topology, count int, total tally) {
+func (w *world) check(d dice, drawn *topology, draw func(dice, *topology) *draft, count int, total tally) {
 	t := w.t
 	drafts, ids := make([]*draft, count), make([]int, count)
 	for i := range drafts {
-		drafts[i] = drawFrame(d, drawn)
+		drafts[i] = draw(d, drawn)
 		ids[i] = w.send(drafts[i].frame)
 		if (i+1)%framesPerBatch == 0 || i+1 == count {
 			w.drain()

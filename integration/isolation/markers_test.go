@@ -17,7 +17,7 @@ type marker struct {
 // withMarkers returns the topology with one more tenant on each gateway, and those tenants' markers. Together
 // they pass every uplink, and the tunnels between all nodes in both directions.
 func (t *topology) withMarkers() (all *topology, markers []marker) {
-	all = &topology{t.gateways, slices.Clone(t.networks), t.groups, slices.Clone(t.ports), slices.Clone(t.routers), t.forwards, t.isIPv6}
+	all = &topology{t.gateways, slices.Clone(t.networks), t.groups, slices.Clone(t.ports), slices.Clone(t.routers), t.forwards, t.policies, t.isIPv6}
 	for i := range t.gateways {
 		markers = append(markers, all.addMarkerTenant(i)...)
 	}
@@ -62,6 +62,9 @@ func (t *topology) addMarkerTenant(index int) []marker {
 			out.dst, out.dstIP = to.mac, to.ip
 			markers = append(markers, marker{out, []string{to.name}})
 		}
+	}
+	if index == 0 && *policies { // without a group, it waits for enforcePolicies
+		t.addPort(tunnel, workers[0], firstVMHost+len(ports)).bridge = tenantBridge(tunnel)
 	}
 	return markers
 }

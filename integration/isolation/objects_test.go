@@ -111,7 +111,14 @@ func (w *world) createGroup(g *group) {
 		}
 		rules = append(rules, body)
 	}
-	w.create("security-group", testbed.GroupBody(g.id, rules...))
+	body := testbed.GroupBody(g.id, rules...)
+	if g.log != "" {
+		body["log"] = g.log
+	}
+	if g.audit {
+		body["audit"] = true
+	}
+	w.create("security-group", body)
 }
 
 func (w *world) createPort(p *port) {

@@ -55,6 +55,9 @@ func (t *topology) fromPod(f frame) []string {
 	if !p.network.cluster || t.owner(p.network, p.ip) != p || len(f.tags) > 0 || f.etherType != typeIPv4 || f.srcIP != podAddress || f.dstIP != podTarget {
 		return nil
 	}
+	if result, _ := t.verdict(p, ingress, f, f.srcIP); result == deny { // an Allow does not replace the cluster rule
+		return nil
+	}
 	for _, g := range p.groups {
 		if slices.ContainsFunc(g.rules, func(r rule) bool { return r.cluster && (r.udpPort == 0 || r.udpPort == f.udpPort) }) {
 			return []string{reception(p.name, responderMAC, f.srcIP)}

@@ -67,7 +67,7 @@ func (t *topology) passesPortSecurity(p *port, f frame) bool {
 	return true
 }
 
-// admits reports whether a port's groups pass a frame whose other end has the address remote.
+// admits reports whether a port's policies and groups pass a frame whose other end has the address remote.
 func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr) bool {
 	switch {
 	case !f.isIP() || p.network.lacksFamily():
@@ -75,7 +75,10 @@ func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr)
 	case f.needsNoRule(p.network, direction):
 		return true
 	case !f.opensConnection():
-		return p.allowsEverything()
+		return p.allowsEverything() && !t.hasDeny(p)
+	}
+	if result, _ := t.verdict(p, direction, f, remote); result != undecided {
+		return result == allow
 	}
 	for _, g := range p.groups {
 		for _, r := range g.rules {
@@ -226,7 +229,7 @@ func (t *topology) routed(f frame, from *network) []string {
 	// It is not on-link, so it goes to the upstream router. Another gateway would take it from the hub.
 	case t.gatewayOf(f.dstIP) != "":
 		if !t.keepsSource(f, source) {
-			f.srcIP = r.snat // or a floating IP: no group tells them apart
+			f.srcIP = r.snat // or a floating IP: no rule tells them apart
 		}
 		places := t.toExternalAddress(f)
 		if t.gatewayOf(f.dstIP) != r.gateway {

@@ -64,7 +64,7 @@ func (t tally) add(f *draft, expected, seen []string) {
 	if f.isIPv6 {
 		classes = append(classes, f.classes6()...)
 	}
-	for _, class := range classes {
+	for _, class := range append(classes, f.policyClasses(expected)...) {
 		c := t[class]
 		if slices.ContainsFunc(seen, func(s string) bool { return strings.HasPrefix(s, vmPrefix) }) {
 			c.delivered++
@@ -115,7 +115,7 @@ func (t tally) gaps() []string {
 	for _, f := range forgeries {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	return t.require(both, dropped)
+	return append(t.require(both, dropped), t.policyGaps()...)
 }
 
 // gaps6 is gaps for IPv6. Few hosts may send some of the messages, and few VMs receive them.
@@ -134,7 +134,7 @@ func (t tally) gaps6() []string {
 	for _, f := range forgeries6 {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	return t.require(both, dropped)
+	return append(t.require(both, dropped), t.policyGaps()...)
 }
 
 // require wants dropped frames in all classes, and delivered ones too in those of both.

@@ -42,6 +42,7 @@ type topology struct {
 	ports    []*port
 	routers  []*router
 	forwards []forward
+	policies []policy
 	isIPv6   bool // it is a result of inIPv6
 }
 
@@ -118,6 +119,8 @@ type group struct {
 	id     string
 	rules  []rule
 	rules6 []rule
+	log    string
+	audit  bool
 }
 
 // rule is a security group rule. Zero values match everything.
@@ -337,7 +340,10 @@ func (t *topology) String() string {
 		fmt.Fprintf(&b, "forward %s\n", f)
 	}
 	for _, g := range t.groups {
-		fmt.Fprintf(&b, "group %s: %v\n", g.id, g.rules)
+		fmt.Fprintf(&b, "group %s: %v, log %q, audit: %t\n", g.id, g.rules, g.log, g.audit)
+	}
+	for _, x := range t.policies {
+		fmt.Fprintf(&b, "policy %v\n", x.body())
 	}
 	for _, n := range t.networks {
 		fmt.Fprintf(&b, "network %s\n", n)

@@ -54,17 +54,21 @@ func build(t *testing.T, drawn *topology) *world {
 	}
 	w.createPortsAndRouters()
 	w.waitForBindings()
-	// The markers' objects are the youngest, so the server has seen all others when markers arrive.
+	w.waitUntilInForce()
+	for _, r := range drawn.routers {
+		w.resolve(r)
+	}
+	return w
+}
+
+// waitUntilInForce needs the markers' objects to be the youngest. Then the server has seen all others when markers arrive.
+func (w *world) waitUntilInForce() {
 	w.waitForRules()
 	w.sendMarkers()
 	w.waitForRules()
 	for _, node := range w.Nodes() {
 		w.must(w.Node(node).PurgeMegaflows(w.ctx))
 	}
-	for _, r := range drawn.routers {
-		w.resolve(r)
-	}
-	return w
 }
 
 func (w *world) must(err error) {

@@ -15,7 +15,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 	w := &world{t: t, rnd: rand.New(rand.NewPCG(1, 0)), db: db, store: &memory{db: db}}
 	drawn := rulefields.Drawn{}
 	for range 200 {
-		for _, write := range []func(){w.node, w.network, w.router, w.port, w.floatingIP, w.balancer} {
+		for _, write := range []func(){w.node, w.network, w.router, w.port, w.floatingIP, w.balancer, w.group, w.firewallPolicy} {
 			write()
 		}
 		for _, kind := range model.WantedKinds {
@@ -25,7 +25,6 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		}
 	}
 	drawn.Check(t, map[string]string{
-		"Port.SecurityGroups":       "security groups are off here",
 		"Node.PhysIntfs.PhysBridge": "physical bridges are not simulated",
 	})
 }

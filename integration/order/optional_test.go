@@ -47,6 +47,8 @@ func (w *world) drawOptional(o model.Object) {
 	case *model.Port:
 		sometimes(w, &x.AllowedMACs, nestedMACs[:1], nestedMACs[1:])
 		sometimes(w, &x.IP6, addr6(x.NetworkID, 10), addr6(x.NetworkID, 11))
+		x.SecurityGroups = pick(w, nil, groupIDs[:1], groupIDs[1:], groupIDs)
+		sometimes(w, &x.FirewallPolicies, policyNames[:1], policyNames[1:])
 		sometimes(w, &x.IPGiven, true)
 		sometimes(w, &x.Incarnation, 1, 2)
 	case *model.FloatingIP:

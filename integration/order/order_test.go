@@ -59,7 +59,7 @@ func (w *world) addr4(third int) netip.Addr {
 
 // step does one random thing.
 func (w *world) step() {
-	switch w.rnd.IntN(20) {
+	switch w.rnd.IntN(23) {
 	case 0:
 		w.node()
 	case 1, 2:
@@ -78,6 +78,10 @@ func (w *world) step() {
 		w.plug()
 	case 19:
 		w.meddle()
+	case 20:
+		w.group()
+	case 21, 22:
+		w.firewallPolicy()
 	}
 }
 
@@ -192,10 +196,11 @@ func (w *world) router() {
 	w.put(r)
 }
 
+func (w *world) portMAC() model.MAC { return model.MAC{2, 0, 0, 0, 0, byte(1 + w.rnd.IntN(8))} }
+
 func (w *world) port() {
-	i := w.rnd.IntN(8)
 	n := w.rnd.IntN(4)
-	p := &model.Port{VMName: "vm", NetworkID: fmt.Sprintf("n%d", n), MAC: model.MAC{2, 0, 0, 0, 0, byte(i + 1)}, Bandwidth: w.bandwidth()}
+	p := &model.Port{VMName: "vm", NetworkID: fmt.Sprintf("n%d", n), MAC: w.portMAC(), Bandwidth: w.bandwidth()}
 	if w.rnd.IntN(6) > 0 {
 		p.IP = w.addr4(n)
 	}

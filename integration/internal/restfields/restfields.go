@@ -34,6 +34,7 @@ func Add(t testing.TB, drawn rulefields.Drawn, kind string, body any) {
 var decoders = map[string]func([]byte) (model.Object, error){
 	"network": decode[api.Network], "port": decode[api.Port], "router": decode[api.Router],
 	"floating-ip": decode[api.FloatingIP], "loadbalancer": decode[api.LoadBalancer], "security-group": decode[api.SecurityGroup],
+	"firewall-policy": decode[api.FirewallPolicy],
 }
 
 func decode[T any, B interface {
