@@ -256,7 +256,14 @@ func (s *site) changePriority(_ *tenant, x *policy) {
 	x.priority = pickOther(s, priorities, x.priority)
 }
 
-func (s *site) changePolicyRules(t *tenant, x *policy) { s.aim(x, t) }
+func (s *site) changePolicyRules(t *tenant, x *policy) {
+	const attempts = 10
+	for range attempts {
+		if s.aim(x, t) {
+			return
+		}
+	}
+}
 
 func (s *site) changePolicyLog(_ *tenant, x *policy) { x.log = pickOther(s, logSettings, x.log) }
 

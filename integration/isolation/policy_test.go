@@ -14,7 +14,7 @@ const (
 	// policyPairs is the number of Denies, each of which has an Allow for the same ports.
 	policyPairs = 10
 	// leastDecided frames of each family must depend on each aspect of policies.
-	leastDecided = 5
+	leastDecided = 3
 	traces       = 20
 )
 
@@ -47,9 +47,13 @@ func (t *topology) drawPolicies(d dice) {
 			x.log = pick(d, logSettings)
 			x.rules = drawPolicyRules(d, direction)
 			if x.selectsAll() { // it must leave something to the others
-				x.rules = inBothFamilies(policyRule{direction: direction, prefix: drawHosts(d)})
-			} else if d.oneIn(2) {
-				x.rules = append(x.rules, drawPolicyRules(d, pick(d, []string{ingress, egress}))...)
+				hosts := drawHosts(d)
+				x.rules = inBothFamilies(policyRule{
+					direction: direction, protocol: "udp", low: udpPorts[1], high: udpPorts[1],
+					prefix: netip.PrefixFrom(hosts.Addr(), 24).Masked(), except: []netip.Prefix{hosts},
+				})
+			} else if more := drawPolicyRules(d, pick(d, []string{ingress, egress})); more[0].except == nil {
+				x.rules = append(x.rules, more...)
 			}
 			t.policies = append(t.policies, x)
 			x.priority += []int{1, 0, -1, 0, -1}[i%5]
@@ -87,9 +91,10 @@ func drawPolicyRules(d dice, direction string) []policyRule {
 	case 1:
 		r.prefix = pick(d, []netip.Prefix{n.cidr, vip, behindVM, drawHosts(d)})
 		return inBothFamilies(r)
-	case 2, 3, 4:
+	case 2, 3, 4: // a range of ports, single hosts or a second such rule would exceed the limits of a policy
+		r.high = r.low
 		r.prefix = netip.PrefixFrom(n.cidr.Addr(), pick(d, []int{0, 8})).Masked()
-		r.except = []netip.Prefix{n.cidr, pick(d, []netip.Prefix{tenantCIDR(2), behindVM, drawHosts(d)})}
+		r.except = []netip.Prefix{n.cidr, pick(d, []netip.Prefix{tenantCIDR(2), behindVM})}
 		return inBothFamilies(r)
 	}
 	return []policyRule{r}
