@@ -24,13 +24,19 @@ const (
 func newSupervisedSite(t *testing.T) (s *site, red tenant, stop func()) {
 	t.Helper()
 	s, red = newSwitchSite(t)
-	node := s.Node(w1)
-	s.must(node.Stop())
-	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
-	stop = s.startSwitch(switchRunning)
+	stop = s.superviseSwitch()
 	s.requireTraffic(red)
 	s.WaitInstalled(s.ctx)
 	return s, red, stop
+}
+
+// superviseSwitch hands the database of w1 over to `kvnet switch`.
+func (s *site) superviseSwitch() (stop func()) {
+	s.t.Helper()
+	node := s.Node(w1)
+	s.must(node.Stop())
+	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
+	return s.startSwitch(switchRunning)
 }
 
 func (s *site) requireTraffic(red tenant) {
