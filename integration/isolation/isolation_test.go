@@ -92,7 +92,9 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 		count -= count / 2
 	}
 	w.check(d, drawn, drawFrame, count, total)
-	if *policies && !t.Failed() { // they come last, because a Deny would hide a leak
+	isExtra := i*framesPerTopology >= *frames
+	isCovered := total.policyGaps() == nil && (!*ipv6 || total6.policyGaps() == nil)
+	if *policies && !t.Failed() && (!isExtra || !isCovered) { // they come last, because a Deny would hide a leak
 		drawn.drawPolicies(dp)
 		w.enforcePolicies(drawn)
 		w.check(dp, drawn, drawForPolicies, count/2, total)

@@ -15,7 +15,7 @@ const (
 	policyPairs = 10
 	// leastDecided frames of each family must depend on each aspect of policies.
 	leastDecided = 3
-	traces       = 20
+	traces       = 10
 )
 
 var logSettings = []string{"", "Denied", "All"}
@@ -59,6 +59,9 @@ func (t *topology) drawPolicies(d dice) {
 			x.priority += []int{1, 0, -1, 0, -1}[i%5]
 		}
 	}
+	// Few drawn exceptions decide anything, so two dual-stack networks have one for their own prefix.
+	strangers := policyRule{direction: ingress, prefix: netip.MustParsePrefix("10.0.0.0/8"), except: []netip.Prefix{tenantCIDR(0)}}
+	t.policies = append(t.policies, policy{name: "policy-strangers", priority: 1, action: deny, networks: []string{"red1", "blue1"}, rules: inBothFamilies(strangers)})
 	groupless := policy{name: "policy-groupless", priority: 500, action: allow, rules: []policyRule{{direction: ingress}, {direction: egress}}}
 	for _, p := range where(t.ports, func(p *port) bool { return p.groups == nil }) {
 		groupless.ports = append(groupless.ports, p.mac.String())
@@ -93,7 +96,7 @@ func drawPolicyRules(d dice, direction string) []policyRule {
 		return inBothFamilies(r)
 	case 2, 3, 4: // a range of ports, single hosts or a second such rule would exceed the limits of a policy
 		r.high = r.low
-		r.prefix = netip.PrefixFrom(n.cidr.Addr(), pick(d, []int{0, 8})).Masked()
+		r.prefix = netip.PrefixFrom(n.cidr.Addr(), pick(d, []int{0, 8, 8, 8})).Masked()
 		r.except = []netip.Prefix{n.cidr, pick(d, []netip.Prefix{tenantCIDR(2), behindVM})}
 		return inBothFamilies(r)
 	}
@@ -230,8 +233,11 @@ func (d *draft) policyClasses(expected []string) (classes []string) {
 // drawForPolicies prefers frames that a policy matches, because most frames end before they meet one.
 func drawForPolicies(d dice, t *topology) *draft {
 	invert := func(x *policy) { x.action = map[action]action{allow: deny, deny: allow}[x.action] }
+	edits := []func(*policy){invert, aspects["policy: a Deny"], aspects["policy: except"]}
 	for {
-		if f := drawFrame(d, t); d.oneIn(6) || f.dependsOn(invert, t.expect(f.frame)) || f.dependsOn(aspects["policy: a Deny"], t.expect(f.frame)) {
+		f := drawFrame(d, t)
+		expected := t.expect(f.frame)
+		if d.oneIn(8) || slices.ContainsFunc(edits, func(edit func(*policy)) bool { return f.dependsOn(edit, expected) }) {
 			return f
 		}
 	}

@@ -54,6 +54,7 @@ func build(t *testing.T, drawn *topology) *world {
 	}
 	w.createPortsAndRouters()
 	w.waitForBindings()
+	w.waitForRules()
 	w.waitUntilInForce()
 	for _, r := range drawn.routers {
 		w.resolve(r)
@@ -63,7 +64,6 @@ func build(t *testing.T, drawn *topology) *world {
 
 // waitUntilInForce needs the markers' objects to be the youngest. Then the server has seen all others when markers arrive.
 func (w *world) waitUntilInForce() {
-	w.waitForRules()
 	w.sendMarkers()
 	w.waitForRules()
 	for _, node := range w.Nodes() {
