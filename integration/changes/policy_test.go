@@ -119,7 +119,7 @@ func (p *path) atReceiver(e expectation) connection {
 }
 
 func (r policyRule) body() object {
-	body := object{"direction": r.direction}
+	body := object{"id": r.direction, "direction": r.direction}
 	if r.etherType != "" {
 		body["etherType"] = r.etherType
 	}

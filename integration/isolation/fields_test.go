@@ -34,6 +34,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		noOracle  = "the oracle does not know its effect"
 	)
 	restfields.Check(t, drawn, map[string]string{
+		"FirewallPolicy.Rules.ID":       inChanges,
 		"LoadBalancer.HealthCheck":      inChanges,
 		"LoadBalancer.Rules.TargetPort": inChanges,
 		"LoadBalancer.SessionAffinity":  inChanges,
