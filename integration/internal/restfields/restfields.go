@@ -15,6 +15,7 @@ import (
 var notInBodies = []string{
 	"FloatingIP.Origin", "FloatingIP.UseGatewayMAC", "LoadBalancer.Instances", "LoadBalancer.Origin", "Network.ClusterPrefixes", "Network.Origin",
 	"Port.IPGiven", "Port.Incarnation", "Port.Origin", "Router.Origin", "SecurityGroup.Origin", "SecurityGroup.Salt",
+	"FirewallPolicy.NamedByPorts", "FirewallPolicy.Origin", "Port.FirewallPolicies",
 }
 
 // Add records the object that a request would create. kind is that of its route.
@@ -34,6 +35,7 @@ func Add(t testing.TB, drawn rulefields.Drawn, kind string, body any) {
 var decoders = map[string]func([]byte) (model.Object, error){
 	"network": decode[api.Network], "port": decode[api.Port], "router": decode[api.Router],
 	"floating-ip": decode[api.FloatingIP], "loadbalancer": decode[api.LoadBalancer], "security-group": decode[api.SecurityGroup],
+	"firewall-policy": decode[api.FirewallPolicy],
 }
 
 func decode[T any, B interface {
