@@ -74,8 +74,9 @@ func FuzzUpdate(f *testing.F) {
 		size := 0
 		for row := range r.Tables().All("Bridge") {
 			size += row.size
-			for _, x := range row.values {
-				c, v := x.column.Value(), x.value
+			for name := range row.columns.pairs {
+				c := name.text
+				v := row.Value(c)
 				b, err := json.Marshal(v)
 				if err != nil {
 					t.Fatalf("%s: %v", c, err)

@@ -98,13 +98,13 @@ func TestReplicaFollowsARealServer(t *testing.T) {
 		t.Fatal("the replica lacks what was inserted")
 	}
 	if got := only(t, before, "Open_vSwitch"); !got.Refers("bridges", bridge.ID) || Atom[int64](got, "next_cfg") != Atom[int64](root, "next_cfg")+1 {
-		t.Errorf("the root row is %v", got.values)
+		t.Errorf("the root row is %q", got.columns)
 	}
 	protocols := Atoms[string](bridge, "protocols")
 	slices.Sort(protocols)
 	if id, _ := bridge.Key("other_config", "datapath-id"); id != "00000000000000a1" || Atom[string](bridge, "name") != "br0" ||
 		!reflect.DeepEqual(protocols, []string{"OpenFlow10", "OpenFlow13"}) || Atom[bool](bridge, "mcast_snooping_enable") {
-		t.Errorf("the bridge is %v", bridge.values)
+		t.Errorf("the bridge is %q", bridge.columns)
 	}
 
 	// Changes by somebody else come as differences.
@@ -114,7 +114,7 @@ func TestReplicaFollowsARealServer(t *testing.T) {
 	now := replica.Tables().Get("Bridge", bridge.ID)
 	if !now.Value("external_ids").Equal(StringMap(map[string]string{"a": "3", "c": "4"})) ||
 		!now.Value("protocols").Equal(Of("OpenFlow15", "OpenFlow13")) || Atom[string](now, "fail_mode") != "" {
-		t.Errorf("the bridge is %v", now.values)
+		t.Errorf("the bridge is %q", now.columns)
 	}
 	if v, _ := bridge.Key("external_ids", "a"); v != "1" {
 		t.Error("a record has changed")
@@ -135,8 +135,9 @@ func contents(t *Tables) map[UUID]map[string]Value {
 	for table := range columns {
 		for r := range t.All(table) {
 			out[r.ID] = map[string]Value{}
-			for _, x := range r.values {
-				c, v := x.column.Value(), x.value
+			for name := range r.columns.pairs {
+				c := name.text
+				v := r.Value(c)
 				if v.size() > valueSize { // an empty value may be absent
 					out[r.ID][c] = v
 				}

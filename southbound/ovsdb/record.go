@@ -3,27 +3,26 @@ package ovsdb
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
-	"unique"
 )
 
 // Record is a row of the database. It never changes.
 type Record struct {
-	ID     UUID
-	values []columnValue // a map of so few would take several times the memory
-	size   int
-}
-
-type columnValue struct {
-	column unique.Handle[string]
-	value  Value
+	ID      UUID
+	columns packed
+	size    int // of the unpacked values
 }
 
 // with returns the row after a change; r is nil if the row is new.
 func (r *Record) with(id UUID, changes map[string]json.RawMessage, types map[string]columnType) (*Record, error) {
-	var values []columnValue
+	out := &Record{ID: id, size: valueSize + len(id)}
+	columns := make([]byte, 0, 1024)
 	if r != nil {
-		values = slices.Clone(r.values)
+		out.size = r.size
+		for name, value := range r.columns.pairs {
+			if _, changed := changes[name.text]; !changed {
+				columns = appendItem(appendItem(columns, name.tag, name.text), value.tag, value.text)
+			}
+		}
 	}
 	for c, raw := range changes {
 		t, ok := types[c]
@@ -34,17 +33,19 @@ func (r *Record) with(id UUID, changes map[string]json.RawMessage, types map[str
 		if err != nil {
 			return nil, fmt.Errorf("column %s: %w", c, err)
 		}
-		if r != nil && t.several {
-			v = change(r.Value(c), v)
+		if r != nil {
+			old := r.Value(c)
+			if old != nil {
+				out.size -= valueSize + old.size()
+			}
+			if t.several {
+				v = change(old, v)
+			}
 		}
-		column := unique.Make(c)
-		values = slices.DeleteFunc(values, func(x columnValue) bool { return x.column == column })
-		values = append(values, columnValue{column, v})
+		out.size += valueSize + v.size()
+		columns = appendColumn(columns, c, v)
 	}
-	out := &Record{ID: id, values: slices.Clone(values), size: valueSize + len(id)}
-	for _, x := range values {
-		out.size += valueSize + x.value.size()
-	}
+	out.columns = packed(columns)
 	return out, nil
 }
 
@@ -63,20 +64,35 @@ func change(old, difference Value) Value {
 
 // Value returns a column: nil if it is empty or the database doesn't have it.
 func (r *Record) Value(column string) Value {
-	for _, x := range r.values {
-		if x.column.Value() == column {
-			return x.value
+	if _, isSet := r.atoms(column, tagSet); isSet {
+		return Set(Atoms[any](r, column))
+	}
+	atoms, isMap := r.atoms(column, tagMap)
+	if !isMap {
+		return nil
+	}
+	m := Map{}
+	for key, value := range atoms.pairs {
+		m[key.atom()] = value.atom()
+	}
+	return m
+}
+
+// atoms returns those of a column, if the row has it and it is of the given kind.
+func (r *Record) atoms(column string, setOrMap itemTag) (atoms packed, ok bool) {
+	for name, value := range r.columns.pairs {
+		if name.text == column && value.tag == setOrMap {
+			return packed(value.text), true
 		}
 	}
-	return nil
+	return "", false
 }
 
 // Atoms returns the atoms of a column that have type A.
 func Atoms[A any](r *Record, column string) []A {
-	s, _ := r.Value(column).(Set)
-	out := make([]A, 0, len(s))
-	for _, a := range s {
-		if a, ok := a.(A); ok {
+	out := []A{}
+	for rest, _ := r.atoms(column, tagSet); rest != ""; {
+		if a, ok := atomAs[A](rest.next()); ok {
 			out = append(out, a)
 		}
 	}
@@ -85,23 +101,31 @@ func Atoms[A any](r *Record, column string) []A {
 
 // Atom returns the first atom of a column, or the zero value if there is none.
 func Atom[A any](r *Record, column string) (a A) {
-	if s, _ := r.Value(column).(Set); len(s) > 0 {
-		a, _ = s[0].(A)
+	if atoms, _ := r.atoms(column, tagSet); atoms != "" {
+		a, _ = atomAs[A](atoms.next())
 	}
 	return a
 }
 
 // Refers reports whether a column of references holds the row.
 func (r *Record) Refers(column string, id UUID) bool {
-	s, _ := r.Value(column).(Set)
-	return slices.Contains(s, any(id))
+	for rest, _ := r.atoms(column, tagSet); rest != ""; {
+		if rest.next() == (item{tagUUID, string(id)}) {
+			return true
+		}
+	}
+	return false
 }
 
 // Key returns what a map of strings holds under a key.
 func (r *Record) Key(column, key string) (value string, ok bool) {
-	m, _ := r.Value(column).(Map)
-	value, ok = m[key].(string)
-	return value, ok
+	atoms, _ := r.atoms(column, tagMap)
+	for k, v := range atoms.pairs {
+		if k == (item{tagString, key}) {
+			return atomAs[string](v)
+		}
+	}
+	return "", false
 }
 
 // HasExternalID reports whether the column external_ids has a key.

@@ -117,7 +117,7 @@ func (t *baseType) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// decode reads a value of the column.
+// decode reads a value of the column from valid JSON.
 func (t columnType) decode(b json.RawMessage) (Value, error) {
 	b = bytes.TrimSpace(b)
 	var tagged [2]json.RawMessage
@@ -126,7 +126,8 @@ func (t columnType) decode(b json.RawMessage) (Value, error) {
 		if err := unmarshalPair(b, &tagged); err != nil {
 			return nil, err
 		}
-		if err := json.Unmarshal(tagged[0], &tag); err != nil {
+		var ok bool
+		if tag, ok = decodeString(tagged[0]); !ok {
 			return nil, fmt.Errorf("%s doesn't begin with a string", quote(b))
 		}
 	}
@@ -145,8 +146,8 @@ func (t columnType) decode(b json.RawMessage) (Value, error) {
 }
 
 func (t columnType) decodeSet(b json.RawMessage) (Value, error) {
-	var raw []json.RawMessage
-	if err := json.Unmarshal(b, &raw); err != nil {
+	raw, ok := appendElements(make([]json.RawMessage, 0, 8), b)
+	if !ok {
 		return nil, fmt.Errorf("%s is not a list of elements", quote(b))
 	}
 	if len(raw) > 1 && !t.several {
@@ -163,8 +164,8 @@ func (t columnType) decodeSet(b json.RawMessage) (Value, error) {
 }
 
 func (t columnType) decodeMap(b json.RawMessage) (Value, error) {
-	var raw []json.RawMessage
-	if err := json.Unmarshal(b, &raw); err != nil {
+	raw, ok := appendElements(make([]json.RawMessage, 0, 8), b)
+	if !ok {
 		return nil, fmt.Errorf("%s is not a list of pairs", quote(b))
 	}
 	out := make(Map, len(raw))
@@ -203,8 +204,7 @@ func (k kind) decode(b json.RawMessage) (any, error) {
 			return s == "true", nil
 		}
 	case kindString:
-		var s string
-		if len(b) > 0 && b[0] == '"' && json.Unmarshal(b, &s) == nil {
+		if s, ok := decodeString(b); ok {
 			return s, nil
 		}
 	case kindUUID:
@@ -220,7 +220,8 @@ func decodeUUID(b json.RawMessage) (any, error) {
 		return nil, err
 	}
 	for i := range pair {
-		if json.Unmarshal(pair[i], &tagged[i]) != nil {
+		var ok bool
+		if tagged[i], ok = decodeString(pair[i]); !ok {
 			return nil, fmt.Errorf("%s is not a UUID", quote(b))
 		}
 	}
@@ -251,8 +252,8 @@ func isUUID(s string) bool {
 // unmarshalPair reads an array of exactly two elements: encoding/json would drop
 // others and fill in missing ones.
 func unmarshalPair(b json.RawMessage, pair *[2]json.RawMessage) error {
-	var all []json.RawMessage
-	if json.Unmarshal(b, &all) != nil || len(all) != 2 {
+	all, _ := appendElements(make([]json.RawMessage, 0, 2), b)
+	if len(all) != 2 {
 		return fmt.Errorf("%s is not an array of two elements", quote(b))
 	}
 	*pair = [2]json.RawMessage(all)
