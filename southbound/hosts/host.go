@@ -30,6 +30,7 @@ type host struct {
 	problems  []string
 	unmanaged string
 
+	turn     *turn // nil: it does not wait to be read
 	keeper   *vswitch.Keeper
 	stop     context.CancelFunc
 	done     chan struct{} // closed when Run of the Keeper has ended
@@ -96,6 +97,9 @@ func (h *host) start(ctx context.Context) {
 	ctx, stop := context.WithCancel(ctx)
 	former, done := h.done, make(chan struct{})
 	c := h.config
+	if h.turn != nil {
+		c.OVSDB.Dial = h.turn.dialer(c.OVSDB.Dial)
+	}
 	var k *vswitch.Keeper
 	c.Changed = func(r vswitch.Host) { h.reports.put(h, k, r) }
 	k = vswitch.New(c)

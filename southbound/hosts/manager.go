@@ -66,8 +66,11 @@ type Manager struct {
 	byType   map[model.NetworkType]int // how many networks there are
 	pending  map[netip.Addr]struct{}   // hosts to be looked at
 	outdated map[string]struct{}       // nodes that other things are known of than the state has
-	refresh  map[netip.Addr]time.Time  // see Config.RefreshAfter
-	timer    *time.Timer               // for refresh
+	refresh  refreshes
+	order    order
+
+	byDatabase map[string][]*host // those that have responded
+	orphans    map[*host]struct{} // those that are no node's any more
 }
 
 // New makes a Manager. It works while Run runs.
@@ -81,7 +84,8 @@ func New(c Config) *Manager {
 	return &Manager{
 		c: c, reports: newReports(), hosts: map[netip.Addr]*host{}, nodes: map[string]*model.Node{},
 		at: map[netip.Addr]map[string]struct{}{}, ids: newDatapathIDs(), pending: map[netip.Addr]struct{}{},
-		outdated: map[string]struct{}{}, refresh: map[netip.Addr]time.Time{}, byType: map[model.NetworkType]int{},
+		outdated: map[string]struct{}{}, byType: map[model.NetworkType]int{},
+		refresh: newRefreshes(c.RefreshAfter), byDatabase: map[string][]*host{}, orphans: map[*host]struct{}{},
 	}
 }
 
@@ -89,8 +93,6 @@ func New(c Config) *Manager {
 func (m *Manager) Run(ctx context.Context) error {
 	sub, snap := m.c.DB.Subscribe()
 	defer sub.Close()
-	m.timer = time.NewTimer(time.Hour)
-	defer m.timer.Stop()
 	defer m.end()
 	begun := false
 	moved := m.c.Controllers.ControllersChanged()
@@ -104,8 +106,10 @@ func (m *Manager) Run(ctx context.Context) error {
 				for n := range snap.Networks() {
 					m.byType[n.Type]++
 				}
+				m.order = newOrder(snap)
 			}
 			m.work(ctx, snap)
+			m.order.review(snap)
 		}
 		select {
 		case <-ctx.Done():
@@ -123,7 +127,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-moved:
 			moved = m.c.Controllers.ControllersChanged()
 			m.all()
-		case <-m.timer.C:
+		case <-m.refresh.alarm:
 			m.refreshDue()
 		}
 	}
@@ -156,6 +160,7 @@ func (m *Manager) all() {
 // changed notes what a change concerns.
 func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 	m.bfd.current = m.bfd.current && !decide.ChangesTunnelPeers(c)
+	m.order.changed(snap, c)
 	switch c.Kind {
 	case model.KindNode:
 		m.nodeChanged(snap, c.Key)
@@ -175,10 +180,9 @@ func (m *Manager) changed(snap state.Snapshot, c model.Change) {
 		}
 		for n := range snap.NodesByBridge(now.DPID) {
 			if m.hosts[n.ManagementIP] != nil {
-				m.refresh[n.ManagementIP] = time.Now().Add(m.c.RefreshAfter)
+				m.refresh.schedule(n.ManagementIP)
 			}
 		}
-		m.setTimer()
 	}
 }
 
@@ -284,12 +288,14 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		return
 	case n == nil:
 		if h != nil {
+			m.orphans[h] = struct{}{}
 			m.ids.release(a, m.changedHost)
 			m.part(h)
 		}
 		return
 	case h == nil:
 		h = m.newHost(a)
+		h.turn = m.order.turnOf(n.Hostname)
 		m.hosts[a] = h
 		fallthrough
 	case h.request != n.InitRequest || h.node != n.Hostname || h.leaving:
@@ -302,6 +308,7 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		}
 		h.start(ctx)
 	}
+	delete(m.orphans, h)
 	h.problems, h.unmanaged = nil, ""
 	if h.report.Database == "" {
 		return // nothing is wanted of a host before it is known which one it is
@@ -349,11 +356,11 @@ func (m *Manager) awaitsTunnelPorts(p *model.Policy) bool {
 // first returns the host whose node was there first, of all that are one machine with h.
 func (m *Manager) first(h *host) *host {
 	first, node := h, m.owner(h.address)
-	for a, o := range m.hosts {
+	for _, o := range m.byDatabase[h.report.Database] {
 		if !o.sameMachine(h) {
 			continue
 		}
-		n := m.owner(a)
+		n := m.owner(o.address)
 		if n == nil {
 			continue
 		}
@@ -395,8 +402,8 @@ const maxUnreachable = 32
 // abandon forgets the oldest of those hosts beyond the bound.
 func (m *Manager) abandon() {
 	var unreachable []*host
-	for a, h := range m.hosts {
-		if h.leaving && !h.report.Connected && len(m.at[a]) == 0 {
+	for h := range m.orphans {
+		if h.leaving && !h.report.Connected && len(m.at[h.address]) == 0 {
 			unreachable = append(unreachable, h)
 		}
 	}
@@ -412,21 +419,41 @@ func (m *Manager) forget(h *host) {
 	h.stop()
 	m.reports.forget(h)
 	delete(m.hosts, h.address)
-	delete(m.refresh, h.address)
+	delete(m.orphans, h)
+	m.unindex(h)
+}
+
+func (m *Manager) unindex(h *host) {
+	id := h.report.Database
+	m.byDatabase[id] = slices.DeleteFunc(m.byDatabase[id], func(o *host) bool { return o == h })
+	if len(m.byDatabase[id]) == 0 {
+		delete(m.byDatabase, id)
+	}
+}
+
+// identify notes which machine a host has turned out to be. That concerns the hosts that are or were
+// the same machine, and the former hosts of nodes.
+func (m *Manager) identify(h *host, database string) {
+	m.unindex(h)
+	m.changedHost(h.address)
+	for _, o := range slices.Concat(m.byDatabase[h.report.Database], m.byDatabase[database]) {
+		m.changedHost(o.address)
+	}
+	for o := range m.orphans {
+		m.changedHost(o.address)
+	}
+	if database != "" {
+		m.byDatabase[database] = append(m.byDatabase[database], h)
+	}
 }
 
 // heard takes in what the Keepers have said.
 func (m *Manager) heard() {
 	for h, r := range m.reports.take() {
 		if r.Database != h.report.Database || r.Node != h.report.Node {
-			for a, o := range m.hosts {
-				// It concerns the hosts that are or were the same machine, and the former hosts of nodes.
-				same := o.report.Database != "" && (o.report.Database == r.Database || o.report.Database == h.report.Database)
-				if o == h || same || len(m.at[a]) == 0 {
-					m.changedHost(a)
-				}
-			}
+			m.identify(h, r.Database)
 		}
+		m.order.release(h.node)
 		h.report, h.heard = r, true
 		if inUse := tenantBridgesInUse(r.Interfaces); !maps.Equal(inUse, h.inUse) {
 			h.inUse = inUse
@@ -443,25 +470,9 @@ func (m *Manager) heard() {
 
 // refreshDue has those hosts read their configuration again for which it is time.
 func (m *Manager) refreshDue() {
-	for a, at := range m.refresh {
-		if time.Until(at) <= 0 {
-			delete(m.refresh, a)
-			if h := m.hosts[a]; h != nil {
-				h.keeper.Refresh()
-			}
+	for _, a := range m.refresh.takeDue() {
+		if h := m.hosts[a]; h != nil {
+			h.keeper.Refresh()
 		}
-	}
-	m.setTimer()
-}
-
-func (m *Manager) setTimer() {
-	var next time.Time
-	for _, at := range m.refresh {
-		if next.IsZero() || at.Before(next) {
-			next = at
-		}
-	}
-	if !next.IsZero() {
-		m.timer.Reset(max(time.Until(next), 0))
 	}
 }

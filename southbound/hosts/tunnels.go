@@ -14,6 +14,7 @@ import (
 type tunnels struct {
 	version   uint64
 	networks  []*model.Network
+	essential []*model.Network // those that give the same bridges: one of each type, and all that contend for a tenant bridge
 	created   map[string]int64 // since when there is the network, by tenant bridge
 	dedicated map[string]bool  // the tenant bridges that some network wants on every worker
 }
@@ -36,11 +37,21 @@ func (t *tunnels) update(db state.Snapshot) {
 			}
 		}
 	}
+	types := map[model.NetworkType]bool{}
+	for _, n := range t.networks {
+		if !types[n.Type] || n.HasDedicatedBridge() || t.dedicated[tenantBridge(n)] {
+			t.essential = append(t.essential, n)
+		}
+		types[n.Type] = true
+	}
 }
 
 // forHost returns the networks as bridges.OfNode must see them for one host: a network
 // keeps its dedicated bridge there for as long as that bridge is in use.
 func (t *tunnels) forHost(inUse map[string]bool) []*model.Network {
+	if len(inUse) == 0 {
+		return t.essential
+	}
 	networks := slices.Clone(t.networks)
 	for i, n := range networks {
 		if !n.HasDedicatedBridge() && inUse[tenantBridge(n)] {
