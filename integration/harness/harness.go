@@ -132,6 +132,25 @@ func checkRecompute(t testing.TB, s *server.Server) {
 	}
 }
 
+// checkChecksums checks that no audit has had a mismatch without finding something to repair. So every lab tests that
+// its Open vSwitch reports its rules as they were sent.
+func checkChecksums(t testing.TB, s *server.Server) {
+	if !s.Running() || s.AuditInterval == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	defer cancel()
+	// In this order, because an audit counts its repairs first.
+	mismatches, _, err := s.Metric(ctx, `kvnet_checksum_mismatches_total{reading="audit"}`)
+	var repairs float64
+	if mismatches > 0 {
+		repairs, _, err = s.Metric(ctx, "kvnet_audit_repairs_total")
+	}
+	if err != nil || mismatches > repairs {
+		t.Errorf("audits had %v checksum mismatches, but only %v repairs (%v)", mismatches, repairs, err)
+	}
+}
+
 // Must writes by REST.
 func (r *Rig) Must(ctx context.Context, method, path string, body any) {
 	r.t.Helper()

@@ -33,6 +33,7 @@ func newSite(t testing.TB, b *testbed.Testbed, err error) *Site {
 		t.Cleanup(func() {
 			for _, s := range b.Servers {
 				checkRecompute(t, s)
+				checkChecksums(t, s)
 			}
 			if err := b.Stop(); err != nil {
 				t.Error(err)

@@ -15,9 +15,9 @@ import (
 // These options turn off the audits that a fix must not depend on, so no test needs a time limit
 // to tell which mechanism has made it.
 var (
-	noAudits     = harness.Options{AuditInterval: time.Hour, FullAuditInterval: time.Hour}
-	cookieAudits = harness.Options{AuditInterval: time.Second, FullAuditInterval: time.Hour}
-	fullAudits   = harness.Options{AuditInterval: time.Second, FullAuditInterval: 2 * time.Second}
+	noAudits    = harness.Options{AuditInterval: time.Hour, FullAuditInterval: time.Hour}
+	plainAudits = harness.Options{AuditInterval: time.Second, FullAuditInterval: time.Hour}
+	fullAudits  = harness.Options{AuditInterval: time.Second, FullAuditInterval: 2 * time.Second}
 )
 
 func newHealWorld(t *testing.T, audits harness.Options) *world {
@@ -95,9 +95,9 @@ func TestDeletedRuleComesBackAtOnce(t *testing.T) {
 	w.expectAgain("all rules of a bridge, deleted together", before)
 }
 
-func TestChangedActionsAreMendedAtTheNextFullAudit(t *testing.T) {
+func TestChangedActionsAreMendedAtTheNextAudit(t *testing.T) {
 	t.Parallel()
-	w := newHealWorld(t, fullAudits)
+	w := newHealWorld(t, plainAudits)
 	before := w.flows(lab.Gateway, lab.BrInt)
 	for _, command := range []string{"mod-flows", "add-flow"} {
 		w.breakRuleOfA(command, w.ruleOfA().Cookie)
@@ -108,7 +108,7 @@ func TestChangedActionsAreMendedAtTheNextFullAudit(t *testing.T) {
 func TestReAddedRuleIsMendedAtTheNextAudit(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	w := newHealWorld(t, cookieAudits)
+	w := newHealWorld(t, plainAudits)
 	before := w.flows(lab.Gateway, lab.BrInt)
 	w.breakRuleOfA("add-flow", 0)
 	w.expectAgain("a rule re-added with another cookie", before)

@@ -83,6 +83,12 @@ func EncodeRule(r flow.Rule) (EncodedRule, error) { return new(Encoder).Rule(r) 
 // AddFlow is Encoder.AddFlow for a single rule.
 func AddFlow(e EncodedRule, cookie uint64) Message { return Message{appendAddFlow(nil, e, cookie)} }
 
+// AppendAddFlow is AddFlow into a buffer. The message is valid until the buffer is overwritten.
+func AppendAddFlow(b []byte, e EncodedRule, cookie uint64) ([]byte, Message) {
+	out := appendAddFlow(b, e, cookie)
+	return out, Message{out[len(b):len(out):len(out)]}
+}
+
 // AddFlowFor adds a rule that the switch removes after some seconds, without a word.
 func AddFlowFor(e EncodedRule, cookie uint64, seconds uint16) Message {
 	return Message{appendFlowMod(nil, flowMod{command: flowAdd, table: e.Table, priority: e.Priority, cookie: cookie,

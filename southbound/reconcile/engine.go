@@ -32,9 +32,9 @@ type Config struct {
 	// If it is nil, nothing is held down after a restore, and the next leader does not learn what a lost node has.
 	AddHoldDowns func(context.Context, []*model.HoldDown) (int64, error)
 
-	// AuditInterval is the time between two comparisons of cookies and groups of
-	// a switch, FullAuditInterval between two comparisons of what the rules do
-	// and between two full recomputes. Defaults: 30 s and 5 min.
+	// AuditInterval is the time between two comparisons of a switch's rules, groups and meters.
+	// FullAuditInterval is that between two full recomputes, and also bounds AuditInterval.
+	// Defaults: 30 s and 5 min.
 	AuditInterval, FullAuditInterval time.Duration
 	// WaveTimeout bounds how long a change over several switches waits for the
 	// adds to be answered before it deletes. Default: 500 ms.
@@ -116,9 +116,10 @@ func New(c Config) *Engine {
 	e.planner = plan.New(plan.Config{Handlers: c.Handlers, ShareRules: c.ShareRules, Logger: c.Logger, Computed: m.recomputed, Differences: m.differences})
 	e.syncers = switchsync.Config{
 		Logger: c.Logger, Budget: switchsync.NewBudget(),
-		AuditInterval: c.AuditInterval, FullAuditInterval: c.FullAuditInterval,
-		DeleteHold: c.DeleteHold, AssembleHold: c.AssembleHold, RefusedBackoff: c.RefusedBackoff,
+		AuditInterval: min(c.AuditInterval, c.FullAuditInterval),
+		DeleteHold:    c.DeleteHold, AssembleHold: c.AssembleHold, RefusedBackoff: c.RefusedBackoff,
 		Messages: m.messages, Bundles: m.bundles, Refusals: m.refused, Repairs: m.repairs,
+		ConnectMismatches: m.mismatches.WithLabelValues("connect"), AuditMismatches: m.mismatches.WithLabelValues("audit"),
 	}
 	e.holdDowns = holddown.New(c.DB, confirmations{e}, c.AddHoldDowns, c.Logger)
 	e.waves = waves.New(c.WaveTimeout, e.waveEnded)
@@ -171,6 +172,8 @@ func (e *Engine) RunFrom(ctx context.Context, lead <-chan struct{}) error {
 
 // follow plans the whole state, and then its changes until lead is closed.
 func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state.Snapshot, lead <-chan struct{}) {
+	planned, stop := e.followSwitches(ctx)
+	defer stop()
 	for sw := range snap.Switches() {
 		e.announcer.SetUnresponsive(sw.DPID, sw.Silent)
 	}
@@ -183,6 +186,7 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 		if leads || ctx.Err() != nil {
 			return
 		}
+		planned()
 		select {
 		case <-ctx.Done():
 		case <-sub.C():

@@ -304,9 +304,9 @@ func TestManyRulesGoInSeveralBundles(t *testing.T) {
 		for i := range 25_000 {
 			all = append(all, rule(t, 1, fmt.Sprintf("table=31,priority=100,ip,nw_dst=10.%d.%d.%d,actions=drop", i>>16, i>>8&255, i&255)))
 		}
-		w.want("a", all...)
-		until(t, "all rules are planned", func() bool { return len(w.engine.Rules(Filter{})) == len(all) })
 		w.connect(s)
+		time.Sleep(time.Second) // a switch that connects later is filled in one bundle
+		w.want("a", all...)
 		until(t, "all rules are there", func() bool { return s.Counts().FlowMods == 25_000 })
 		w.settled()
 		if b := s.Counts().Bundles; b != 3 {

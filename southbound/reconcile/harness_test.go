@@ -152,6 +152,27 @@ func (w *world) takeOver() {
 	w.lead()
 }
 
+// follower starts another engine, and returns a function that lets it take over.
+func (w *world) follower() (takeOver func()) {
+	e := New(w.cfg)
+	lead := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = e.RunFrom(ctx, lead) })
+	stop := func() { cancel(); wg.Wait() }
+	w.t.Cleanup(stop)
+	return func() {
+		w.end()
+		w.mu.Lock()
+		w.engine = e
+		w.mu.Unlock()
+		w.stop = stop
+		close(lead)
+		w.gen++
+		w.server.SetRole(openflow.Role{Master: true, Generation: w.gen})
+	}
+}
+
 // want says what an owner wants from now on.
 func (w *world) want(name string, rules ...flow.Rule) { w.wantSet(name, flow.Set{Rules: rules}) }
 

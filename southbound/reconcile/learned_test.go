@@ -1,10 +1,8 @@
 package reconcile
 
 import (
-	"context"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,12 +16,7 @@ func TestRulesThatOpenVSwitchLearnsAreLeftAlone(t *testing.T) {
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br0", 1, "p1", "p2")
 	w := newWorld(t, func(c *Config) { c.AuditInterval, c.FullAuditInterval = 20*time.Millisecond, 20*time.Millisecond })
-	ln := ovs.Listen()
-	ctx, cancel := context.WithCancel(t.Context())
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = w.server.Serve(ctx, ln) })
-	t.Cleanup(func() { cancel(); serving.Wait() })
-	ovs.SetController("br0", ln.Addr())
+	w.control(ovs)
 
 	has := func(text string) bool {
 		return slices.ContainsFunc(ovs.Flows("br0"), func(line string) bool { return strings.Contains(line, text) })
@@ -53,8 +46,8 @@ func TestRulesThatOpenVSwitchLearnsAreLeftAlone(t *testing.T) {
 	until(t, "a rule of the new leader", func() bool { return has("nw_dst=10.0.0.1") })
 	ovs.Ofctl("add-flow", "br0", "cookie=0x6b00000000000001,table=9,priority=7,actions=drop")
 	until(t, "an audit", func() bool { return !has("priority=7") })
-	if repairs := testutil.ToFloat64(w.current().cfg.Metrics.repairs); !learned() || repairs != 1 {
-		t.Errorf("after %v repairs the switch has %q", repairs, ovs.Flows("br0"))
+	if repairs := testutil.ToFloat64(w.current().cfg.Metrics.repairs); !learned() || repairs != 1 || w.mismatches() != 1 {
+		t.Errorf("after %v repairs and %v mismatches the switch has %q", repairs, w.mismatches(), ovs.Flows("br0"))
 	}
 
 	w.want("learn")

@@ -15,6 +15,7 @@ type Metrics struct {
 	bundles     prometheus.Histogram
 	refused     prometheus.Counter
 	repairs     prometheus.Counter
+	mismatches  *prometheus.CounterVec
 	recomputed  prometheus.Counter
 	differences prometheus.Counter
 	waves       *prometheus.CounterVec
@@ -31,6 +32,8 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 			Help: "Messages that switches have refused."}),
 		repairs: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_audit_repairs_total",
 			Help: "Differences on switches that were repaired after an audit or a flow-removed message."}),
+		mismatches: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnet_checksum_mismatches_total",
+			Help: "Readings of a switch whose rules did not have the expected checksum."}, []string{"reading"}),
 		recomputed: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_owners_computed_total",
 			Help: "Owners whose rules were computed."}),
 		differences: prometheus.NewCounter(prometheus.CounterOpts{Name: "kvnet_recompute_differences",
@@ -39,7 +42,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 			Help: "Changes over several switches, by whether all switches answered in time."}, []string{"result"}),
 	}
 	if r != nil {
-		r.MustRegister(m.messages, m.bundles, m.refused, m.repairs, m.recomputed, m.differences, m.waves)
+		r.MustRegister(m.messages, m.bundles, m.refused, m.repairs, m.mismatches, m.recomputed, m.differences, m.waves)
 	}
 	return m
 }

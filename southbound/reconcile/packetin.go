@@ -7,6 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/southbound/desired"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile/internal/ruleset"
 )
@@ -49,9 +50,11 @@ func (e *Engine) SubscribePackets(r func(desired.Packet), handlers ...string) {
 func (e *Engine) PacketIn(s Session, p openflow.PacketIn) {
 	packet := desired.Packet{Switch: s.DPID(), InPort: p.InPort, Frame: p.Data, Register: p.Address}
 	if t := e.existing(s.DPID()); t != nil {
-		if receivers, known := t.packetIns.lookup(p.Cookie); known {
-			for _, receive := range receivers {
-				receive(packet)
+		if owners, known := t.packetIns.lookup(p.Cookie); known {
+			for _, sub := range e.subscriptions {
+				if slices.ContainsFunc(owners, sub.covers) {
+					sub.to(packet)
+				}
 			}
 			return
 		}
@@ -61,38 +64,37 @@ func (e *Engine) PacketIn(s Session, p openflow.PacketIn) {
 	}
 }
 
-// packetRoutes has the receivers of a switch's rules that send to the controller. Its own lock keeps packets from waiting for the syncer.
+// packetRoutes has the owners of a switch's rules that send to the controller. A follower knows no receivers yet.
+// Its own lock keeps packets from waiting for the syncer.
 type packetRoutes struct {
 	mu       sync.Mutex
-	byCookie map[uint64][]func(desired.Packet)
+	byCookie map[uint64][]flow.Owner
 }
 
-func (r *packetRoutes) lookup(cookie uint64) (receivers []func(desired.Packet), known bool) {
+func (r *packetRoutes) lookup(cookie uint64) (owners []flow.Owner, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	receivers, known = r.byCookie[cookie]
-	return receivers, known
+	owners, known = r.byCookie[cookie]
+	return owners, known
 }
 
-func (r *packetRoutes) update(f *ruleset.Flow, wanted bool, all []subscription) {
+func (r *packetRoutes) update(f *ruleset.Flow, wanted bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !wanted {
 		delete(r.byCookie, f.Cookie)
 		return
 	}
-	var receivers []func(desired.Packet)
-	for _, s := range all {
-		if slices.ContainsFunc(f.Claims, s.covers) {
-			receivers = append(receivers, s.to)
-		}
+	owners := make([]flow.Owner, len(f.Claims))
+	for i, claim := range f.Claims {
+		owners[i] = claim.Owner()
 	}
 	if r.byCookie == nil {
-		r.byCookie = map[uint64][]func(desired.Packet){}
+		r.byCookie = map[uint64][]flow.Owner{}
 	}
-	r.byCookie[f.Cookie] = receivers
+	r.byCookie[f.Cookie] = owners
 }
 
-func (s subscription) covers(r ruleset.Rule) bool {
-	return slices.ContainsFunc(s.owners, func(prefix string) bool { return strings.HasPrefix(string(r.Owner()), prefix) })
+func (s subscription) covers(owner flow.Owner) bool {
+	return slices.ContainsFunc(s.owners, func(prefix string) bool { return strings.HasPrefix(string(owner), prefix) })
 }

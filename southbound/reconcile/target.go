@@ -70,7 +70,7 @@ func (t *target) Admits(connectedFor time.Duration) bool {
 func (t *target) Wanted(f *ruleset.Flow, wanted bool) {
 	t.responders.Wanted(f, wanted)
 	if f.Rule().ToController() {
-		t.packetIns.update(f, wanted, t.engine.subscriptions)
+		t.packetIns.update(f, wanted)
 	}
 }
 

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
@@ -95,7 +96,7 @@ func EachFlow(b []byte, f func(*FlowStats)) error {
 	for r.More() {
 		n := int(r.U16())
 		e := reader{Data: r.Take(n - 2), Err: r.Err}
-		x = readFlowStats(&e)
+		x.read(&e)
 		if e.Err != nil {
 			r.Fail("%w", e.Err)
 			break
@@ -108,17 +109,26 @@ func EachFlow(b []byte, f func(*FlowStats)) error {
 	return nil
 }
 
-// readFlowStats reads what follows the length of an entry.
-func readFlowStats(r *reader) FlowStats {
-	f := FlowStats{Table: r.U8()}
-	r.Skip(1)
-	f.Duration = readDuration(r)
-	f.Priority, f.Idle, f.Hard, f.Flags = r.U16(), r.U16(), r.U16(), r.U16()
-	r.Skip(4)
-	f.Cookie, f.Packets, f.Bytes = r.U64(), r.U64(), r.U64()
+// read reads what follows the length of an entry. It checks the length of the fixed part only once,
+// because audits read millions of entries.
+func (f *FlowStats) read(r *reader) {
+	const fixedLen = 46
+	b := r.Take(fixedLen)
+	if len(b) < fixedLen {
+		return
+	}
+	be := binary.BigEndian
+	f.Table = b[0]
+	f.Duration = time.Duration(be.Uint32(b[2:]))*time.Second + time.Duration(be.Uint32(b[6:]))
+	f.Priority = be.Uint16(b[10:])
+	f.Idle = be.Uint16(b[12:])
+	f.Hard = be.Uint16(b[14:])
+	f.Flags = be.Uint16(b[16:])
+	f.Cookie = be.Uint64(b[22:])
+	f.Packets = be.Uint64(b[30:])
+	f.Bytes = be.Uint64(b[38:])
 	f.MatchBytes = readMatchBytes(r)
 	f.InstructionBytes = r.Rest()
-	return f
 }
 
 // decode reads the rule of an entry. The result has bytes of its own.

@@ -1,5 +1,10 @@
 package ruleset
 
+import (
+	"maps"
+	"slices"
+)
+
 // Keys selects rules by table, priority and match. It may select a few more.
 type Keys struct {
 	all    bool
@@ -17,6 +22,37 @@ func KeysOf(rules []Rule) Keys {
 	}
 	return Keys{hashes: distinct(hashes)}
 }
+
+// All reports whether the keys are AllKeys.
+func (k Keys) All() bool { return k.all }
+
+// Union selects the rules of both.
+func (k Keys) Union(o Keys) Keys {
+	if k.all || o.all {
+		return AllKeys
+	}
+	return Keys{hashes: distinct(slices.Concat(k.hashes, o.hashes))}
+}
+
+// KeyCounts follows the keys of a changing set of rules, without keeping their blocks alive. The zero value is empty.
+type KeyCounts struct {
+	byHash map[uint32]int32
+}
+
+// Count adds a rule, or removes one that was added.
+func (c *KeyCounts) Count(r Rule, add bool) {
+	if c.byHash == nil {
+		c.byHash = map[uint32]int32{}
+	}
+	if add {
+		c.byHash[r.hash]++
+	} else if c.byHash[r.hash]--; c.byHash[r.hash] == 0 {
+		delete(c.byHash, r.hash)
+	}
+}
+
+// Keys selects the rules.
+func (c *KeyCounts) Keys() Keys { return Keys{hashes: slices.Sorted(maps.Keys(c.byHash))} }
 
 // Change says where two targets of a switch may differ.
 type Change struct {

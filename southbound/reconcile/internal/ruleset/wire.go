@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvnet/southbound/flow"
+	"kvnet/southbound/internal/ofwire"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -90,8 +91,30 @@ func SlotOf(table uint8, priority uint16, match []byte) Slot {
 	match = match[:min(len(match), int(be.Uint16(match[2:])))]
 	for start := 4; start+4 <= len(match); {
 		end := min(len(match), start+4+int(match[start+3]))
-		sum += maphash.Bytes(seed, match[start:end])
+		if field := match[start:end]; be.Uint16(field) == classExperimenter {
+			sum += hashExperimenterField(field)
+		} else {
+			sum += maphash.Bytes(seed, field)
+		}
 		start = end
 	}
 	return Slot(sum)
+}
+
+const classExperimenter = 0xffff
+
+// hashExperimenterField hashes a field as kvnet writes it. Open vSwitch reports tcp_flags under another header.
+func hashExperimenterField(field []byte) uint64 {
+	r := ofwire.Reader{Data: field}
+	o := r.OXM()
+	if r.Err != nil {
+		return maphash.Bytes(seed, field)
+	}
+	header := o.Field.Header()
+	if o.Mask != nil {
+		const hasMask = 1 << 8
+		header += hasMask + uint32(len(o.Mask))
+	}
+	b := be.AppendUint32(make([]byte, 0, 8), header)
+	return maphash.Bytes(seed, append(append(b, o.Value...), o.Mask...))
 }

@@ -34,26 +34,27 @@ const (
 // Budget bounds the memory of large transfers, so that hundreds of switches that connect at once take turns.
 // One switch takes a quarter at most.
 type Budget struct {
-	transfers, audits *semaphore.Weighted
-	installed         atomic.Int64 // rules on all switches
+	transfers queue
+	audits    *semaphore.Weighted
+	installed atomic.Int64 // rules on all switches
 }
 
 // NewBudget returns an unused budget.
 func NewBudget() *Budget {
-	return &Budget{transfers: semaphore.NewWeighted(transferBudget), audits: semaphore.NewWeighted(auditBudget)}
+	return &Budget{transfers: queue{free: transferBudget}, audits: semaphore.NewWeighted(auditBudget)}
 }
 
-// Pause keeps large transfers from starting, except those of urgent switches. It has no effect while one is under way.
+// Pause keeps large transfers from starting, except those of urgent switches.
 func (b *Budget) Pause() (resume func()) {
-	if !b.transfers.TryAcquire(transferBudget) {
-		return func() {}
-	}
-	return func() { b.transfers.Release(transferBudget) }
+	b.transfers.setPaused(true)
+	return func() { b.transfers.setPaused(false) }
 }
 
 // Stretch returns an audit interval with jitter, and longer in proportion for a fleet with more than rulesPerAudit.
-func (b *Budget) Stretch(d time.Duration) time.Duration {
-	return jitter(max(d, d/rulesPerAudit*time.Duration(b.installed.Load())))
+func (b *Budget) Stretch(d time.Duration) time.Duration { return jitter(b.scale(d)) }
+
+func (b *Budget) scale(d time.Duration) time.Duration {
+	return max(d, d/rulesPerAudit*time.Duration(b.installed.Load()))
 }
 
 func jitter(d time.Duration) time.Duration { return d - d/10 + rand.N(d/5+1) }
@@ -64,7 +65,7 @@ func FirstInterval(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
 // admitAudit fails if the audits' budget is used up, or transfers wait.
 func (b *Budget) admitAudit(size int64) (release func(), ok bool) {
 	size = min(size, auditBudget/4)
-	ok = size == 0 || b.transfers.TryAcquire(0) && b.audits.TryAcquire(size)
+	ok = size == 0 || !b.transfers.hasWaiters() && b.audits.TryAcquire(size)
 	return func() { b.audits.Release(size) }, ok
 }
 
@@ -87,11 +88,34 @@ func (s *Syncer) reserve(ctx context.Context, rules, each int) error {
 	if size == 0 || s.room.giveBack != nil {
 		return nil
 	}
-	if err := s.cfg.Budget.transfers.Acquire(ctx, size); err != nil {
-		return fmt.Errorf("wait for other switches: %w", err)
+	q := &s.cfg.Budget.transfers
+	t := q.join(size, s.patience())
+	s.room.giveBack = sync.OnceFunc(func() { q.leave(t) })
+	for signalled := false; ; signalled = true {
+		select {
+		case <-s.inbox.signal:
+			q.hurry(t, s.patience())
+		case <-t.admitted:
+			if signalled {
+				s.Wake() // the mail is still to be taken
+			}
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("wait for other switches: %w", ctx.Err())
+		}
 	}
-	s.room.giveBack = sync.OnceFunc(func() { s.cfg.Budget.transfers.Release(size) })
-	return nil
+}
+
+// patience orders the first readings of a term. Every later transfer has a change as its cause.
+func (s *Syncer) patience() patience {
+	version, portsChanged, called := s.inbox.peek()
+	switch {
+	case s.readIn > 0 || version != s.firstVersion || called || s.loaded && portsChanged:
+		return hasChange
+	case !s.loaded || s.recent != nil || version != s.diff.target.Number:
+		return mayHaveChange
+	}
+	return hasNoChange
 }
 
 func (r *reservation) release() {

@@ -1,11 +1,15 @@
 package switchsync
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+func (b *Budget) freeRoom() (free int64) {
+	b.transfers.update(func() { free = b.transfers.free })
+	return free
+}
 
 func TestLargeTransfersTakeTurnsButSlowSwitchesStopNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -29,7 +33,7 @@ func TestLargeTransfersTakeTurnsButSlowSwitchesStopNobody(t *testing.T) {
 		time.Sleep(slowTransfer)
 		expect("without further responses", room+3)
 		close(session.bundleResult)
-		if synctest.Wait(); !c.Budget.transfers.TryAcquire(transferBudget) {
+		if synctest.Wait(); c.Budget.freeRoom() != transferBudget {
 			t.Error("a part of the budget was not given back")
 		}
 	})
@@ -51,7 +55,7 @@ func TestSlowAuditsStayWithinTheirBudget(t *testing.T) {
 		if n := session.reads.Load() - 2*room; n != room {
 			t.Errorf("%d audits run, want %d", n, room)
 		}
-		if !c.Budget.transfers.TryAcquire(transferBudget) {
+		if c.Budget.freeRoom() != transferBudget {
 			t.Error("audits take the room of changes")
 		}
 		close(session.readResult)
@@ -76,19 +80,45 @@ func TestAuditsYieldToChangesAndAreRarerInALargeFleet(t *testing.T) {
 		}
 		c.Budget.audits.TryAcquire(auditBudget)
 		expect("without room", 2*time.Minute, 0)
+		session.flows = holding(version(2, LargeTransfer+1)).flows
 		s.Submit(version(2, LargeTransfer+1), false)
 		<-s.Added()
 		c.Budget.audits.Release(auditBudget)
 		expect("with room again", 2*auditRetry, 1)
 
-		ctx, cancel := context.WithCancel(t.Context())
-		c.Budget.transfers.TryAcquire(1)
-		go func() { _ = c.Budget.transfers.Acquire(ctx, transferBudget) }()
+		waiting := c.Budget.transfers.join(transferBudget+1, hasChange)
 		expect("while a transfer waits", 5*time.Minute, 0)
 		if n := c.Budget.installed.Swap(4 * rulesPerAudit); n != LargeTransfer+1 {
 			t.Errorf("%d rules are counted", n)
 		}
-		cancel()
+		c.Budget.transfers.leave(waiting)
 		expect("ten intervals with four times the rules", 10*time.Minute, 3)
+	})
+}
+
+func TestTheFirstAuditIsStretchedToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := config()
+		session := holding(version(1, 1))
+		<-start(t, c, version(1, 1), session).Added()
+		c.Budget.installed.Store(10 * rulesPerAudit)
+		time.Sleep(4 * c.AuditInterval)
+		early := session.reads.Load() - 1
+		time.Sleep(7 * c.AuditInterval)
+		if n := session.reads.Load() - 1; early != 0 || n != 1 {
+			t.Errorf("%d audits after 4 intervals and %d after 11, want 0 and 1", early, n)
+		}
+	})
+}
+
+func TestChangesStarveNoReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q queue
+		reading := q.join(1, hasNoChange)
+		time.Sleep(time.Duration(hasNoChange))
+		q.join(1, hasChange)
+		if q.waiting[0] != reading {
+			t.Error("a change passes a reading that has waited long")
+		}
 	})
 }

@@ -25,10 +25,16 @@ type Contents struct {
 // unanswered is what a switch may or may not have installed, because it has not responded to a bundle.
 type unanswered struct {
 	ops     []op
+	all     ruleset.Target // if the bundle fills an empty switch
 	version uint64
 }
 
 func (u unanswered) rules(yield func(flow.Rule) bool) {
+	for f := range u.all.Flows(ruleset.AllKeys) {
+		if f.Missing == "" && !yield(f.Rule().Decode()) {
+			return
+		}
+	}
 	for _, o := range u.ops {
 		if o.kind == flowAdd && !yield(o.flow.Rule().Decode()) {
 			return
@@ -87,7 +93,7 @@ func asRule(g *flow.Group) (r flow.Rule) {
 
 // Changes yields the rules that are still to be added or deleted.
 func (c *Contents) Changes(yield func(flow.Rule) bool) {
-	for _, f := range c.diff.additions {
+	for f := range c.diff.lacking {
 		if !yield(f.Rule().Decode()) {
 			return
 		}

@@ -15,7 +15,12 @@ type diff struct {
 	// strays are copies of wanted rules in other slots. Deleting them by cookie would delete the originals too.
 	strays []*ruleset.Flow
 	groups map[uint32]groupChange // those that are not as wanted
+	// empty says that the switch has no rule at all. Then additions lists only the stateful flows: see fill.
+	empty bool
+	// reencoded selects correct rules that the switch reports with other bytes, as after ovs-ofctl has restored them.
+	reencoded ruleset.Keys
 
+	wanted     checksum            // of the target's flows
 	unresolved map[MissingPort]int // how many rules and groups wait
 	conflicts  int                 // claims that lose
 	backoffs   map[flow.Owner]backoff
@@ -68,9 +73,36 @@ func (d *diff) clone() diff {
 	return c
 }
 
+// settled returns the difference of a switch that has exactly the target.
+func (d *diff) settled() diff {
+	return diff{target: d.target, wanted: d.wanted, unresolved: d.unresolved, conflicts: d.conflicts, backoffs: d.backoffs}
+}
+
 // installed reports whether the switch has a flow of the target.
 func (d *diff) installed(f *ruleset.Flow) bool {
-	return f.Missing == "" && d.additions[f.Cookie] == nil
+	return f.Missing == "" && !d.empty && d.additions[f.Cookie] == nil
+}
+
+// unlisted yields the flows that an empty switch lacks besides the additions. Each overwrites the one before.
+func (d *diff) unlisted(yield func(*ruleset.Flow) bool) {
+	if !d.empty {
+		return
+	}
+	for f := range d.target.Flows(ruleset.AllKeys) {
+		if f.Missing == "" && !f.Stateful && !yield(f) {
+			return
+		}
+	}
+}
+
+// lacking yields all flows that are still to be added.
+func (d *diff) lacking(yield func(*ruleset.Flow) bool) {
+	for _, f := range d.additions {
+		if !yield(f) {
+			return
+		}
+	}
+	d.unlisted(yield)
 }
 
 // advance moves to another target, and returns the flows of the changed keys before and after.
@@ -93,7 +125,7 @@ func (d *diff) advance(c ruleset.Change, wave uint64) (former, next []*ruleset.F
 		d.countFlow(f, 1)
 		if _, installed := d.removals[f.Cookie]; installed {
 			remove(&d.removals, f.Cookie)
-		} else if f.Missing == "" {
+		} else if f.Missing == "" && (f.Stateful || !d.empty) {
 			put(&d.additions, f.Cookie, f)
 		}
 	}
@@ -136,6 +168,9 @@ func (d *diff) setGroup(t ruleset.Target, id uint32, g groupChange) {
 
 // countFlow adds a wanted flow to the totals, or takes it out with -1.
 func (d *diff) countFlow(f *ruleset.Flow, n int) {
+	if f.Missing == "" {
+		d.wanted += checksum(n) * checksumOf(f)
+	}
 	for range f.Losers {
 		d.conflicts += n
 	}

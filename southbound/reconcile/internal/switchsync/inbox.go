@@ -25,13 +25,14 @@ const maxSuspects = 64
 type inbox struct {
 	signal chan struct{}
 
-	mu        sync.Mutex
-	mail      mail
-	link      link
-	lastError string
-	released  uint64 // the last wave that is over
-	calls     []*call
-	closed    bool
+	mu           sync.Mutex
+	mail         mail
+	portsChanged bool
+	link         link
+	lastError    string
+	released     uint64 // the last wave that is over
+	calls        []*call
+	closed       bool
 
 	deleted  map[uint64]struct{} // cookies whose removal the switch is expected to report
 	suspects []uint64            // those of the other reports
@@ -40,11 +41,10 @@ type inbox struct {
 
 // mail is what has arrived since the syncer last took it. A newer version replaces an older one.
 type mail struct {
-	version      ruleset.Version
-	wave         uint64
-	portsChanged bool
-	actions      []func()
-	waiters      []chan struct{}
+	version ruleset.Version
+	wave    uint64
+	actions []func()
+	waiters []chan struct{}
 }
 
 // link is a session with its number.
@@ -72,6 +72,21 @@ func (in *inbox) take() mail {
 	m := in.mail
 	in.mail = mail{version: m.version}
 	return m
+}
+
+// peek returns the number of the latest version, and whether new ports or a call of Do wait.
+func (in *inbox) peek() (version uint64, portsChanged, called bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.mail.version.Number, in.portsChanged, len(in.calls) > 0
+}
+
+func (in *inbox) takePortsChanged() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	changed := in.portsChanged
+	in.portsChanged = false
+	return changed
 }
 
 // Wake makes the syncer call Observer.Idle.
@@ -123,7 +138,7 @@ func (s *Syncer) Added() <-chan struct{} {
 }
 
 // PortsChanged says that Environment.Ports has another result.
-func (s *Syncer) PortsChanged() { s.inbox.post(func() { s.inbox.mail.portsChanged = true }) }
+func (s *Syncer) PortsChanged() { s.inbox.post(func() { s.inbox.portsChanged = true }) }
 
 // Connect gives the syncer a session on which this server is master.
 func (s *Syncer) Connect(session Session) {

@@ -10,12 +10,12 @@ import (
 	"kvnet/southbound/reconcile/internal/ruleset"
 )
 
-// Observer follows what a syncer does, in the syncer's goroutine. It must not keep a flow. An error ends the session.
+// Observer follows what a syncer does, in the goroutine of Follow or Run. It must not keep a flow. An error ends the session.
 type Observer interface {
 	// Wanted says that the switch should have a flow, or no longer. It must not block.
 	Wanted(f *ruleset.Flow, wanted bool)
 	// Installed says that the switch has confirmed a flow in its slot, or that the slot is empty.
-	// It may repeat itself, and must not block.
+	// It may repeat itself, and must not block. Of the flows of an empty switch, it may get only the stateful ones, as may Sending.
 	Installed(f *ruleset.Flow, installed bool)
 	// Read says what the switch has at the start of a session.
 	Read(ctx context.Context, c *Conn, r Reading) error

@@ -2,7 +2,6 @@ package switchsync
 
 import (
 	"context"
-	"time"
 
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
@@ -26,16 +25,20 @@ func (c *Conn) Read(ctx context.Context) error {
 		return err
 	}
 	s.PortsChanged()
+	s.recent = nil
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
 	s.apply(s.diff.target.WithMeters(true), 0) // it may run another release by now
 	s.Release(s.diff.target.Number)
-	found := s.expect(true)
+	// The observer needs the ages of the stateful flows.
+	found, mismatch, err := c.compare(ctx, allFlows, s.stateful.Keys())
 	defer found.recycle()
-	differences, err := c.compare(ctx, allFlows, found)
 	if err != nil {
 		return err
+	}
+	if mismatch {
+		s.cfg.ConnectMismatches.Inc()
 	}
 	blocked := s.env.Blocks(found.foreignCookies)
 	if blocked == "" {
@@ -48,46 +51,61 @@ func (c *Conn) Read(ctx context.Context) error {
 	s.readIn = c.link.number
 	s.diff.backoffs = nil
 	s.mu.Unlock()
-	s.log.Debug("switch read", "rules", s.counts.Rules, "groups", s.counts.Groups, "to_repair", differences)
+	s.log.Debug("switch read", "rules", s.counts.Rules, "groups", s.counts.Groups, "empty", s.diff.empty, "to_repair", found.surprises)
 	return s.observer.Read(ctx, c, Reading{Wanted: found.wanted, Markers: found.markers})
 }
 
-// expect begins a comparison. The first one also takes in what the target wants, which saves a pass over its rules.
-func (s *Syncer) expect(full bool) *comparison {
+// expect begins a comparison of the flows of some keys, and of the checksum of the others.
+// The first one takes in what the target wants, and so has all flows at hand.
+func (s *Syncer) expect(keys ruleset.Keys) *comparison {
+	c := newComparison(&s.diff)
+	c.assumed = s.readIn == 0
+	c.partial = s.loaded && !keys.All()
 	if s.loaded {
-		return newComparison(&s.diff, full, func(*ruleset.Flow) {})
+		for f := range s.diff.target.Flows(keys) {
+			c.expect(f)
+		}
+	} else {
+		s.mu.Lock()
+		s.load(c.expect)
+		s.mu.Unlock()
 	}
-	s.loaded = true
-	ports, _ := s.env.Ports()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d := &s.diff
-	d.target.Ports = ports
-	for _, id := range d.target.GroupIDs() {
-		d.countGroup(d.target.Group(id), 1)
-	}
-	s.logGroupConflicts(d.target.GroupIDs())
-	return newComparison(d, full, func(f *ruleset.Flow) {
-		d.countFlow(f, 1)
-		s.want(f, true)
-	})
+	c.begin()
+	return c
 }
 
-// compare reads the switch and replaces the difference. It returns how many rules, groups and meters were not as recorded.
-func (c *Conn) compare(ctx context.Context, q openflow.FlowQuery, found *comparison) (surprises int, _ error) {
+// compare reads the switch and replaces the difference. It compares only the flows of some keys and those in doubt
+// one by one, unless the checksum of the others does not match. The caller must recycle the comparison.
+func (c *Conn) compare(ctx context.Context, q openflow.FlowQuery, keys ruleset.Keys) (found *comparison, mismatch bool, err error) {
 	s := c.s
+	found = s.expect(keys.Union(s.diff.uncertainKeys()))
 	defer s.room.releaseIfSlow()()
 	s.inbox.forgetRemovals()
 	if err := c.eachFlow(ctx, q, found.rule); err != nil {
-		return 0, err
+		return found, false, err
 	}
+	mismatch = found.mismatch()
+	found.result.empty = q == allFlows && found.seen == 0 && fillable(s.diff.target)
+	if mismatch && !found.result.empty {
+		found.recycle()
+		found = s.expect(ruleset.AllKeys)
+		if err := c.eachFlow(ctx, q, found.rule); err != nil {
+			return found, mismatch, err
+		}
+	}
+	return found, mismatch, c.conclude(ctx, found)
+}
+
+// conclude adds the groups and meters to a comparison, and makes its result the difference.
+func (c *Conn) conclude(ctx context.Context, found *comparison) error {
+	s := c.s
 	groups, err := c.groups(ctx)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	meters, err := c.readMeters(ctx)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	found.compareGroups(groups)
 	for _, f := range found.finish() {
@@ -98,7 +116,8 @@ func (c *Conn) compare(ctx context.Context, q openflow.FlowQuery, found *compari
 	s.diff = found.result
 	s.counts = found.counts
 	s.unanswered = unanswered{}
-	return found.surprises + s.meters.compare(meters), nil
+	found.surprises += s.meters.compare(meters)
+	return nil
 }
 
 func (s *Syncer) logReplacements(foreign map[ruleset.Slot]bool) {
@@ -109,27 +128,35 @@ func (s *Syncer) logReplacements(foreign map[ruleset.Slot]bool) {
 	}
 }
 
-// audit compares kvnet's rules, groups and meters; with full also what the rules do.
-func (c *Conn) audit(ctx context.Context, full bool) error {
-	found := c.s.expect(full)
+// audit compares kvnet's rules, groups and meters. keys is as for compare.
+func (c *Conn) audit(ctx context.Context, keys ruleset.Keys) error {
+	found, mismatch, err := c.compare(ctx, ownFlows, keys)
 	defer found.recycle()
-	surprises, err := c.compare(ctx, ownFlows, found)
-	if surprises > 0 {
-		c.s.cfg.Repairs.Add(float64(surprises))
-		c.s.log.Warn("audit found external changes on a switch", "differences", surprises)
+	if err != nil {
+		return err
 	}
-	return err
+	if found.surprises > 0 {
+		c.s.cfg.Repairs.Add(float64(found.surprises))
+		c.s.log.Warn("audit found external changes on a switch", "differences", found.surprises)
+	}
+	if mismatch {
+		c.s.cfg.AuditMismatches.Inc()
+	}
+	if mismatch && len(found.reencoded) > 0 {
+		c.s.log.Info("switch reports correct rules in another encoding", "rules", len(found.reencoded), "example", found.reencoded[0].Decode().String())
+	}
+	return nil
 }
 
 // auditIfRoom does a periodic audit, or postpones it. Waiting for room would delay changes.
-func (c *Conn) auditIfRoom(ctx context.Context, timer *time.Timer, full bool) error {
+func (c *Conn) auditIfRoom(ctx context.Context, timer *auditTimer) error {
 	release, ok := c.s.cfg.Budget.admitAudit(c.s.costOf(c.s.counts.Rules, auditCost))
 	if !ok {
-		timer.Reset(jitter(auditRetry))
+		timer.retry()
 		return nil
 	}
 	defer release()
-	return c.audit(ctx, full)
+	return c.audit(ctx, ruleset.Keys{})
 }
 
 // checkRemoved audits the switch if somebody else has removed a rule.
@@ -146,5 +173,5 @@ func (c *Conn) checkRemoved(ctx context.Context) error {
 	if !gone {
 		return nil
 	}
-	return c.audit(ctx, false)
+	return c.audit(ctx, ruleset.AllKeys) // the checksum would not match
 }

@@ -20,6 +20,12 @@ const MaxBundle = 10_000
 // flush sends all that may be sent. After a refusal it goes on without the refused owners.
 func (c *Conn) flush(ctx context.Context) error {
 	s := c.s
+	if s.diff.empty {
+		if err := c.fill(ctx); err != nil {
+			return err
+		}
+		s.listAdditions()
+	}
 	now := time.Now()
 	for s.blocked == "" {
 		ops, err := c.prepare(ctx, now)
@@ -69,6 +75,7 @@ func (c *Conn) Delete(ctx context.Context, flows []*ruleset.Flow) error {
 // Replace sends the whole difference, also to a blocked switch, and then deletes rules and groups of another controller.
 // That is one bundle if it fits. It stops at the first refusal, with a *RefusedError.
 func (c *Conn) Replace(ctx context.Context, rules openflow.FlowQuery, groups []uint32) error {
+	c.s.listAdditions()
 	ops, err := c.prepare(ctx, time.Now())
 	if err != nil {
 		return err
@@ -116,10 +123,10 @@ func (c *Conn) send(ctx context.Context, all []op) error {
 			}
 		}
 		began := time.Now()
-		s.awaitResponse(ops)
+		s.awaitResponse(unanswered{ops: ops})
 		err := c.bundle(ctx, msgs)
 		if refused, ok := errors.AsType[*openflow.BundleError](err); ok {
-			s.awaitResponse(nil)
+			s.awaitResponse(unanswered{})
 			s.inbox.fail(c.link, err)
 			return &RefusedError{cause: err, reasons: reasonsOf(refused, ops), partial: partial}
 		}
@@ -133,10 +140,11 @@ func (c *Conn) send(ctx context.Context, all []op) error {
 	return nil
 }
 
-func (s *Syncer) awaitResponse(ops []op) {
+func (s *Syncer) awaitResponse(u unanswered) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unanswered = unanswered{ops, s.diff.target.Number}
+	u.version = s.diff.target.Number
+	s.unanswered = u
 }
 
 func reasonsOf(e *openflow.BundleError, ops []op) (reasons map[flow.Owner]string) {

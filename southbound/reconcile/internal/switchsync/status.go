@@ -38,9 +38,10 @@ func (s *Syncer) Status() Status {
 }
 
 func (s *Syncer) status() Status {
-	st := Status{
-		Counts: s.counts, Conflicts: s.diff.conflicts, Refuses: len(s.diff.backoffs) > 0 || s.diff.target.NoMeters,
-		MissingPorts: slices.Collect(maps.Keys(s.diff.unresolved)), Blocked: s.blocked,
+	st := Status{Counts: s.counts, Refuses: len(s.diff.backoffs) > 0 || s.diff.target.NoMeters, Blocked: s.blocked}
+	if s.readIn > 0 { // until then the target lags
+		st.Conflicts = s.diff.conflicts
+		st.MissingPorts = slices.Collect(maps.Keys(s.diff.unresolved))
 	}
 	in := &s.inbox
 	in.mu.Lock()
@@ -80,6 +81,7 @@ func (s *Syncer) Snapshot() *Snapshot {
 	if !v.everRead {
 		v.Target = ruleset.Target{Version: s.Version(), Switch: v.diff.target.Switch}
 		v.Ports, _ = s.env.Ports()
+		v.diff = diff{} // it is only assumed
 		return v
 	}
 	_, changed := v.diff.advance(v.diff.target.WithVersion(s.Version()), 0)
@@ -156,7 +158,7 @@ func (v *Snapshot) PendingOwners(withRemovals bool) map[flow.Owner]bool {
 			owners[f.Rule().Owner()] = true
 		}
 	}
-	for _, f := range v.diff.additions {
+	for f := range v.diff.lacking {
 		owners[f.Rule().Owner()] = true
 	}
 	for _, g := range v.diff.groups {

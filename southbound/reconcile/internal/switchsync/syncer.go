@@ -3,7 +3,8 @@
 //
 // A Syncer keeps no record of a rule that is installed and wanted. It has a version, and the difference between that and
 // the switch (diff.go). A new version changes the difference, and a bundle reduces it (send.go). Reading the switch
-// computes it again, for a takeover, an audit or a repair alike (read.go).
+// computes it again, for a takeover, an audit or a repair alike (read.go). A checksum of the wanted rules spares a reading
+// from computing them, and a server that does not lead keeps it too (follow.go).
 package switchsync
 
 import (
@@ -24,12 +25,14 @@ type Config struct {
 	Logger *slog.Logger
 	Budget *Budget
 
-	AuditInterval, FullAuditInterval         time.Duration
+	AuditInterval                            time.Duration
 	DeleteHold, AssembleHold, RefusedBackoff time.Duration
 
 	Messages          *prometheus.CounterVec // by kind
 	Bundles           prometheus.Observer
 	Refusals, Repairs prometheus.Counter
+
+	ConnectMismatches, AuditMismatches prometheus.Counter
 }
 
 // Environment tells a syncer about its switch.
@@ -57,14 +60,17 @@ type Syncer struct {
 	observer Observer
 	inbox    inbox
 
-	// These belong to the goroutine of Run.
-	waiters  []chan struct{}
-	room     reservation
-	since    time.Time // of the session, or of Run if that is later
-	failedIn uint64    // the number of the last session that it has given up
-	loaded   bool      // diff, meters and the observer follow the versions
+	// These belong to the goroutine of Run, and before that to the caller of Follow.
+	waiters      []chan struct{}
+	room         reservation
+	since        time.Time         // of the session, or of Run if that is later
+	failedIn     uint64            // the number of the last session that it has given up
+	loaded       bool              // diff, meters, stateful and the observer follow the versions
+	stateful     ruleset.KeyCounts // of the wanted flows
+	recent       *recentChange     // while following; nil: none
+	firstVersion uint64            // the number of the latest version when Run began
 
-	// mu guards the rest against readers. Only the goroutine of Run writes it.
+	// mu guards the rest against readers. Only that goroutine writes it.
 	mu         sync.Mutex
 	diff       diff
 	meters     meters
@@ -85,31 +91,28 @@ func New(id model.DPID, c *Config, env Environment, o Observer) *Syncer {
 
 // Run works until ctx ends.
 func (s *Syncer) Run(ctx context.Context) {
-	audit := time.NewTimer(FirstInterval(s.cfg.AuditInterval))
+	audit := newAuditTimer(s.cfg)
 	defer audit.Stop()
-	fullAudit := time.NewTimer(FirstInterval(s.cfg.FullAuditInterval))
-	defer fullAudit.Stop()
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
 	defer func() { s.cfg.Budget.installed.Add(-int64(s.counts.Rules)) }()
 	defer s.inbox.close()
 	s.since = time.Now()
+	s.firstVersion = s.Version().Number
 	for ctx.Err() == nil {
-		var due *time.Timer
+		var due *auditTimer
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.inbox.signal:
 		case <-alarm.C:
 		case <-audit.C:
-			due = audit
-			due.Reset(s.cfg.Budget.Stretch(s.cfg.AuditInterval))
-		case <-fullAudit.C:
-			due = fullAudit
-			due.Reset(s.cfg.Budget.Stretch(s.cfg.FullAuditInterval))
+			if audit.expire() {
+				due = audit
+			}
 		}
 		before := s.counts.Rules
-		if next := s.work(ctx, due, due == fullAudit); !next.IsZero() {
+		if next := s.work(ctx, due); !next.IsZero() {
 			alarm.Reset(max(time.Until(next), time.Millisecond))
 		}
 		s.cfg.Budget.installed.Add(int64(s.counts.Rules - before))
@@ -117,13 +120,17 @@ func (s *Syncer) Run(ctx context.Context) {
 }
 
 // work does all that is due, and returns when more will be. audit is the timer of an audit that is due, or nil.
-func (s *Syncer) work(ctx context.Context, audit *time.Timer, full bool) (next time.Time) {
+func (s *Syncer) work(ctx context.Context, audit *auditTimer) (next time.Time) {
 	defer s.room.release()
 	defer s.notifyWaiters()
 	link := s.inbox.currentLink()
 	if link.session == nil || link.number == s.failedIn {
 		s.observer.Disconnected()
 		s.inbox.failCalls(ErrNotConnected)
+		if s.following() {
+			s.takeMail()
+			return s.followChanges()
+		}
 		_ = s.catchUp(ctx) // it fails only with ctx
 		return time.Time{}
 	}
@@ -132,8 +139,8 @@ func (s *Syncer) work(ctx context.Context, audit *time.Timer, full bool) (next t
 	switch {
 	case s.readIn != link.number || audit != nil && s.blocked != "": // somebody may have removed what blocks it
 		err = c.Read(ctx)
-	case audit != nil:
-		err = c.auditIfRoom(ctx, audit, full)
+	case audit != nil && !s.diff.empty:
+		err = c.auditIfRoom(ctx, audit)
 	}
 	if err == nil {
 		next, err = c.sync(ctx)
@@ -152,6 +159,11 @@ func (s *Syncer) work(ctx context.Context, audit *time.Timer, full bool) (next t
 func (c *Conn) sync(ctx context.Context) (next time.Time, err error) {
 	s := c.s
 	began := time.Now()
+	if s.diff.empty { // it has given up its room if it was not admitted at once
+		if err := s.reserve(ctx, s.diff.target.Len(), sendCost); err != nil {
+			return time.Time{}, err
+		}
+	}
 	for _, step := range []func(context.Context) error{c.checkRemoved, s.catchUp} {
 		if err := step(ctx); err != nil {
 			return time.Time{}, err
@@ -175,20 +187,27 @@ func (c *Conn) sync(ctx context.Context) (next time.Time, err error) {
 	return Earliest(next, s.nextAttempt(began)), err
 }
 
-// catchUp takes the latest version and ports into the difference.
-func (s *Syncer) catchUp(ctx context.Context) error {
+// takeMail handles all mail but the version.
+func (s *Syncer) takeMail() mail {
 	m := s.inbox.take()
 	s.waiters = append(s.waiters, m.waiters...)
 	for _, f := range m.actions {
 		f()
 	}
+	return m
+}
+
+// catchUp takes the latest version and ports into the difference.
+func (s *Syncer) catchUp(ctx context.Context) error {
+	m := s.takeMail()
+	portsChanged := s.inbox.takePortsChanged()
 	if !s.loaded {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.diff.target.Version = m.version
 		return nil
 	}
-	if m.portsChanged {
+	if portsChanged {
 		// No wave holds a rule whose port is gone or has another number.
 		if ports, known := s.env.Ports(); known {
 			s.apply(s.diff.target.WithPorts(ports), 0)
@@ -224,6 +243,9 @@ func (s *Syncer) apply(change ruleset.Change, wave uint64) {
 
 func (s *Syncer) want(f *ruleset.Flow, wanted bool) {
 	s.meters.count(f.Rule(), wanted)
+	if f.Stateful {
+		s.stateful.Count(f.Rule(), wanted)
+	}
 	if f.Missing == "" {
 		s.observer.Wanted(f, wanted)
 	}

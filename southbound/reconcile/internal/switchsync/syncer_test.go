@@ -95,15 +95,20 @@ func holding(v ruleset.Version) *scripted {
 
 func config() *Config {
 	return &Config{
-		Logger: slog.New(slog.DiscardHandler), Budget: NewBudget(), AuditInterval: time.Minute, FullAuditInterval: 24 * time.Hour, RefusedBackoff: time.Hour,
+		Logger: slog.New(slog.DiscardHandler), Budget: NewBudget(), AuditInterval: time.Minute, RefusedBackoff: time.Hour,
 		Messages: prometheus.NewCounterVec(prometheus.CounterOpts{}, []string{"kind"}), Bundles: prometheus.NewHistogram(prometheus.HistogramOpts{}),
 		Refusals: prometheus.NewCounter(prometheus.CounterOpts{}), Repairs: prometheus.NewCounter(prometheus.CounterOpts{}),
+		ConnectMismatches: prometheus.NewCounter(prometheus.CounterOpts{}), AuditMismatches: prometheus.NewCounter(prometheus.CounterOpts{}),
 	}
 }
 
 func start(t testing.TB, c *Config, v ruleset.Version, session Session) *Syncer {
 	s := New(1, c, idle{}, idle{})
 	s.Submit(v, false)
+	return run(t, s, session)
+}
+
+func run(t testing.TB, s *Syncer, session Session) *Syncer {
 	s.Connect(session)
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context()) })
@@ -184,7 +189,12 @@ func TestComparison(t *testing.T) {
 		v := version(1, 1)
 		f := &holding(v).flows[0]
 		c.change(f)
-		found := newComparison(&diff{target: ruleset.Target{Version: v}}, true, func(*ruleset.Flow) {})
+		s := follower(config(), v)
+		sum := s.expect(ruleset.Keys{})
+		if sum.rule(f); sum.mismatch() != (c.want != result{}) {
+			t.Errorf("%s changed: mismatch is %t", name, sum.mismatch())
+		}
+		found := s.expect(ruleset.AllKeys)
 		found.rule(f)
 		found.finish()
 		if got := (result{len(found.result.additions), len(found.result.removals), len(found.result.strays)}); got != c.want {
@@ -193,8 +203,8 @@ func TestComparison(t *testing.T) {
 	}
 }
 
-func fullAudit(t testing.TB, s *Syncer) {
-	if err := s.Do(t.Context(), func(ctx context.Context, c *Conn) error { return c.audit(ctx, true) }); err != nil {
+func audit(t testing.TB, s *Syncer, keys ruleset.Keys) {
+	if err := s.Do(t.Context(), func(ctx context.Context, c *Conn) error { return c.audit(ctx, keys) }); err != nil {
 		t.Error(err)
 	}
 }
@@ -203,7 +213,7 @@ func TestAComparisonAllocatesNothingForEachRule(t *testing.T) {
 	const rules = 5000
 	v := version(1, rules)
 	s := start(t, config(), v, holding(v))
-	if n := testing.AllocsPerRun(3, func() { fullAudit(t, s) }); n > rules/20 || s.Status().Rules != rules {
+	if n := testing.AllocsPerRun(3, func() { audit(t, s, ruleset.AllKeys) }); n > rules/20 || s.Status().Rules != rules {
 		t.Errorf("an audit of %d rules allocates %v times, and finds %d", rules, n, s.Status().Rules)
 	}
 }
@@ -214,7 +224,7 @@ func TestAVersionDuringAnAuditIsNoRepair(t *testing.T) {
 		session.readResult = make(chan error)
 		s := start(t, config(), version(1, 5), session)
 		session.readResult <- nil
-		go fullAudit(t, s)
+		go audit(t, s, ruleset.Keys{})
 		synctest.Wait()
 		s.Submit(version(2, 3), false)
 		session.readResult <- nil
@@ -230,6 +240,6 @@ func BenchmarkAudit(b *testing.B) {
 	v := version(1, 100_000)
 	s := start(b, config(), v, holding(v))
 	for b.Loop() {
-		fullAudit(b, s)
+		audit(b, s, ruleset.Keys{})
 	}
 }
