@@ -197,6 +197,8 @@ func handlersRules(t *testing.T) (set flow.Set, ports []string) {
 
 func TestOpenVSwitchHasTheChecksumOfAllHandlersRules(t *testing.T) {
 	set, ports := handlersRules(t)
+	// In its own table this action is not part of the checksum.
+	set.Rules = append(set.Rules, flow.Rule{Switch: 1, Priority: 60000, Actions: []flow.Action{flow.CopyToController{ID: 7, Meter: flow.MeterIDLog, Rate: 10}}})
 	w, ovs, audit := auditedSwitch(t, set, ports...)
 	if audit(); w.mismatches() != 0 {
 		t.Fatalf("%d mismatches on an untouched switch", w.mismatches())

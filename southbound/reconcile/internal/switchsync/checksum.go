@@ -23,11 +23,13 @@ func hashRule(cookie uint64, slot ruleset.Slot, instructions []byte, timeout uin
 	return checksum(maphash.Comparable(seed, [...]uint64{cookie, uint64(slot), maphash.Bytes(seed, instructions), uint64(timeout)}))
 }
 
-// uncertainKeys selects the wanted flows that would spoil the checksum of an untouched switch.
-func (d *diff) uncertainKeys() ruleset.Keys {
+// uncertainKeys selects the wanted flows that would spoil the checksum of an untouched switch,
+// and those that may be wrong although it matches: see rejectUnlimitedCopies.
+func (s *Syncer) uncertainKeys() ruleset.Keys {
+	d := &s.diff
 	rules := make([]ruleset.Rule, 0, len(d.additions))
 	for _, f := range d.additions {
 		rules = append(rules, f.Rule())
 	}
-	return ruleset.KeysOf(rules).Union(d.reencoded)
+	return ruleset.KeysOf(rules).Union(d.reencoded).Union(s.logging.Keys())
 }

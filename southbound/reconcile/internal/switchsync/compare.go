@@ -38,6 +38,7 @@ type expectation struct {
 	age      time.Duration
 	stateful bool
 	found    bool
+	logs     bool // it was found in flow.TableLog
 }
 
 // comparisons are reused, because a new leader reads one switch after another.
@@ -111,6 +112,7 @@ func (c *comparison) check(x *expectation, f *openflow.FlowStats) {
 		c.reencoded = append(c.reencoded, x.claims[0])
 	}
 	x.found = true
+	x.logs = f.Table == flow.TableLog
 	x.age = f.Duration
 	c.counts.add(f.Table, 1)
 }

@@ -78,7 +78,7 @@ func (s *Syncer) expect(keys ruleset.Keys) *comparison {
 // one by one, unless the checksum of the others does not match. The caller must recycle the comparison.
 func (c *Conn) compare(ctx context.Context, q openflow.FlowQuery, keys ruleset.Keys) (found *comparison, mismatch bool, err error) {
 	s := c.s
-	found = s.expect(keys.Union(s.diff.uncertainKeys()))
+	found = s.expect(keys.Union(s.uncertainKeys()))
 	defer s.room.releaseIfSlow()()
 	s.inbox.forgetRemovals()
 	if err := c.eachFlow(ctx, q, found.rule); err != nil {
@@ -108,6 +108,7 @@ func (c *Conn) conclude(ctx context.Context, found *comparison) error {
 		return err
 	}
 	found.compareGroups(groups)
+	found.rejectUnlimitedCopies(meters)
 	for _, f := range found.finish() {
 		s.observer.Installed(f, false)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/model"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile/internal/ruleset"
 )
 
@@ -65,8 +66,9 @@ type Syncer struct {
 	room         reservation
 	since        time.Time         // of the session, or of Run if that is later
 	failedIn     uint64            // the number of the last session that it has given up
-	loaded       bool              // diff, meters, stateful and the observer follow the versions
+	loaded       bool              // diff, meters, the key counts and the observer follow the versions
 	stateful     ruleset.KeyCounts // of the wanted flows
+	logging      ruleset.KeyCounts // of those in flow.TableLog
 	recent       *recentChange     // while following; nil: none
 	firstVersion uint64            // the number of the latest version when Run began
 
@@ -243,6 +245,9 @@ func (s *Syncer) apply(change ruleset.Change, wave uint64) {
 
 func (s *Syncer) want(f *ruleset.Flow, wanted bool) {
 	s.meters.count(f.Rule(), wanted)
+	if f.Table == flow.TableLog {
+		s.logging.Count(f.Rule(), wanted)
+	}
 	if f.Stateful {
 		s.stateful.Count(f.Rule(), wanted)
 	}
