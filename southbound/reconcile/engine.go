@@ -192,6 +192,7 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 		case <-sub.C():
 		case <-lead:
 			leads = true
+			stop()
 		}
 		// Also at the end: an older plan would undo the last changes of the former leader.
 		e.update(ctx, sub)

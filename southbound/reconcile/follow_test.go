@@ -31,6 +31,10 @@ func TestATakeoverByAFollowerWritesOnlyWhatIsMissing(t *testing.T) {
 			w.end()
 			w.want("a", rule(t, 1, drop2))
 		}, result{flowMods: 2}},
+		"a large change without a leader": {func(w *world, _ *oftest.Switch) {
+			w.end()
+			w.want("c", rulesOf(t, 40, 2000)...)
+		}, result{flowMods: 2000, mismatches: 1}},
 		"a long time without a leader": {func(w *world, _ *oftest.Switch) {
 			w.end()
 			w.want("a", rule(t, 1, drop2))

@@ -34,6 +34,24 @@ func (k Keys) Union(o Keys) Keys {
 	return Keys{hashes: distinct(slices.Concat(k.hashes, o.hashes))}
 }
 
+// filter keeps the selected ones of rules that are ordered by hash.
+func (k Keys) filter(rules []Rule) []Rule {
+	if k.all {
+		return rules
+	}
+	kept := rules[:0]
+	hashes := k.hashes
+	for _, r := range rules {
+		for len(hashes) > 0 && hashes[0] < r.hash {
+			hashes = hashes[1:]
+		}
+		if len(hashes) > 0 && hashes[0] == r.hash {
+			kept = append(kept, r)
+		}
+	}
+	return kept
+}
+
 // KeyCounts follows the keys of a changing set of rules, without keeping their blocks alive. The zero value is empty.
 type KeyCounts struct {
 	byHash map[uint32]int32

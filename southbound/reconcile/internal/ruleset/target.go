@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync"
 
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -84,15 +85,24 @@ func (t Target) Flow(claims []Rule) *Flow {
 
 // rules returns the rules of some keys, ordered by hash.
 func (t Target) rules(keys Keys) []Rule {
-	rules := t.find(byKey, keys.hashes)
-	if keys.all {
-		rules = make([]Rule, 0, t.Len())
-		for _, s := range t.sets {
-			rules = s.indexes[byKey].appendAll(rules)
-		}
+	// Looking for many keys in every set takes longer than a pass over all rules.
+	if !keys.all && len(keys.hashes) <= t.Len()/4 {
+		return sortedByHash(t.find(byKey, keys.hashes))
 	}
-	return sortedByHash(rules)
+	buffer := unsorted.Get().(*[]Rule)
+	defer unsorted.Put(buffer)
+	rules := slices.Grow(*buffer, t.Len())
+	for _, s := range t.sets {
+		rules = s.indexes[byKey].appendAll(rules)
+	}
+	sorted := sortedByHash(rules)
+	clear(rules)
+	*buffer = rules[:0]
+	return keys.filter(sorted)
 }
+
+// unsorted has empty buffers for all rules of a switch.
+var unsorted = sync.Pool{New: func() any { return new([]Rule) }}
 
 // sortedByHash is a bucket sort, which takes linear time because hashes are uniform.
 func sortedByHash(rules []Rule) []Rule {

@@ -219,6 +219,10 @@ func (s *Syncer) catchUp(ctx context.Context) error {
 		return nil
 	}
 	change := s.diff.target.WithVersion(m.version)
+	if s.following() && change.Len() >= max(LargeTransfer, m.version.Len()/2) {
+		s.assume(change) // a mismatch costs less than keeping so many rules in doubt
+		return nil
+	}
 	if err := s.reserve(ctx, change.Len(), sendCost); err != nil {
 		return err
 	}
