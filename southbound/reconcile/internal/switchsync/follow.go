@@ -1,14 +1,15 @@
 package switchsync
 
 import (
+	"context"
 	"time"
 
 	"kvnet/southbound/reconcile/internal/ruleset"
 )
 
-// FollowLag is how old a change must be before a follower assumes that the leader has installed it. It is longer than
+// followLag is how old a change must be before a follower assumes that the leader has installed it. It is longer than
 // most elections, so the next leader knows which switches and rules may have been left behind.
-const FollowLag = 5 * time.Second
+const followLag = 5 * time.Second
 
 // recentChange is a target that the leader may not have installed yet.
 type recentChange struct {
@@ -37,10 +38,25 @@ func (s *Syncer) Follow() (next time.Time) {
 // following reports whether the difference is only assumed, because this syncer has never read its switch.
 func (s *Syncer) following() bool { return s.loaded && s.readIn == 0 }
 
+// followWithoutSession keeps a switch that the leader has not reached from holding old versions in memory.
+// It does nothing at the beginning of a term, when most sessions are about to come.
+func (s *Syncer) followWithoutSession(ctx context.Context) (next time.Time) {
+	s.takeMail()
+	if time.Since(s.since) < followLag {
+		return s.since.Add(followLag)
+	}
+	if r := s.recent; r != nil && time.Since(r.seen) >= followLag {
+		if s.reserve(ctx, s.diff.target.WithVersion(r.version).Len(), auditCost) != nil {
+			return time.Time{}
+		}
+	}
+	return s.followChanges()
+}
+
 func (s *Syncer) followChanges() (next time.Time) {
 	if r := s.recent; r != nil {
-		if time.Since(r.seen) < FollowLag {
-			return r.seen.Add(FollowLag)
+		if time.Since(r.seen) < followLag {
+			return r.seen.Add(followLag)
 		}
 		s.assume(s.diff.target.WithPorts(r.ports))
 		s.assume(s.diff.target.WithVersion(r.version))
@@ -57,7 +73,7 @@ func (s *Syncer) followChanges() (next time.Time) {
 			s.recent.ports = ports
 		}
 	}
-	return s.recent.seen.Add(FollowLag)
+	return s.recent.seen.Add(followLag)
 }
 
 // load takes in all that the target wants, and shows each flow to a function. The caller holds s.mu.

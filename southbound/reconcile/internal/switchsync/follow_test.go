@@ -80,6 +80,23 @@ func TestAFollowerConfirmsNothingAndOwnsNoUnwantedRule(t *testing.T) {
 	})
 }
 
+func TestALeaderFollowsASwitchUntilItConnects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := run(t, follower(config(), version(1, 1)), nil)
+		next := version(2, 2*LargeTransfer)
+		s.Submit(next, false)
+		time.Sleep(3 * followLag)
+		if d := s.Contents().diff; d.target.Number != next.Number || len(d.additions) > 0 {
+			t.Errorf("it keeps version %d and %d rules", d.target.Number, len(d.additions))
+		}
+		session := holding(next)
+		s.Connect(session)
+		if <-s.Added(); session.reads.Load() != 1 || session.bundles.Load() != 0 {
+			t.Errorf("%d dumps and %d bundles, want 1 and 0", session.reads.Load(), session.bundles.Load())
+		}
+	})
+}
+
 func count[T any](all func(func(T) bool)) (n int) {
 	for range all {
 		n++

@@ -130,8 +130,7 @@ func (s *Syncer) work(ctx context.Context, audit *auditTimer) (next time.Time) {
 		s.observer.Disconnected()
 		s.inbox.failCalls(ErrNotConnected)
 		if s.following() {
-			s.takeMail()
-			return s.followChanges()
+			return s.followWithoutSession(ctx)
 		}
 		_ = s.catchUp(ctx) // it fails only with ctx
 		return time.Time{}
