@@ -186,7 +186,11 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 		if leads || ctx.Err() != nil {
 			return
 		}
-		planned()
+		select {
+		case <-lead: // the first readings compute the checksums
+		default:
+			planned()
+		}
 		select {
 		case <-ctx.Done():
 		case <-sub.C():
