@@ -117,9 +117,9 @@ func (p *FirewallPolicy) sizes() []Size {
 	}
 	if len(p.Rules) <= MaxSecurityGroupRules && longestExcept <= MaxFirewallExceptions { // or else splitting may take long
 		for i := range p.Rules {
-			for _, r := range p.Rules[i].Split() {
-				rules++
-				masks += r.portMasks()
+			if split := p.Rules[i].Split(); len(split) > 0 {
+				rules += len(split)
+				masks += len(p.Rules[i].Families()) * split[0].portMasks() // a rule's peers share its masks
 			}
 		}
 	}

@@ -38,3 +38,14 @@ func TestASplitRuleHasEachOfItsPeersOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestExceptionsDoNotMultiplyPortMasks(t *testing.T) {
+	p := &FirewallPolicy{Rules: []FirewallRule{{
+		Direction: "egress", Protocol: "UDP", PortRangeMin: new(int32(30000)), PortRangeMax: new(int32(32767)),
+		Except: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("fd00::/64")},
+	}}}
+	const fiveInEachFamily = 10
+	if sizes := Sizes(p); !slices.Contains(sizes, Size{"rules", "port masks", fiveInEachFamily, MaxSecurityGroupPortMasks}) {
+		t.Errorf("got %v", sizes)
+	}
+}
