@@ -140,3 +140,21 @@ func removedRuleEndsConnections(t *testing.T, w1 *worker) {
 	w.install()
 	w.reaches("allowed again", w.a, 80, true)
 }
+
+func TestADenyHoldsWithoutGroupsAndPortSecurity(t *testing.T) {
+	t.Parallel()
+	w := newPair(t, startWorker(t, false))
+	w.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true}, &model.FirewallPolicy{
+		Name: "web", Action: model.FirewallDeny,
+		Rules: []model.FirewallRule{{Direction: "ingress", Protocol: "TCP", PortRangeMin: new(int32(80))}},
+	})
+	w.install()
+	w.reaches("another port", w.a, 81, true)
+	w.reaches("the denied port", w.a, 80, false)
+
+	b := *w.DB.Snapshot().PortByKey(macB)
+	b.FirewallPolicies = []string{"missing"}
+	w.Put(&b)
+	w.install()
+	w.reaches("while a policy is missing", w.a, 81, false)
+}
