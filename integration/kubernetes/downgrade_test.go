@@ -17,8 +17,10 @@ const groupsToDowngrade = `---
 {apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: emptied}, spec: {vmSelector: {},
   ingress: [{protocol: TCP, port: 22, cluster: true}], egress: [{protocol: VRRP}]}}
 ---
-{apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: mixed}, spec: {vmSelector: {matchLabels: {app: db}},
+{apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: mixed}, spec: {log: All, audit: true, vmSelector: {matchLabels: {app: db}},
   ingress: [{cluster: true}, {protocol: TCP, port: 443, cidr: 192.0.2.0/24}, {protocol: VRRP}]}}
+---
+{apiVersion: kvnet.io/v1alpha1, kind: FirewallPolicy, metadata: {name: no-smtp}, spec: {priority: 1, action: Deny, namespaceSelector: {}, egress: [{protocol: TCP, port: 25}]}}
 ---
 {apiVersion: kubevirt.io/v1, kind: SecurityGroup, metadata: {name: onos}, spec: {id: onos, name: onos,
   rules: [{id: inline, securityGroupId: onos, direction: ingress, cluster: true}]}}
