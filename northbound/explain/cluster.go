@@ -31,6 +31,12 @@ func resolveCluster(db state.Snapshot, to string, p trace.Packet) (machine, trac
 		st := db.PortStatus(p)
 		return st != nil && st.ClusterIngress != ""
 	})
+	if forwarded < 0 { // the trace says why that port gets nothing
+		forwarded = slices.IndexFunc(ports, func(p *model.Port) bool {
+			n := db.Network(p.NetworkID)
+			return n != nil && n.ClusterIngress
+		})
+	}
 	if forwarded >= 0 && vmname.OfOneVM(ports) {
 		ports = ports[forwarded : forwarded+1]
 	}

@@ -53,6 +53,7 @@ func TestTraceTakesAMACInAnyForm(t *testing.T) {
 func TestTraceChoosesTheInterfaceThatFits(t *testing.T) {
 	s := newSite(model.NetworkVXLAN)
 	s.network.DefaultRoute = true
+	s.network.ClusterIngress = true
 	s.b.Origin = model.Origin{Kind: "VirtualMachine", Namespace: "blue", Part: "app"}
 	s.add(&model.Network{ID: "storage", Type: model.NetworkVXLAN, SegmentID: "102", CIDR: "10.0.2.0/24"})
 	for i, part := range []string{"disk1", "disk2"} { // their MACs sort first
@@ -73,6 +74,7 @@ func TestTraceChoosesTheInterfaceThatFits(t *testing.T) {
 		{from: "b", to: "10.0.1.11", works: true},
 		{from: "b", to: "198.51.100.7"},
 		{from: "a", to: "b.disk1"},
+		{from: "cluster", to: "b"},
 		{from: "b", to: "10.0.2.99", refusal: "(blue/b.disk2)"},
 	} {
 		got, err := Trace(t.Context(), sources, api.TraceQuery{From: c.from, To: c.to, Protocol: model.ProtocolICMP})

@@ -47,11 +47,12 @@ func TestAReleaseInstallsFromItsRegistry(t *testing.T) {
 		t.Fatal(err)
 	}
 	release := func(version string) string {
-		return c.Run(t, fmt.Sprintf("%sset -a; %smake release REGISTRY=%s VERSION=%s ARCH=%s", trust, caches, repository, version, runtime.GOARCH))
+		return fmt.Sprintf("%sset -a; %smake release REGISTRY=%s VERSION=%s ARCH=%s", trust, caches, repository, version, runtime.GOARCH)
 	}
 	outside := trust + "cd " + t.TempDir() + "\n"
 
-	notes := release("v9.0.0-rc.1")
+	notes := c.Run(t, release("v9.0.0-rc.1"))
+	refused(t, c.Shell, release("v9.0.0-rc.1"), "has v9.0.0-rc.1 already")
 	c.Until(t, "cd bin/release; sha256sum --check SHA256SUMS", ".deb: OK", ".rpm: OK", ".tar.gz: OK", "kvnet-9.0.0-rc.1.tgz: OK", "kvnet-openvswitch-")
 	c.Until(t, "dpkg-deb --field bin/release/*.deb Version", "9.0.0~rc.1")
 	c.Until(t, "tar -xf bin/release/*.tar.gz -C $RUN kvnet; $RUN/kvnet --version", "v9.0.0-rc.1")
@@ -64,7 +65,7 @@ func TestAReleaseInstallsFromItsRegistry(t *testing.T) {
 	c.Until(t, switchImage, repository+"/kvnet-openvswitch:v9.0.0-rc.1")
 
 	refused(t, c.Shell, "helm"+upgradeAndWait, "the published chart")
-	release("v9.0.0")
+	c.Run(t, release("v9.0.0"))
 	chart := "oci://" + repository + "/charts/kvnet"
 	c.Run(t, outside+"helm"+strings.Replace(upgradeAndWait, "deploy/chart", chart, 1))
 	c.Until(t, testcluster.Kvnet+"--version | grep -v rc", "v9.0.0")

@@ -68,7 +68,8 @@ func (r *request) noteClosedInterface(p *model.Port) {
 	for _, other := range r.in.PortsOf(r.vm) {
 		if n := db.Network(other.NetworkID); n != nil && slices.Contains(admitted, n.Prefix()) {
 			r.notes = append(r.notes, source.Transient(warning.New(diagnosis.ClosedInterface, "its SecurityGroups admit the network of interface %q, but not its own. "+
-				"A group applies to all interfaces of a VM: add an ingress rule such as {cidr: %s}", other.Origin.Part, own.Prefix())))
+				"A group applies to all interfaces of a VM: add an ingress rule such as {cidr: %s} to one of them. If it is meant to be closed, give the VM's template the annotation %s: %s",
+				other.Origin.Part, own.Prefix(), warning.IgnoreAnnotation, diagnosis.ClosedInterface.Name)))
 			return
 		}
 	}
