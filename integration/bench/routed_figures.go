@@ -38,8 +38,12 @@ func (c routedCost) figures() (all []ratios.Figure) {
 	}
 	add("rules", float64(c.rules))
 	addTimes("programming", elapsed{wall: c.programming, cpu: c.programmed.cpu})
-	add("audits: CPU s", c.audited.cpu.Seconds())
-	add("audits: CPU s for a million rules", c.audited.cpu.Seconds()*1e6/float64(c.auditedRules))
+	var audits float64
+	if c.auditedRules >= c.rules/10 { // or else the time is that of an idle server, whose audits are yet to begin
+		audits = c.audited.cpu.Seconds()
+	}
+	add("audits: CPU s", audits)
+	add("audits: CPU s for a million rules", audits*1e6/float64(c.auditedRules))
 	addTimes("restart, gateways", c.restart.gateways)
 	addTimes("restart, all", c.restart.all)
 	addWrites("restart", c.restart)
