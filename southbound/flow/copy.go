@@ -54,12 +54,12 @@ func (c actionCheck) copyToController(a CopyToController) error {
 	return errors.Join(c.controllerID(ToControllerID{a.ID}), c.meter(Meter{ID: a.Meter}))
 }
 
-// appendCopy writes three properties. Each has a type, a length and a value, and is padded to eight bytes.
+// appendCopy writes three properties. Each has a type, a length and a value. The switch counts the padding in that length.
 func appendCopy(b []byte, a CopyToController) ([]byte, error) {
 	const maxLen, controllerID, meterID = 0, 1, 5
 	b = append(b, 0, 0, 0, 0, 0, 0)
-	b = append(be.AppendUint16(append(b, 0, maxLen, 0, 6), copiedBytes), 0, 0)
-	b = append(be.AppendUint16(append(b, 0, controllerID, 0, 6), a.ID), 0, 0)
+	b = append(be.AppendUint16(append(b, 0, maxLen, 0, 8), copiedBytes), 0, 0)
+	b = append(be.AppendUint16(append(b, 0, controllerID, 0, 8), a.ID), 0, 0)
 	return be.AppendUint32(append(b, 0, meterID, 0, 8), a.Meter), nil
 }
 
