@@ -128,7 +128,7 @@ func (p *FirewallPolicy) sizes() []Size {
 		{"ports", "entries", len(p.Ports), MaxFirewallPorts},
 		{"rules", "entries", len(p.Rules), MaxSecurityGroupRules},
 		{"rules[].except", "entries", longestExcept, MaxFirewallExceptions},
-		{"rules", "entries after splitting by family and except", rules, MaxSecurityGroupRules},
+		{"rules", "entries after splitting by family and except", rules, MaxFirewallPeers},
 		{"rules", "port masks", masks, MaxSecurityGroupPortMasks},
 	}
 }

@@ -37,11 +37,13 @@ const (
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
 	MaxSecurityGroupPortMasks = 256
 
-	// MaxFirewallPolicies bounds the policies of a cluster. The split rules of each have the limits of a security group.
+	// MaxFirewallPolicies bounds the policies of a cluster. The rules of each have the limits of a security group.
 	MaxFirewallPolicies   = 64
 	MaxFirewallNetworks   = 256  // of a policy
 	MaxFirewallPorts      = 1024 // of a policy
 	MaxFirewallExceptions = 64   // of a rule
+	// MaxFirewallPeers bounds a policy's prefixes after splitting. Leaving out one host in both families takes 160.
+	MaxFirewallPeers = 512
 
 	MaxLoadBalancerRules = 64
 	// MaxLoadBalancerPortMasks bounds the port masks of all rules of a load balancer. Each member and each source range has

@@ -22,6 +22,8 @@ type FirewallPolicy struct {
 	Ports []string `json:"ports,omitempty" read:"exact" validate:"dive,mac48" example:"02:00:00:00:00:11" format:"mac" restricts:"true"`
 	// Set in a policy from Kubernetes: it selects only the ports that its selectors match there.
 	NamedByPorts *bool `json:"namedByPorts,omitempty" read:"exact" example:"false" restricts:"true"`
+	// Those selectors in words. Read-only.
+	Selects *string `json:"selects,omitempty" read:"-" readonly:"true" example:"all VMs in all namespaces"`
 	// The connections that the policy matches.
 	Rules []FirewallRule `json:"rules" validate:"required,dive" teams:"ingress egress"`
 	// Which connections of the selected ports are logged. If absent, the policy turns no logging on.
@@ -139,6 +141,7 @@ func FirewallPolicyOf(p *model.FirewallPolicy) *FirewallPolicy {
 	}
 	if p.NamedByPorts {
 		out.NamedByPorts = new(true)
+		out.Selects = textOrNil(selectorsText(p.Selectors))
 	}
 	for _, port := range p.Ports {
 		out.Ports = append(out.Ports, port.String())

@@ -30,6 +30,8 @@ type Port struct {
 	PortNumber *string `json:"portNumber,omitempty" example:"17" format:"number"`
 	// The ids of the port's security groups.
 	SecurityGroups []string `json:"securityGroups" example:"sg-1"`
+	// The firewall policies from Kubernetes that select the port. Read-only. ONOS has no such field.
+	FirewallPolicies []string `json:"firewallPolicies,omitempty" read:"-" readonly:"true" example:"no-smtp" onos:"-"`
 	// Prefixes from which the VM may send besides ipAddress, for example for an address that it shares with others. ONOS has no such field.
 	AllowedAddresses []string `json:"allowedAddresses,omitempty" validate:"dive,prefix" example:"192.0.2.100/32" format:"cidr" onos:"-"`
 	// Up to 32 virtual MACs, or MACs of machines inside the VM, which may use its allowedAddresses. If several ports of a network list one, it belongs to the last sender. ONOS has no such field.
@@ -136,6 +138,7 @@ func PortOf(p *model.Port) *Port {
 		SecurityGroups: p.SecurityGroups,
 		Bandwidth:      bandwidthOf(p.Bandwidth),
 	}
+	out.FirewallPolicies = p.FirewallPolicies
 	for _, a := range p.AllowedAddresses {
 		out.AllowedAddresses = append(out.AllowedAddresses, a.String())
 	}

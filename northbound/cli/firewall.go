@@ -17,7 +17,7 @@ import (
 )
 
 var firewallPolicies = &Kind{
-	Singular: "firewall-policy", Plural: "firewall-policies", aliases: []string{"fwp", "policy", "policies"}, wrapper: client.FirewallPolicies.Wrapper,
+	Singular: "firewall-policy", Plural: "firewall-policies", aliases: []string{"fwp", "kfw", "policy", "policies"}, wrapper: client.FirewallPolicies.Wrapper,
 	store: typedStore[api.FirewallPolicy]{
 		client.FirewallPolicies, []string{"action", "priority"}, noDefaults[api.FirewallPolicy], api.Read[api.FirewallPolicy], previewFirewallPolicy,
 	},
@@ -47,7 +47,7 @@ func selectionText(p api.FirewallPolicy) string {
 	selected := slices.Concat(p.Networks, p.Ports)
 	switch {
 	case p.NamedByPorts != nil && *p.NamedByPorts:
-		return "<selectors>"
+		return text(p.Selects)
 	case len(selected) == 0:
 		return "<all>"
 	case len(selected) > mostShown:

@@ -72,7 +72,7 @@ func TestAMistakeInAPolicyIsRefusedInFilesAndInREST(t *testing.T) {
 		{rule(`"except":[""]`), `rules[0].except[0] "" is not an IP prefix`},
 		{rule(`"remoteIpPrefix":"0.0.0.0/0","except":["fd00::/8"]`), "rules[0].except[0] fd00::/8 is outside"},
 		{rule(`"remoteIpPrefix":"10.0.0.0/9","except":["10.0.0.0/8"]`), "rules[0].except leaves no address"},
-		{rule(`"except":["fd00::1/128"]`), "rules has 129 entries after splitting"},
+		{rule(`"except":["1000::1/128","3000::1/128","5000::1/128","7000::1/128","fd00::1/128"]`), "entries after splitting"},
 	} {
 		body, want := c[0], c[1]
 		if _, _, err := l.run(l.admin, "", l.apply(body)); err == nil || !strings.Contains(err.Error(), want) {
@@ -103,9 +103,11 @@ func TestAnExportedPolicyFromKubernetesNeverSelectsAllPorts(t *testing.T) {
 	t.Parallel()
 	from := startServer(t)
 	revision, err := from.store.Create(t.Context(), &model.FirewallPolicy{
-		Name: "p", Action: model.FirewallDeny, NamedByPorts: true, Selectors: "{}", Rules: []model.FirewallRule{{Direction: "egress"}}})
+		Name: "p", Action: model.FirewallDeny, NamedByPorts: true, Rules: []model.FirewallRule{{Direction: "egress"}},
+		Selectors: `[{"namespaceSelector":{"matchLabels":{"a":"b"},"matchExpressions":[{"key":"c","operator":"In","values":["d"]}]},"vmSelector":{}}]`})
 	from.check(err)
 	from.check(from.db.WaitRevision(t.Context(), revision))
+	from.expect(from.get(firewallPolicies, Table), `all VMs in namespaces with a=b,c In \(d\)`)
 	exported, _, err := from.run(from.admin, "", from.get(firewallPolicies, YAML))
 	from.check(err)
 	from.expect(from.apply(exported), "^firewall-policy/p unchanged\n$")

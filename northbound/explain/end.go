@@ -27,7 +27,7 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 		where = bridgeName(last.Bridge)
 	}
 	at := fmt.Sprintf("on %s, table %d: ", where, last.Table)
-	if stage := f.stageOf(l.path.Steps); stage != "" {
+	if stage := f.stageLabel(l.path.Steps); stage != "" {
 		at = fmt.Sprintf("on %s, table %d (%s): ", where, last.Table, stage)
 	}
 	switch l.path.End {

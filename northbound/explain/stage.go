@@ -54,6 +54,15 @@ func (f *fabric) fromRouters(s trace.Step) bool {
 	return n.IsGateway() && s.In.Name == n.GatewayTunnelPortPeer()
 }
 
+// stageLabel is stageOf for the reader, to whom firewall policies are no part of the groups.
+func (f *fabric) stageLabel(steps []trace.Step) string {
+	stage := f.stageOf(steps)
+	if table := steps[len(steps)-1].Table; table == flow.TableFirewallPort || table == flow.TableFirewallRules {
+		return strings.Replace(stage, "groups", "policies", 1)
+	}
+	return stage
+}
+
 // stageOf returns the stage of the last of some steps, or "" for the routing tables of a gateway.
 func (f *fabric) stageOf(steps []trace.Step) string {
 	last := steps[len(steps)-1]

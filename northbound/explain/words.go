@@ -39,7 +39,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 			step.Does, step.Minor = f.does(s, after, len(rest) > 0 && rest[0].Hop == nil)
 			step.Minor = step.Minor || s.Table == flow.TableUntag || isFallbackLookup(l.path.Steps[:i+1])
 		}
-		if stage := f.stageOf(l.path.Steps[:i+1]); s.Hop == nil && stage != "" {
+		if stage := f.stageLabel(l.path.Steps[:i+1]); s.Hop == nil && stage != "" {
 			step.Does = stage + ": " + step.Does
 		}
 		w.Steps = append(w.Steps, step)

@@ -40,6 +40,7 @@ func (l *teamLab) wantPolicies(namespace, vm, want string) {
 	p := l.port(namespace, vm)
 	if p == nil {
 		l.t.Fatalf("%s/%s has no port: %s", namespace, vm, l.events())
+		return
 	}
 	wantEqual(l.t, "the policies of "+namespace+"/"+vm, p.FirewallPolicies, want)
 }
@@ -277,7 +278,7 @@ func TestAnInvalidPolicyNamesTheField(t *testing.T) {
 		{head + "vmSelector: {matchLabels: {a: 'b c'}}, egress: [{}]", "vmSelector: "},
 		{head + "ingress: [{}], egress: [{port: 25}]", "egress[0]: port needs the protocol"},
 		{head + "ingress: [{}, {cidr: 10.0.0.0/8, except: [11.0.0.0/8]}]", "ingress[1].except[0] 11.0.0.0/8 is outside"},
-		{head + "egress: [{except: ['2001:db8::1/128']}]", "ingress plus egress"},
+		{head + "egress: [{except: ['1000::1/128', '3000::1/128', '5000::1/128', '7000::1/128', 'fd00::1/128']}]", "ingress plus egress"},
 	} {
 		l.apply("", teamYAML(team.KindFirewallPolicy, "bad", "{"+c.spec+"}"))
 		l.wantStatus(team.KindFirewallPolicy, "bad", `"reason":"Invalid"`, c.want)
@@ -366,4 +367,17 @@ func TestAPortShowsItsConnectionsAtMostOnceAMinute(t *testing.T) {
 	expect(0, "[81: 80:wide]")
 	wantEqual(t, "writes", l.viewWrites, "2")
 	expect(time.Hour, "[]")
+}
+
+func TestAKeyWithoutAValueWidensNoPolicy(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"),
+		guest{name: "web", network: "app", meta: webLabel}.machine(), guest{name: "db", network: "app"}.machine())
+	l.apply("", denyYAML("p", everywhere+onWeb, 25))
+	// The API server has dropped the label, and only kubectl's annotation shows it.
+	const applied = `metadata: {annotations: {kubectl.kubernetes.io/last-applied-configuration: '{"spec":{"vmSelector":{"matchLabels":{"app":null}}}}'}, `
+	l.apply("", strings.Replace(denyYAML("p", everywhere+", vmSelector: {matchLabels: {}}", 25), "metadata: {", applied, 1))
+	l.wantStatus(team.KindFirewallPolicy, "p", "Invalid", "vmSelector.matchLabels.app has no value")
+	l.wantPolicies("blue", "web", "[p]")
+	l.wantPolicies("blue", "db", "[]")
 }

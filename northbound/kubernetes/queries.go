@@ -106,11 +106,3 @@ func (w *Watcher) RouteReserved(r *model.Router, p netip.Prefix) bool {
 
 // RoutesReleased receives when RouteReserved may have become false.
 func (w *Watcher) RoutesReleased() <-chan struct{} { return w.routesReleased }
-
-// notify wakes the receiver of a buffered channel, which may be nil.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -137,7 +137,7 @@ func (w *Watcher) release() {
 	if w.holdsRules.Swap(false) {
 		close(w.corrected)
 	}
-	notify(w.routesReleased)
+	pause.Wake(w.routesReleased)
 }
 
 // acceptBackup is for a leader without Kubernetes. If one is configured later, it no longer overrules the store.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/firewall"
@@ -139,7 +140,7 @@ func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.O
 		if result.Expires, err = t.reservations.Returned(ctx, ref.ID(), time.Now()); err != nil {
 			return err
 		}
-		notify(t.routesReleased)
+		pause.Wake(t.routesReleased)
 	}
 	if !result.Expires.IsZero() {
 		t.later(teamSubject(ref), time.Until(result.Expires))

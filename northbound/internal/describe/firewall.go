@@ -11,8 +11,6 @@ import (
 func (d *details) firewallPolicy(db state.Snapshot, p *model.FirewallPolicy) {
 	if p.SelectsAll() {
 		d.add("selects", "all ports")
-	} else if p.Selectors != "" {
-		d.add("selects", p.Selectors)
 	}
 	ports := slices.Collect(db.PortsSelectedBy(p))
 	d.add("VMs", slices.Compact(shownNames(slices.Values(ports)))...)

@@ -23,17 +23,31 @@ var peerKeys = []string{"cidr", "network", "securityGroup", "cluster", "remoteIp
 
 // blankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
 func blankValues(k *Kind, raw []byte, lastApplied string) warning.List {
+	return findBlanks(k, raw, lastApplied).found
+}
+
+// refuseBlankValues makes a FirewallPolicy invalid instead, because without such a key it selects or matches more.
+func (o *Object) refuseBlankValues(raw []byte, lastApplied string) {
+	if dropped := findBlanks(o.Kind, raw, lastApplied).dropped; len(dropped) > 0 && o.Err == nil {
+		o.Err = fmt.Errorf("%s has no value: give it one or remove it, and apply the file again", dropped[0])
+		o.Spec.Err = o.Err
+		o.Spec.Spec = nil
+	}
+}
+
+func findBlanks(k *Kind, raw []byte, lastApplied string) blankFinder {
 	var live, applied struct{ Spec any }
 	_ = json.Unmarshal(raw, &live)                    // the kind's reader reports that
 	_ = json.Unmarshal([]byte(lastApplied), &applied) // not every client writes it
 	b := blankFinder{hasRules: k.Makes == model.KindSecurityGroup || k == TeamKinds[team.KindSecurityGroup]}
 	b.walk("", live.Spec, applied.Spec, k == SecurityGroupRules)
-	return b.found
+	return b
 }
 
 type blankFinder struct {
 	hasRules bool
 	found    warning.List
+	dropped  []string // the paths of the keys without a value
 }
 
 // walk compares a value with the same one in the manifest, which may be outdated or missing.
@@ -72,6 +86,7 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 		case isPeer:
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "empty")))
 		case all[key] == nil:
+			b.dropped = append(b.dropped, at)
 			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: give it one, or remove it", at)
 		default:
 			b.walk(at, live[key], written[key], false)

@@ -29,7 +29,9 @@ func (o *Object) check(annotations map[string]string, raw []byte) {
 	case o.Kind == TeamKinds[team.KindService] && (o.Service == nil || o.Service.classless != nil):
 		known = team.ServiceAnnotations
 	}
-	if o.Kind.Reports && o.Service == nil {
+	if o.Kind == FirewallPolicies {
+		o.refuseBlankValues(raw, annotations[lastAppliedAnnotation])
+	} else if o.Kind.Reports && o.Service == nil {
 		found = append(found, blankValues(o.Kind, raw, annotations[lastAppliedAnnotation])...)
 	}
 	if o.Wanted != nil && o.Kind != SecurityGroupRules {
