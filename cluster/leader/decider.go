@@ -78,7 +78,7 @@ type DeciderConfig struct {
 	// gateway is complete: that may forward, and nobody else would. Default: a day. It is
 	// no shorter than AnswerGrace.
 	LostGrace time.Duration
-	// Slack returns what is added to each of these when it begins, because switches take longer to
+	// Slack returns what is added to each of these, because switches take longer to
 	// connect to a slow server. It may be nil.
 	Slack  func() time.Duration
 	Logger *slog.Logger

@@ -11,7 +11,24 @@ import (
 // CutGrace, then AnswerGrace, then LostGrace.
 type loss struct {
 	at     time.Time
+	slack  time.Duration
 	graces int
+}
+
+func (d *Decider) newLoss() loss {
+	slack := d.c.Slack()
+	return loss{at: time.Now().Add(slack), slack: slack}
+}
+
+// extendGraces follows a Slack that grows during the first grace. Overload is recognised only at its second delay,
+// and the first may already have cost a connection.
+func (d *Decider) extendGraces() {
+	slack := d.c.Slack()
+	for h, l := range d.lost {
+		if l.graces == 0 && slack > l.slack {
+			d.lost[h] = loss{at: l.at.Add(slack - l.slack), slack: slack}
+		}
+	}
 }
 
 // end is when the next grace is over; ok is false if none is left.
@@ -28,7 +45,7 @@ func (d *Decider) noteLost(st *model.NodeStatus) {
 	if st.State != model.NodeIncomplete || st.Degraded {
 		delete(d.lost, st.Hostname)
 	} else if _, known := d.lost[st.Hostname]; !known {
-		d.lost[st.Hostname] = loss{at: time.Now().Add(d.c.Slack())}
+		d.lost[st.Hostname] = d.newLoss()
 	}
 }
 
@@ -36,7 +53,7 @@ func (d *Decider) noteLost(st *model.NodeStatus) {
 // Bridges reconnect one by one, and the probes that kept the routers there end with that one.
 func (d *Decider) restartGraces(hostname string) {
 	if _, lost := d.lost[hostname]; lost {
-		d.lost[hostname] = loss{at: time.Now().Add(d.c.Slack())}
+		d.lost[hostname] = d.newLoss()
 	}
 }
 
@@ -60,6 +77,7 @@ func (d *Decider) nextLost() (wait time.Duration, any bool) {
 
 // forgetLost marks for a new decision the routers of gateways whose grace is over.
 func (d *Decider) forgetLost(snap state.Snapshot) {
+	d.extendGraces()
 	for h, l := range d.lost {
 		if end, ok := d.end(l); !ok || time.Until(end) > 0 {
 			continue

@@ -46,6 +46,7 @@ func (d *Decider) starting() bool { return time.Since(d.began) < d.c.Grace }
 
 // gateways are those that routers may be on.
 func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
+	d.extendGraces()
 	out := decide.Gateways{Unheard: map[string]decide.Unheard{}, Carriers: d.settledCarriers(), Starting: d.starting()}
 	for n := range snap.Gateways() {
 		if n.Drained {
