@@ -231,8 +231,8 @@ func (w *restoreWorld) forge() {
 		return w.sh("kubectl -n thief get events --field-selector reason=AllocationChanged -o 'jsonpath={.items[*].involvedObject.name}' | xargs -n1 | sort -u | xargs") == "app db edge vm2"
 	})
 	w.until(networking+"/port", `"clone"`)
-	testenv.Until(w.t, "the clone is told that its annotation had no effect", func() bool {
-		return strings.Contains(w.sh("kubectl -n a get events --field-selector involvedObject.name=clone"), "had no effect")
+	testenv.Until(w.t, "the clone has an annotation of its own", func() bool {
+		return strings.Contains(w.sh(`kubectl -n a get virtualmachine clone -o 'jsonpath={.metadata.annotations.kvnet\.io/allocated}'`), `"clone"`)
 	})
 }
 
@@ -282,6 +282,9 @@ func TestChosenValuesOutliveTheStoreTheClusterAndTheNetworks(t *testing.T) {
 	ports := w.ports()
 	w.forge()
 	w.expectUnchanged("after forged annotations and a clone", ports)
+	if events := w.sh("kubectl -n a get events -o name --field-selector involvedObject.name=clone,reason=AllocationChanged"); events != "" {
+		t.Errorf("the clone gets warnings: %s", events)
+	}
 	disasters := map[string]func(){"an emptied store": w.emptyStore, "pruned networks": w.prune, "a restore by Velero": w.restoreElsewhere}
 	for _, name := range w.shuffled(slices.Sorted(maps.Keys(disasters))) {
 		t.Log(name)

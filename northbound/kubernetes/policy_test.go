@@ -288,6 +288,7 @@ func TestAnInvalidPolicyNamesTheField(t *testing.T) {
 
 func TestTheStatusOfAPolicySaysWhatItDoesNotBind(t *testing.T) {
 	l := newTeamLab(t)
+	l.storeDecision(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 	l.populate("blue", 1)
 	for i := range team.MaxUncoveredVMs + 1 {
 		meta := webLabel + ", annotations: {kvnet.io/ignore-warnings: UncoveredInterface}"
