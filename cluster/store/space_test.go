@@ -150,8 +150,12 @@ func TestAStoreAtItsQuotaDeletesNetworksAfterAnAlarm(t *testing.T) {
 		}
 	}
 	f.overfill()
-	f.eventually(func() error { _, err := f.Delete(ctx(t), model.KindNetwork, "n"); return err })
-	if f.db.Snapshot().Len(model.KindHoldDown) == 0 {
+	var revision int64
+	f.eventually(func() (err error) {
+		revision, err = f.Delete(ctx(t), model.KindNetwork, "n")
+		return err
+	})
+	if f.at(revision, nil).Len(model.KindHoldDown) == 0 {
 		t.Error("the deletion has stored no hold-down")
 	}
 }
