@@ -21,10 +21,7 @@ const (
 )
 
 func (s *Service) serveConnections(w http.ResponseWriter, r *http.Request) {
-	id, refusal := s.verifyClient(r)
-	if refusal == nil {
-		refusal = checkNodeObject(s.c.DB.Snapshot(), id)
-	}
+	id, refusal := s.verifyReporter(r)
 	if refusal != nil {
 		refusal.write(w)
 		return

@@ -53,10 +53,7 @@ func (f *failures) of(node string) string {
 }
 
 func (s *Service) serveFailure(w http.ResponseWriter, r *http.Request) {
-	id, refusal := s.verifyClient(r)
-	if refusal == nil {
-		refusal = checkNodeObject(s.c.DB.Snapshot(), id)
-	}
+	id, refusal := s.verifyReporter(r)
 	if refusal != nil {
 		refusal.write(w)
 		return

@@ -186,6 +186,15 @@ func (s *Service) verifyClient(r *http.Request) (pki.Identity, *statusError) {
 	return id, nil
 }
 
+// verifyReporter is verifyNode for reports, which a server also accepts while its state is outdated.
+func (s *Service) verifyReporter(r *http.Request) (pki.Identity, *statusError) {
+	id, refusal := s.verifyClient(r)
+	if refusal != nil {
+		return id, refusal
+	}
+	return id, checkNodeObject(s.c.DB.Snapshot(), id)
+}
+
 // checkNodeObject refuses a certificate from a join token after its node was deleted.
 func checkNodeObject(snap state.Snapshot, id pki.Identity) *statusError {
 	if n := snap.Node(id.Node); id.Created != 0 && (n == nil || n.Created != id.Created) {
