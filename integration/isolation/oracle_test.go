@@ -145,11 +145,27 @@ func (t *topology) fromVM(p *port, f frame) []string {
 		return []string{reception(p.name, n.router.mac, f.target)} // the reply
 	case n.router != nil && f.dst == n.router.mac:
 		return t.routed(f, n)
+	case n.router == nil && (n.names || n.cluster) && f.etherType == typeARP && f.asksForRouter(n):
+		return t.withoutRouter(p, f)
 	case target != nil && target != p && f.asksFor(target.ip):
 		return t.deliver(target, f)
 	}
 	places, _ := t.switched(f, n, workers...)
 	return places
+}
+
+// withoutRouter follows an ARP request for a gateway address that the switch answers for. A VM may become the gateway,
+// so probes and announcements get no reply, and all VMs get the request if one may have that address.
+func (t *topology) withoutRouter(p *port, f frame) []string {
+	flooded, _ := t.switched(f, p.network, workers...)
+	reply := reception(p.name, responderMAC, f.target)
+	switch {
+	case f.srcIP.IsUnspecified() || f.srcIP == f.dstIP:
+		return flooded
+	case slices.ContainsFunc(t.ports, func(o *port) bool { return o.network == p.network && o.allows(f.dstIP) }):
+		return append(flooded, reply)
+	}
+	return []string{reply}
 }
 
 // role names a node as a worker or as a gateway. The roles of a combined node share its uplinks, and each
