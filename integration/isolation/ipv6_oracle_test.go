@@ -48,6 +48,7 @@ func (t *topology) withSafeSource(f frame) frame {
 		f.isRewritten = true
 	case f.icmpType == routerSolicitation && p.network.mode.isServed() && (linkLocal.Contains(f.srcIP) || f.srcIP.IsUnspecified()):
 		f.srcIP = p.linkLocal()
+		f.isRewritten = true
 	}
 	return f
 }
