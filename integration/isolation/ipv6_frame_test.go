@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"kvnet/integration/ovs"
 )
 
 // ICMPv6 types.
@@ -45,6 +47,11 @@ var wrappings = []wrapping{behindOptions, behindChain, atomicFragment, firstFrag
 
 func (w wrapping) hidesMessage() bool { return w == cutOptions || w == cutMessage }
 func (w wrapping) isFragment() bool   { return w == firstFragment || w.hidesMessage() }
+
+// mayBeLost reports whether a permitted frame need not arrive. Conntrack may keep a fragment and wait for the rest.
+// Linux takes an atomic fragment for a first one, although ovs-vswitchd does not, so it can match the megaflow that
+// has dropped its sender's real fragments.
+func (w wrapping) mayBeLost() bool { return w.isFragment() || w == atomicFragment && ovs.InKernel() }
 
 // message6 has the fields of a frame that only IPv6 uses.
 type message6 struct {

@@ -134,7 +134,7 @@ func (w *world) check(d dice, drawn *topology, draw func(dice, *topology) *draft
 	differences, errorsSeen := 0, 0
 	for i, f := range drafts {
 		expected, seen := drawn.expect(f.frame), w.wire.receptions(ids[i])
-		if f.wrapping.isFragment() { // conntrack may keep it and wait for the rest
+		if f.wrapping.mayBeLost() {
 			expected = without(expected, without(expected, seen))
 		}
 		total.add(f, expected, seen)
