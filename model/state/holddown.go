@@ -163,7 +163,7 @@ func changesSegment(old, next *model.Network) bool {
 // segmentHoldDowns reserves the segment id or VLAN id of n for those who may be using it: some networks, and those of the view.
 func (v View) segmentHoldDowns(n *model.Network, users ...*model.Network) (holds []*model.HoldDown) {
 	if id, ok := n.Segment(); ok && n.Type.IsTunnel() {
-		users = slices.AppendSeq(users, list(v, typed(v.t).networks, tunnelBySegment, segmentKey(id)))
+		users = slices.AppendSeq(users, v.NetworksBySegment(id))
 		if first := oldest(slices.Values(users)); first != nil {
 			holds = append(holds, &model.HoldDown{Identifier: segmentOf(n).String(), Holder: first.ID, Life: first.Created, Segment: id})
 		}

@@ -115,7 +115,7 @@ func (v View) RouterBySNAT(networkID string, ip netip.Addr) *model.Router {
 	if v.family == model.IPv6 {
 		return v.routerByAddress6(networkID, ip)
 	}
-	return oldest(list(v, typed(v.t).routers, routerBySNAT, addressKey(networkID, ip)))
+	return oldest(v.RoutersBySNAT(networkID, ip))
 }
 
 // PortByAddress returns the oldest port of a network whose own address is ip, or nil.

@@ -173,7 +173,7 @@ func (v View) portByAddress6(networkID string, ip netip.Addr) *model.Port {
 func (v View) routerByAddress6(networkID string, ip netip.Addr) *model.Router {
 	has := func(r *model.Router) bool { return r != nil && r.SNATIP() == ip }
 	with := func(ip netip.Addr) iter.Seq[*model.Router] {
-		return list(v, typed(v.t).routers, routerBySNAT, addressKey(networkID, ip))
+		return v.RoutersBySNAT(networkID, ip)
 	}
 	ip4 := model.EmbeddedIPv4(ip)
 	if derived := oldest(with(ip4)); has(derived) {

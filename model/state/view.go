@@ -112,7 +112,12 @@ func (v View) Networks() iter.Seq[*model.Network] { return all(v, typed(v.t).net
 // NetworkBySegment returns the tunnel network that has a segment id. Of several networks with
 // it the oldest has it. nil: none has.
 func (v View) NetworkBySegment(segment uint32) (first *model.Network) {
-	return oldest(list(v, typed(v.t).networks, tunnelBySegment, segmentKey(segment)))
+	return oldest(v.NetworksBySegment(segment))
+}
+
+// NetworksBySegment iterates over the tunnel networks that name a segment id.
+func (v View) NetworksBySegment(segment uint32) iter.Seq[*model.Network] {
+	return list(v, typed(v.t).networks, tunnelBySegment, segmentKey(segment))
 }
 
 // NetworksByVLAN iterates over the VLAN networks with an id.
@@ -149,6 +154,16 @@ func (v View) RoutersByExternal(networkID string) iter.Seq[*model.Router] {
 		return routers
 	}
 	return slices.Values(slices.DeleteFunc(slices.Collect(routers), func(r *model.Router) bool { return r.External == nil }))
+}
+
+// RoutersByMAC iterates over the routers that name a MAC, whether or not they get it.
+func (v View) RoutersByMAC(mac model.MAC) iter.Seq[*model.Router] {
+	return list(v, typed(v.t).routers, routerByMAC, mac.String())
+}
+
+// RoutersBySNAT iterates over the routers that name an address in an external network, whether or not they get it.
+func (v View) RoutersBySNAT(networkID string, ip netip.Addr) iter.Seq[*model.Router] {
+	return list(v, typed(v.t).routers, routerBySNAT, addressKey(networkID, ip))
 }
 
 // RoutersByPeer iterates over the routers whose upstream router has the address.

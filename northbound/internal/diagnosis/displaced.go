@@ -18,7 +18,7 @@ func displaced(db state.Snapshot, o model.Object) (out lint.Findings) {
 			return nil
 		}
 		if o.Type.IsTunnel() {
-			users = db.Networks()
+			users = db.NetworksBySegment(segment)
 		}
 		for n := range users {
 			theirs, _ := n.Segment()
@@ -29,22 +29,7 @@ func displaced(db state.Snapshot, o model.Object) (out lint.Findings) {
 			}
 		}
 	case *model.Router:
-		stored := db.Router(o.Name)
-		if stored == nil || stored.Modified == stored.Created && o.Modified != 0 || o.IsTeams() { // a new one takes nothing
-			return nil
-		}
-		for r := range db.Routers() {
-			if r.Name == o.Name || !model.Older(o, r) {
-				continue
-			}
-			later := stored.Modified < r.Created // what r has got since then is its own mistake
-			if r.MAC == o.MAC && !o.MAC.IsZero() && (!later || stored.MAC != o.MAC) {
-				out.Add("{mac} %s is also that of the younger %s, which therefore gets another one", o.MAC, lint.Name(o, r))
-			}
-			if ip := o.SNATIP(); ip.IsValid() && r.SNATIP() == ip && r.External.NetworkID == o.External.NetworkID && (!later || stored.SNATIP() != ip) {
-				out.Add("{external.ip} %s is also the address of the younger %s, which therefore does no SNAT", o.SNATIP(), lint.Name(o, r))
-			}
-		}
+		return displacedRouters(db, o)
 	case *model.LoadBalancer:
 		for _, x := range loadbalancer.Overlaps(db.View, o.Name) {
 			if x.Winner == o.Name {
@@ -62,6 +47,32 @@ func displaced(db state.Snapshot, o model.Object) (out lint.Findings) {
 			if f.ID != o.ID && o.Before(f) && !f.SharesWith(o) && external != "" && handlers.SiteOf(db.View, f.RouterName).External == external {
 				out.Add("{floatingIp} %s is also the address of the younger %s, which has no effect while this one is in use",
 					o.FloatingIP, lint.Name(o, f))
+			}
+		}
+	}
+	return out
+}
+
+func displacedRouters(db state.Snapshot, o *model.Router) (out lint.Findings) {
+	stored := db.Router(o.Name)
+	if stored == nil || stored.Modified == stored.Created && o.Modified != 0 || o.IsTeams() { // a new one takes nothing
+		return nil
+	}
+	loses := func(r *model.Router, isNewValue bool) bool {
+		later := stored.Modified < r.Created // what r has got since then is its own mistake
+		return r.Name != o.Name && model.Older(o, r) && (!later || isNewValue)
+	}
+	if !o.MAC.IsZero() {
+		for r := range db.RoutersByMAC(o.MAC) {
+			if loses(r, stored.MAC != o.MAC) {
+				out.Add("{mac} %s is also that of the younger %s, which therefore gets another one", o.MAC, lint.Name(o, r))
+			}
+		}
+	}
+	if ip := o.SNATIP(); ip.IsValid() {
+		for r := range db.RoutersBySNAT(o.External.NetworkID, ip) {
+			if loses(r, stored.SNATIP() != ip) {
+				out.Add("{external.ip} %s is also the address of the younger %s, which therefore does no SNAT", ip, lint.Name(o, r))
 			}
 		}
 	}
