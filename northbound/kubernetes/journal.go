@@ -14,6 +14,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // settling is how long a transient reason must last to become an event.
@@ -103,7 +104,11 @@ func (j *journal) record(x subject, err error) {
 		j.said[x] = f
 	}
 	j.mu.Unlock()
-	if news {
+	switch {
+	case !news:
+	case warning.IsOnlyAdvisory(err):
+		j.log.Warn("a Kubernetes object is in effect, but has a warning", "what", x.String(), "warning", f.text)
+	default:
 		j.log.Warn("cannot apply changes from Kubernetes; retrying", "what", x.String(), "error", f.text)
 	}
 }

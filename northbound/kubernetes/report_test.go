@@ -106,6 +106,27 @@ func TestARejectedStatusBacksOffAloneAndIsLogged(t *testing.T) {
 	})
 }
 
+func TestTheLogTellsAdviceFromAFailure(t *testing.T) {
+	var log bytes.Buffer
+	s := openSession(t, Config{DB: state.New(), Logger: slog.New(slog.NewTextHandler(&log, nil))}, sourcetest.New(t).Cache, nil, newCluster(t))
+	o := one(t, "{kind: VirtualRouter, metadata: {name: r, uid: r}}")
+	advice := o.Finding(warning.New(diagnosis.IdleField, "a field is idle"))
+	for _, c := range []struct {
+		other error
+		want  string
+	}{
+		{nil, "is in effect"},
+		{o.Finding(warning.New(diagnosis.LimitExceeded, "too many rules")), "cannot apply"},
+		{errors.New("the disk is full"), "cannot apply"},
+	} {
+		log.Reset()
+		s.journal.record(subject{definitionKind, o.Path()}, errors.Join(advice, c.other))
+		if !strings.Contains(log.String(), c.want) {
+			t.Errorf("beside %v the log has %q, want %q", c.other, &log, c.want)
+		}
+	}
+}
+
 func TestAFairQueueServesNamespacesInTurnAndWithinTheirShare(t *testing.T) {
 	q := queue.NewFair[subject](2)
 	defer q.ShutDown()

@@ -37,6 +37,19 @@ func CheckOf(err error) *lint.Check {
 	return w.Check
 }
 
+// IsOnlyAdvisory reports whether an error, which may hold several, has nothing but advisory warnings.
+func IsOnlyAdvisory(err error) bool {
+	switch x := err.(type) { //nolint:errorlint // it unwraps, to see all where errors.As finds the first
+	case Warning:
+		return x.Check.Severity == lint.Advisory
+	case interface{ Unwrap() []error }:
+		return !slices.ContainsFunc(x.Unwrap(), func(e error) bool { return !IsOnlyAdvisory(e) })
+	case interface{ Unwrap() error }:
+		return IsOnlyAdvisory(x.Unwrap())
+	}
+	return false
+}
+
 // List is a list of warnings.
 type List []Warning
 
