@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
@@ -276,10 +277,24 @@ func (w *balancerWorld) ask(n int, from *lab.Host, client netip.Addr, service ne
 		seen, err := connect(w.within(soon), from.NS, 0, service)
 		connect = probe.AskTCP // one trace follows all members
 		if err != nil || seen.Addr() != client {
+			w.explainFailedConnection(from, service)
 			w.t.Fatalf("connection %d of %d to %s: seen as %s, %v, want %s", i+1, n, service, seen, err, client)
 		}
 	}
 	return w.since(before)
+}
+
+// explainFailedConnection logs what tells wrong rules from a wrong conntrack entry and from a stale megaflow.
+func (w *balancerWorld) explainFailedConnection(from *lab.Host, service netip.AddrPort) {
+	w.t.Helper()
+	trace, err := w.trace(from.NS, "tcp", service)
+	w.t.Logf("the trace works: %t, %q, %v", trace.Works, trace.Request.End, err)
+	_, err = probe.AskTCP(w.within(3*time.Second), from.NS, 0, service)
+	w.t.Logf("another connection: error %v", err)
+	for _, command := range []string{"dpctl/dump-conntrack", "dpctl/dump-flows"} {
+		out, err := w.Node(gw1).Appctl(w.ctx, command)
+		w.t.Logf("%s: error %v\n%s", command, err, out)
+	}
 }
 
 // askOutside is ask from outside.
