@@ -83,3 +83,15 @@ func TestTraceChoosesTheInterfaceThatFits(t *testing.T) {
 		}
 	}
 }
+
+func TestTraceSaysThatAVMWithTheSendersAddressIsInAnotherNetwork(t *testing.T) {
+	s := newSite(model.NetworkVXLAN)
+	s.add(&model.Network{ID: "other", Type: model.NetworkVXLAN, SegmentID: "102", CIDR: s.network.CIDR})
+	s.add(&model.Port{VMName: "twin", NetworkID: "other", MAC: model.MAC{2, 0, 0, 0, 0, 1}, IP: s.a.IP})
+	sources := s.sources(t)
+	for to, want := range map[string]string{"twin": "twin is in another network", "a": "is the sender's own address"} {
+		if _, err := Trace(t.Context(), sources, api.TraceQuery{From: "a", To: to}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("to %s: error %v, want %q", to, err, want)
+		}
+	}
+}

@@ -100,6 +100,10 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 		}
 	}
 	if p.Src == p.Dst {
+		if from.port != nil && network != "" && network != from.port.NetworkID {
+			return from, p, invalid("to: %s is in another network, and its address %s is the sender's own too, so the packet never reaches a switch",
+				model.Shown(q.To), p.Dst)
+		}
 		return from, p, invalid("to: %s is the sender's own address, so the packet never reaches a switch", p.Dst)
 	}
 	return from, p, nil
