@@ -128,7 +128,7 @@ func allowedTransfers(s *site) {
 	// Conntrack shows these ports for the data connections too, which go the other way.
 	s.addPolicy("Deny", 0, hosts{f.client}, portRule("ingress", "tcp", ftpPort), portRule("ingress", "udp", tftpPort))
 	s.settle()
-	client, server := f.openFTP()
+	client, server := f.openFTP(f.server.ip)
 	f.expectData("active", f.server, f.announce(f.client, client, server, ftpActive))
 	f.expectData("passive", f.client, f.announce(f.server, server, client, ftpPassive))
 	f.expectTFTP()
@@ -143,7 +143,7 @@ func deniedTransfers(s *site) {
 	s.addPolicy("Deny", 2, hosts{f.client}, portRule("egress", "tcp", port), fromServer, highPorts)
 	s.settle()
 
-	client, server := f.openFTP()
+	client, server := f.openFTP(f.server.ip)
 	f.expectData("passive", f.client, f.announce(f.server, server, client, ftpPassive))
 	f.say(server, client, line)
 	f.expectClosed(f.client, netip.AddrPortFrom(f.server.ip, port))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 )
 
@@ -57,8 +58,8 @@ type ftpEnd struct {
 	lines *bufio.Reader
 }
 
-// openFTP opens a control connection and logs in.
-func (f fileTransfer) openFTP() (client, server ftpEnd) {
+// openFTP opens a control connection to an address of the server, and logs in.
+func (f fileTransfer) openFTP(at netip.Addr) (client, server ftpEnd) {
 	f.t.Helper()
 	end := func(conn net.Conn, err error) ftpEnd {
 		f.t.Helper()
@@ -75,7 +76,7 @@ func (f fileTransfer) openFTP() (client, server ftpEnd) {
 		return err
 	}))
 	defer listener.Close()
-	conn, err := f.client.Dial(f.within(timeout), "tcp4", address)
+	conn, err := f.client.Dial(f.within(timeout), "tcp4", netip.AddrPortFrom(at, ftpPort).String())
 	client = end(conn, err)
 	f.must(listener.(*net.TCPListener).SetDeadline(time.Now().Add(timeout)))
 	server = end(listener.Accept())
@@ -156,7 +157,7 @@ func nextPort(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Add
 
 func ftpHelper(s *site, l layoutPair) {
 	for _, f := range s.addFileTransfers(l) {
-		client, server := f.openFTP()
+		client, server := f.openFTP(f.server.ip)
 		for i := range 2 { // NAT changes the length of a line, and so the sequence numbers of the next
 			told := f.announce(f.client, client, server, ftpActive)
 			if told.Addr() != f.source {
@@ -188,6 +189,39 @@ func ftpHelper(s *site, l layoutPair) {
 			target = f.source
 		}
 		f.expectClosed(f.server, netip.AddrPortFrom(target, port))
+	}
+}
+
+// A floating IP rewrites no FTP. These are the ways around that which the manual names.
+func ftpWithFloatingIP(s *site, l layoutPair) {
+	const passivePort = 29000
+	red := s.addMixedTenant("red", l)
+	vm := s.addVM("vm", red.first, w1, 11, inGroups(s.addGroup(s.newName("ftp"),
+		object{"direction": "egress", "protocol": "TCP", "portRangeMin": ftpPort, "portRangeMax": ftpPort},
+		object{"direction": "ingress", "protocol": "TCP", "portRangeMin": ftpPort, "portRangeMax": ftpPort},
+		object{"direction": "ingress", "protocol": "TCP", "portRangeMin": passivePort, "portRangeMax": passivePort})))
+	public := s.floatingIPOf(red, vm)
+	s.settle()
+
+	f := fileTransfer{site: s, name: "from a floating IP", client: vm, server: s.ext}
+	client, server := f.openFTP(s.ext.ip)
+	f.say(client, server, "PASV")
+	f.expectData("passive", vm, f.announce(s.ext, server, client, ftpPassive))
+
+	f = fileTransfer{site: s, name: "to a floating IP", client: s.ext, server: vm}
+	client, server = f.openFTP(public)
+	harness.ServeTCP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, passivePort))
+	responses := map[string]string{"EPSV": fmt.Sprintf("229 Entering Extended Passive Mode (|||%d|)", passivePort)}
+	if ovs.InKernel() { // the userspace helper drops a response with another address than its sender's
+		a := public.As4()
+		responses["PASV"] = fmt.Sprintf(ftpPassive, a[0], a[1], a[2], a[3], passivePort>>8, passivePort&0xff)
+	}
+	for command, response := range responses {
+		f.say(client, server, command)
+		if got := f.say(server, client, response); got != response {
+			s.t.Errorf("%s: the client reads %q, want %q", command, got, response)
+		}
+		f.expectData(command, s.ext, netip.AddrPortFrom(public, passivePort))
 	}
 }
 
@@ -235,7 +269,7 @@ func helpersOff(s *site) {
 	s.must(s.Start(s.ctx))
 	s.WaitHealthy(s.ctx)
 	for i, f := range s.addFileTransfers(layoutPair{vxlan, vxlanOnBrInt}) {
-		client, server := f.openFTP()
+		client, server := f.openFTP(f.server.ip)
 		told := f.announce(f.client, client, server, ftpActive)
 		if told.Addr() != f.client.ip {
 			s.t.Errorf("active FTP %s: the server is told %s, want %s", f.name, told, f.client.ip)

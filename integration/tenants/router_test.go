@@ -76,6 +76,7 @@ func TestRouter(t *testing.T) {
 		{"invalid packets leave with the SNAT address", invalidPacketsThroughSNAT, short, common},
 
 		{"FTP opens the announced connection", ftpHelper, short, common},
+		{"passive FTP works with a floating IP", ftpWithFloatingIP, short, common},
 		{"TFTP opens the announced connection", tftpHelper, short, common},
 
 		{"no path exceeds the recirculation budget", recirculationBudget, short, recirculationLayouts},
