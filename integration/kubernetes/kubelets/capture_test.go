@@ -61,7 +61,7 @@ func TestCapture(t *testing.T) {
 	harness.ServeTCP(t, vm2.NS, ssh)
 	repeating(t, func(ctx context.Context) { _, _ = probe.AskTCP(ctx, vm1.NS, 0, ssh) }, func() { page.follow(t, 1) })
 	page.finish(t)
-	waitWarnings(t, c, "only one gateway") // which is true of this cluster
+	waitWarnings(t, c, "only one gateway", "node-egress: it does not exist") // both are true of this cluster
 
 	t.Run("it has no packet of another VM", func(t *testing.T) {
 		c.Apply(t, testcluster.Manifest("vm3", "app", "{}"))
