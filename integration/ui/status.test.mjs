@@ -130,6 +130,7 @@ test('a port shows the rules of its firewall policy, and links to it', async () 
   });
   await status.go(`#/port/${mac}`);
   await showsTexts(status.region('Firewall rules').getByRole('cell'), ['0', 'Deny', 'egress', 'both', 'TCP', '25', 'to any except 10.0.0.0/8', 'no-smtp']);
+  await status.picture('port-firewall');
   await status.region('Firewall rules').getByRole('link', { name: 'no-smtp' }).click();
   await heading('no-smtp');
   await status.region('Spec').getByRole('link', { name: mac }).waitFor();
@@ -138,6 +139,27 @@ test('a port shows the rules of its firewall policy, and links to it', async () 
   await page.getByRole('link', { name: 'Firewall policies 1' }).waitFor();
   await status.picture('overview-firewall');
   await remove('firewall-policy', 'no-smtp');
+});
+
+// This lab has no agents, so the test adds their reports to the response. integration/agent tests real ones.
+test('a port lists its denied and audited connections', async () => {
+  const time = '2026-01-01T12:00:00Z';
+  const connections = [
+    { time, verdict: 'deny', direction: 'egress', protocol: 'tcp', port: 25, peer: '2001:db8::25', policy: 'no-smtp' },
+    { time, verdict: 'audit', direction: 'ingress', protocol: 'udp', port: 53, peer: '10.2.0.11', peerName: 'db-1.internal', group: '<b>wide</b>' },
+    { time, verdict: 'deny', direction: 'ingress', protocol: 'icmp', peer: '172.16.0.1' },
+  ];
+  const mac = 'fa:16:3e:00:01:12';
+  const traffic = await read(`/kvnet/v1/traffic/port/${mac}`);
+  await page.route('**/kvnet/v1/traffic/port/*', (route) => route.fulfill({ json: { ...traffic, connections } }));
+  await status.go(`#/port/${mac}`);
+  await showsTexts(status.region('Denied and audited connections').locator('td:not(:first-child)'), [
+    'deny', 'tcp/25', 'to 2001:db8::25', 'Firewall policy no-smtp',
+    'audit', 'udp/53', 'from 10.2.0.11 db-1.internal', 'Security group <b>wide</b>',
+    'deny', 'icmp', 'from 172.16.0.1', 'No security group allows it',
+  ]);
+  await status.picture('port-connections');
+  await page.unrouteAll({ behavior: 'wait' });
 });
 
 test('a packet that a security group drops shows on its port, with the reason', async () => {
