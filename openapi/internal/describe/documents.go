@@ -84,6 +84,7 @@ var tags = []spec.Tag{
 	spec.NewTag("api-config", "How to reach the Kubernetes API", nil),
 	spec.NewTag("diagnosis", "Traces and checks", nil),
 	spec.NewTag("inspection", "Switches, rules and status", nil),
+	spec.NewTag("gateways", "Nodes that run routers, and draining them", nil),
 	spec.NewTag("cluster", "Members of the cluster", nil),
 	spec.NewTag("adoption", "Moving from another controller", nil),
 	spec.NewTag("health", "Liveness and readiness probes", nil),

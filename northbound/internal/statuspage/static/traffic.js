@@ -100,7 +100,7 @@ function decidedBy({ group, policy }) {
 
 const connectionsCard = (connections) => connections && card('Denied and audited connections', muted('The last ten distinct ones'),
   table(['Last seen', 'Verdict', 'Service', 'Peer', 'Decided by'], connections.map((c) => [
-    new Date(c.time).toLocaleString('en-GB'),
+    new Date(c.time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' }),
     badge(c.verdict === 'deny' ? 'problem' : 'warning', c.verdict),
     c.port ? `${c.protocol}/${c.port}` : c.protocol,
     [c.direction === 'ingress' ? 'from ' : 'to ', h('code', {}, c.peer), c.peerName && muted(` ${c.peerName}`)],
