@@ -100,7 +100,12 @@ type PortStatus struct {
 	Declined netip.Addr `json:"declined,omitzero" rules:"-"`
 }
 
-// MaxVirtualIPs is how many virtual addresses a port holds. Another one replaces the oldest.
+// MaxVirtualAddresses is how many virtual addresses a port holds. Another one replaces the oldest.
+const MaxVirtualAddresses = 256
+
+// MaxVirtualIPs was that limit up to v0.7.0.
+//
+// Deprecated: use MaxVirtualAddresses.
 const MaxVirtualIPs = 32
 
 // Plugs returns where the VM runs, followed by its migration targets.

@@ -89,7 +89,7 @@ func TestAVirtualAddressBelongsToThePortThatAnnouncedItLast(t *testing.T) {
 	ip := netip.MustParseAddr
 	all := []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}
 	a, b, plain := vmMAC, model.MAC{2, 0, 0, 0, 0, 2}, model.MAC{2, 0, 0, 0, 0, 3}
-	apply(t, l.db, &model.Network{ID: "flat", Type: model.NetworkFLAT, CIDR: "10.0.0.0/24", GatewayIP: ip("10.0.0.1")},
+	apply(t, l.db, &model.Network{ID: "flat", Type: model.NetworkFLAT, CIDR: "10.0.0.0/23", GatewayIP: ip("10.0.0.1")},
 		&model.LoadBalancer{Name: "lb", NetworkID: "flat", VIP: ip("10.0.0.2")},
 		&model.Port{MAC: a, NetworkID: "flat", DeviceID: brInt1, AllowedAddresses: all},
 		&model.Port{MAC: b, NetworkID: "flat", DeviceID: brInt2, AllowedAddresses: all},
@@ -111,20 +111,20 @@ func TestAVirtualAddressBelongsToThePortThatAnnouncedItLast(t *testing.T) {
 			t.Errorf("after an announcement of %s: %d changes and holder %v, want %+v", step.from, changes, got, step)
 		}
 	}
-	for _, taken := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.1.1"} {
+	for _, taken := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.2.1"} {
 		if announce(a, ip(taken)) != 0 {
 			t.Errorf("a port has claimed %s", taken)
 		}
 	}
 
-	next := ip("10.0.0.10")
-	for range model.MaxVirtualIPs {
+	next := virtual.Next()
+	for range model.MaxVirtualAddresses {
 		announce(a, next)
 		next = next.Next()
 	}
 	held := decide.Place(l.db.Snapshot(), l.db.Snapshot().Port(a)).VirtualIPs
-	if len(held) != model.MaxVirtualIPs || slices.Contains(held, virtual) {
-		t.Errorf("the port holds %v, want the latest %d", held, model.MaxVirtualIPs)
+	if len(held) != model.MaxVirtualAddresses || slices.Contains(held, virtual) {
+		t.Errorf("the port holds %v, want the latest %d", held, model.MaxVirtualAddresses)
 	}
 	apply(t, l.db, &model.Port{MAC: a, NetworkID: "flat", DeviceID: brInt1})
 	if st := decide.Place(l.db.Snapshot(), l.db.Snapshot().Port(a)); st != nil {

@@ -43,7 +43,7 @@ func AnnouncedBy(db state.Snapshot, p *model.Port, mac model.MAC, ip netip.Addr)
 		}
 		next = withoutVirtual(old, ip)
 	}
-	for len(next.VirtualIPs) >= model.MaxVirtualIPs {
+	for len(next.VirtualIPs) >= model.MaxVirtualAddresses {
 		next = withoutVirtual(next, next.VirtualIPs[0])
 	}
 	addVirtual(next, ip, mac)
@@ -67,10 +67,15 @@ func withoutVirtual(old *model.PortStatus, ip netip.Addr) *model.PortStatus {
 	next := *old
 	next.Meta = model.Meta{}
 	next.VirtualIPs = nil
-	next.VirtualMACs = nil
 	for _, other := range old.VirtualIPs {
 		if other != ip {
-			addVirtual(&next, other, old.MACOf(other))
+			next.VirtualIPs = append(next.VirtualIPs, other)
+		}
+	}
+	next.VirtualMACs = nil
+	for _, other := range old.VirtualMACs {
+		if other.IP != ip {
+			next.VirtualMACs = append(next.VirtualMACs, other)
 		}
 	}
 	return &next

@@ -33,7 +33,7 @@ func SentFrom(db state.Snapshot, p *model.Port, mac model.MAC) (changed []*model
 			changed = append(changed, left)
 		}
 		for _, ip := range addresses {
-			if mayHold(db, p, ip) && !slices.Contains(next.VirtualIPs, ip) && len(next.VirtualIPs) < model.MaxVirtualIPs {
+			if mayHold(db, p, ip) && !slices.Contains(next.VirtualIPs, ip) && len(next.VirtualIPs) < model.MaxVirtualAddresses {
 				addVirtual(next, ip, mac)
 			}
 		}

@@ -27,7 +27,8 @@ const (
 	// Each change of holder is a write to the store. A port may take over all its addresses at once, but
 	// two VMs that fight over one must not keep the store busy.
 	changesPerSecond = 2
-	changesAtOnce    = 2 * model.MaxVirtualIPs
+	changesAtOnce    = 2 * model.MaxVirtualAddresses
+	macChangesAtOnce = 64 // twice the MACs that a port may list
 )
 
 // Listener records the announcements that change the holder of a virtual address. One that is lost does
@@ -55,7 +56,7 @@ type announcement struct {
 func NewListener(db *state.DB, r Recorder, log *slog.Logger) *Listener {
 	return &Listener{
 		db: db, recorder: r, log: log, limits: portlimit.New(changesPerSecond, changesAtOnce),
-		macLimits: portlimit.New(changesPerSecond, changesAtOnce),
+		macLimits: portlimit.New(changesPerSecond, macChangesAtOnce),
 		queue:     make(chan announcement, queueLen),
 	}
 }

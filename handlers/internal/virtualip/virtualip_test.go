@@ -102,13 +102,13 @@ func TestOnlyAPortItselfClaimsAnAddressThatItMayHold(t *testing.T) {
 func TestAPortCannotKeepTheStoreBusy(t *testing.T) {
 	got := recorded(t, cloud(t), func(x *virtualip.Listener) {
 		for range 2 {
-			for range 500 {
+			for range 1000 {
 				x.HandlePacketIn(sw, tap, packet.GratuitousFrame(vm, virtual))
 			}
 			time.Sleep(time.Second)
 		}
 	})
-	if want := 2*model.MaxVirtualIPs + 2; len(got) != want {
+	if want := 2*model.MaxVirtualAddresses + 2; len(got) != want {
 		t.Errorf("%d writes in a second, want %d", len(got), want)
 	}
 }
