@@ -1,0 +1,41 @@
+package firewall
+
+import (
+	"errors"
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"kvnet/internal/testsample"
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/team"
+)
+
+func TestAReleasedStatusRestoresTheLastValidPolicy(t *testing.T) {
+	o := &source.Object{
+		Kind: source.FirewallPolicies, ObjectMeta: metav1.ObjectMeta{Name: "no-smtp"}, Spec: &team.Object{}, Err: errors.New("the spec is invalid"),
+		RawStatus: testsample.Read(t, "testdata/format-1-policy-status.json"),
+	}
+	rules := []model.FirewallRule{{
+		Direction: "egress", Protocol: "tcp", PortRangeMin: new(int32(25)), PortRangeMax: new(int32(25)),
+		Except: []netip.Prefix{netip.MustParsePrefix("192.0.2.25/32")},
+	}}
+	p := LastValid(o)
+	if p == nil || !p.Denies() || p.Priority != 100 || p.Log != model.LogDenied || !reflect.DeepEqual(p.Rules, rules) {
+		t.Fatalf("the policy is %+v", p)
+	}
+	if selections, err := team.SelectionsOf(p); err != nil || len(selections) != 1 {
+		t.Errorf("its selectors are %v: %v", selections, err)
+	}
+}
+
+func TestAReleasedPortNamesItsPolicies(t *testing.T) {
+	got := team.ReadPort(testsample.Read(t, "testdata/format-1-port-status.json")).OwnPolicies()
+	if !slices.Equal(got, []string{"no-smtp"}) {
+		t.Errorf("its policies in Kubernetes are %q", got)
+	}
+}
