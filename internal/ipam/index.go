@@ -16,6 +16,16 @@ const degree = 6
 // Index maps a network and an address to their holders. It never changes, and any number of goroutines
 // may read it. An address space is a list of networks, so that nothing is reindexed when a network moves.
 type Index struct {
+	// trees holds a *trees. With its type here, every package that imports Index would compile the B-trees again.
+	trees any
+}
+
+// treesOf keeps its callers too large to be inlined into other packages, where they would expose the B-trees.
+//
+//go:noinline
+func treesOf(x *Index) *trees { return x.trees.(*trees) }
+
+type trees struct {
 	holders   *btree.BTreeG[Holder]
 	byAddress *btree.BTreeG[Holder] // the same in another order
 	blocks    *btree.BTreeG[block]
@@ -23,8 +33,10 @@ type Index struct {
 }
 
 // NewIndex returns an empty Index.
+//
+//go:noinline
 func NewIndex() *Index {
-	return &Index{holders: newTree(Holder.less), byAddress: newTree(Holder.lessByAddress), blocks: newTree(block.less)}
+	return &Index{&trees{holders: newTree(Holder.less), byAddress: newTree(Holder.lessByAddress), blocks: newTree(block.less)}}
 }
 
 func newTree[T Holder | block](less func(a, b T) bool) *btree.BTreeG[T] {
@@ -36,9 +48,11 @@ func (x *Index) Update(released, added []Holder) *Index {
 	if len(released)+len(added) == 0 {
 		return x
 	}
-	x.cloning.Lock()
-	next := &Index{holders: x.holders.Copy(), byAddress: x.byAddress.Copy(), blocks: x.blocks.Copy()}
-	x.cloning.Unlock()
+	old := treesOf(x)
+	old.cloning.Lock()
+	next := &trees{holders: old.holders.Copy(), byAddress: old.byAddress.Copy(), blocks: old.blocks.Copy()}
+	old.cloning.Unlock()
+	updated := &Index{next}
 	for _, h := range released {
 		next.holders.Delete(h)
 		next.byAddress.Delete(h)
@@ -49,22 +63,22 @@ func (x *Index) Update(released, added []Holder) *Index {
 		next.mark(h, true)
 	}
 	for _, h := range released {
-		next.mark(h, next.Uses(h.Network, netipx.IPRangeFrom(h.Addr, h.Addr)))
+		next.mark(h, updated.Uses(h.Network, netipx.IPRangeFrom(h.Addr, h.Addr)))
 	}
-	return next
+	return updated
 }
 
-func (x *Index) mark(h Holder, used bool) {
+func (t *trees) mark(h Holder, used bool) {
 	base, bit := split(h.Addr)
-	old, _ := x.blocks.Get(block{network: h.Network, base: base})
+	old, _ := t.blocks.Get(block{network: h.Network, base: base})
 	b := block{h.Network, base, old.used &^ bit}
 	if used {
 		b.used |= bit
 	}
 	if b.used == 0 {
-		x.blocks.Delete(b)
+		t.blocks.Delete(b)
 	} else if b.used != old.used {
-		x.blocks.Set(b)
+		t.blocks.Set(b)
 	}
 }
 
@@ -74,11 +88,13 @@ func (x *Index) Holders(space []string, ip netip.Addr) iter.Seq[Holder] {
 }
 
 // HoldersUpTo is Holders for the roles up to last. As a method it would join the public API, through state.View.FreeIn.
+//
+//go:noinline
 func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Holder] {
 	return func(yield func(Holder) bool) {
 		more := true
 		for i := 0; more && i < len(space); i++ {
-			x.holders.Ascend(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
+			treesOf(x).holders.Ascend(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
 				if h.Network != space[i] || h.Addr != ip || h.Role > last {
 					return false
 				}
@@ -91,7 +107,7 @@ func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Ho
 
 // NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
 func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
-	x.byAddress.Ascend(Holder{Addr: ip}, func(h Holder) bool {
+	treesOf(x).byAddress.Ascend(Holder{Addr: ip}, func(h Holder) bool {
 		if h.Addr != ip || h.Role > last {
 			return false
 		}
@@ -104,7 +120,7 @@ func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
 
 // Uses reports whether any address of a range has a holder in a network.
 func (x *Index) Uses(network string, r netipx.IPRange) (found bool) {
-	x.holders.Ascend(Holder{Network: network, Addr: r.From()}, func(h Holder) bool {
+	treesOf(x).holders.Ascend(Holder{Network: network, Addr: r.From()}, func(h Holder) bool {
 		found = h.Network == network && r.Contains(h.Addr)
 		return false
 	})

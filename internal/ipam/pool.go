@@ -91,7 +91,7 @@ func (p Pool) Free() uint64 {
 	used := maps.Clone(p.excluded)
 	first, _ := split(p.hosts.From())
 	for _, network := range p.space {
-		p.index.blocks.Ascend(block{network: network, base: first}, func(b block) bool {
+		treesOf(p.index).blocks.Ascend(block{network: network, base: first}, func(b block) bool {
 			if b.network != network || p.hosts.To().Less(b.base) {
 				return false
 			}
@@ -127,7 +127,7 @@ func (p Pool) firstFree(r netipx.IPRange) (netip.Addr, bool) {
 	for base, _ := split(r.From()); ; base = add(base, blockSize) {
 		free := mask(base, r) &^ p.excluded[base]
 		for _, network := range p.space {
-			b, _ := p.index.blocks.Get(block{network: network, base: base})
+			b, _ := treesOf(p.index).blocks.Get(block{network: network, base: base})
 			free &^= b.used
 		}
 		if free != 0 {

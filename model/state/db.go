@@ -14,10 +14,7 @@ import (
 
 // DB holds the tables. Its zero value is not usable; see New.
 type DB struct {
-	db *statedb.DB
-	t  opaqueTables
-	// fork is set if the DB was made by Snapshot.Fork. mu guards what it points to.
-	fork *overlay
+	t opaqueTables
 
 	// mu orders writes, and the publication of a snapshot with the delivery of
 	// its changes. It is held over memory operations only.
@@ -32,7 +29,7 @@ type DB struct {
 // New makes an empty DB.
 func New() *DB {
 	db := statedb.New()
-	d := &DB{db: db, t: newTables(db), subs: map[*Subscription]struct{}{}, waiting: map[*revisionWaiter]struct{}{}}
+	d := &DB{t: newTables(db), subs: map[*Subscription]struct{}{}, waiting: map[*revisionWaiter]struct{}{}}
 	d.current.Store(&Snapshot{View: View{txn: db.ReadTxn(), t: d.t, addresses: ipam.NewIndex()}})
 	return d
 }
@@ -55,7 +52,7 @@ func (d *DB) Apply(revision int64, events []Event) error {
 			kinds = append(kinds, e.Kind)
 		}
 	}
-	return d.write(kinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	return d.write(kinds, func(txn opaqueTxn, ch *[]model.Change) error {
 		for _, e := range events {
 			if err := d.apply(txn, e, ch); err != nil {
 				return err
@@ -77,9 +74,9 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 		want[o.Kind()][o.Key()] = true
 	}
 	stored := slices.Concat(model.WantedKinds, model.DecidedKinds)
-	return d.write(stored, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	return d.write(stored, func(txn opaqueTxn, ch *[]model.Change) error {
 		for _, k := range stored {
-			for _, key := range typed(d.t).byKind[k].keys(txn) {
+			for _, key := range typed(d.t).byKind[k].keys(reading(txn)) {
 				if !want[k][key] {
 					if err := d.apply(txn, Event{Kind: k, Key: key}, ch); err != nil {
 						return err
@@ -88,7 +85,7 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 			}
 		}
 		for _, o := range objects {
-			if old, ok := typed(d.t).byKind[o.Kind()].find(txn, o.Key()); ok && *old.Revisions() == *o.Revisions() {
+			if old, ok := typed(d.t).byKind[o.Kind()].find(reading(txn), o.Key()); ok && *old.Revisions() == *o.Revisions() {
 				continue
 			}
 			if err := d.apply(txn, Event{Kind: o.Kind(), Key: o.Key(), Object: o}, ch); err != nil {
@@ -99,22 +96,22 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 	}, func(s *Snapshot) { s.revision, s.complete = revision, true })
 }
 
-func (d *DB) apply(txn statedb.WriteTxn, e Event, ch *[]model.Change) error {
+func (d *DB) apply(txn opaqueTxn, e Event, ch *[]model.Change) error {
 	t, ok := typed(d.t).byKind[e.Kind]
 	if !ok {
 		return fmt.Errorf("state has no table for objects of kind %q", e.Kind)
 	}
-	if d.fork != nil {
-		if err := d.fork.copyUp(txn, t, e); err != nil {
+	if fork := typed(d.t).fork; fork != nil {
+		if err := fork.copyUp(writing(txn), t, e); err != nil {
 			return fmt.Errorf("copy %s %q into a fork of the state: %w", e.Kind, e.Key, err)
 		}
 	}
 	var old model.Object
 	var err error
 	if e.Object == nil {
-		old, err = t.remove(txn, e.Key)
+		old, err = t.remove(writing(txn), e.Key)
 	} else {
-		old, err = t.insert(txn, e.Object)
+		old, err = t.insert(writing(txn), e.Object)
 	}
 	if err != nil {
 		return fmt.Errorf("change %s %q in the state: %w", e.Kind, e.Key, err)
@@ -129,10 +126,10 @@ func (d *DB) apply(txn statedb.WriteTxn, e Event, ch *[]model.Change) error {
 // write runs f in a transaction over the tables of these kinds, publishes the
 // snapshot and delivers the changes. A table costs something also if nothing in it
 // changes.
-func (d *DB) write(kinds []model.Kind, f func(statedb.WriteTxn, *[]model.Change) error, publish func(*Snapshot)) error {
+func (d *DB) write(kinds []model.Kind, f func(opaqueTxn, *[]model.Change) error, publish func(*Snapshot)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	txn := d.db.WriteTxn(typed(d.t).of(kinds)...)
+	txn := typed(d.t).db.WriteTxn(typed(d.t).of(kinds)...)
 	var changes []model.Change
 	if err := f(txn, &changes); err != nil {
 		txn.Abort()
@@ -140,8 +137,8 @@ func (d *DB) write(kinds []model.Kind, f func(statedb.WriteTxn, *[]model.Change)
 	}
 	next := d.Snapshot()
 	next.txn = txn.Commit()
-	if d.fork != nil {
-		next.txn = overlay{next.txn, d.fork.base, d.fork.hidden}
+	if fork := typed(d.t).fork; fork != nil {
+		next.txn = overlay{reading(next.txn), fork.base, fork.hidden}
 	}
 	next.addresses = d.Snapshot().addresses.Update(addressChanges(d.Snapshot().View, next.View, changes...))
 	if publish != nil {

@@ -155,7 +155,7 @@ func TestUnitsFollowAnyOrderOfChanges(t *testing.T) {
 		update()
 		f.Update(db.Snapshot().View, nil) // forgets the facts that are not read since
 		facts, _ := f.graph.values[programFact].(map[int]*value[int, int])
-		if n := f.graph.readers.Len(); n+f.Len()+len(facts) != 0 {
+		if n := treeOf(f.graph.readers).Len(); n+f.Len()+len(facts) != 0 {
 			t.Fatalf("%d reads, %d units and %d facts are left", n, f.Len(), len(facts))
 		}
 	})

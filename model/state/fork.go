@@ -14,8 +14,9 @@ import (
 // written later, and reads merge them with the snapshot's. Only Apply may write to it.
 func (s Snapshot) Fork() *DB {
 	d := New()
-	d.fork = &overlay{ReadTxn: d.db.ReadTxn(), base: s.txn, hidden: map[model.Kind]part.Set[string]{}}
-	s.t, s.txn = d.t, *d.fork
+	t := typed(d.t)
+	t.fork = &overlay{ReadTxn: t.db.ReadTxn(), base: reading(s.txn), hidden: map[model.Kind]part.Set[string]{}}
+	s.t, s.txn = d.t, *t.fork
 	d.current.Store(&s)
 	return d
 }

@@ -3,8 +3,6 @@ package state
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"kvnet/model"
 )
 
@@ -20,7 +18,7 @@ type graph struct {
 
 	// readers holds a pair (read, reader) for each read, as one number. Of the
 	// readers of one read, facts come before units.
-	readers btree.Set[uint64]
+	readers edgeSet
 	facts   []derived // by number; nil: free
 	units   []runner  // likewise
 	free    [2][]uint32
@@ -71,7 +69,7 @@ type derived interface {
 }
 
 func newGraph() *graph {
-	return &graph{values: map[any]any{}}
+	return &graph{readers: newEdgeSet(), values: map[any]any{}}
 }
 
 // record collects what one function reads.

@@ -32,7 +32,7 @@ func (t table[T]) touchedGroups(by *secondary[T], old, new model.Object, g *grap
 			continue
 		}
 		for _, key := range by.keys(o.(T)) {
-			if inUse(g.previous.txn, key) != inUse(g.view.txn, key) {
+			if inUse(reading(g.previous.txn), key) != inUse(reading(g.view.txn), key) {
 				g.changed(by.groups, by.group(key))
 			}
 		}
@@ -51,10 +51,10 @@ func (v View) NetworksByDevice(d model.DPID) []string {
 	v.record.read(portByPlace.groups, device)
 	v.record.read(portStatusByPlace.groups, device)
 	ids := map[string]bool{}
-	for p := range t.ports.List(v.txn, portByDevice.Query(device)) {
+	for p := range t.ports.List(reading(v.txn), portByDevice.Query(device)) {
 		ids[p.NetworkID] = true
 	}
-	for s := range t.portStatuses.List(v.txn, portStatusByDevice.Query(device)) {
+	for s := range t.portStatuses.List(reading(v.txn), portStatusByDevice.Query(device)) {
 		ids[s.NetworkID] = true
 	}
 	return slices.Sorted(maps.Keys(ids))

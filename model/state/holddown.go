@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cilium/statedb"
-
 	"kvnet/internal/dedup"
 	"kvnet/internal/netid"
 	"kvnet/model"
@@ -202,11 +200,11 @@ func (d *DB) HoldDown(e Event, duration time.Duration) {
 
 func (d *DB) reserve(h *model.HoldDown, duration time.Duration) {
 	kinds := []model.Kind{model.KindHoldDown}
-	d.observe(kinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(kinds, func(txn opaqueTxn, ch *[]model.Change) error {
 		return d.apply(txn, Event{model.KindHoldDown, h.Key(), h}, ch)
 	})
 	time.AfterFunc(duration, func() {
-		d.observe(kinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+		d.observe(kinds, func(txn opaqueTxn, ch *[]model.Change) error {
 			if d.Snapshot().Get(model.KindHoldDown, h.Key()) != h {
 				return nil
 			}

@@ -3,8 +3,6 @@ package state
 import (
 	"time"
 
-	"github.com/cilium/statedb"
-
 	"kvnet/model"
 )
 
@@ -29,7 +27,7 @@ var _ Observer = (*DB)(nil)
 var observedKinds = []model.Kind{model.KindSwitch, model.KindSwitchPort}
 
 // observe runs f; tables of observed objects can't fail to take them.
-func (d *DB) observe(kinds []model.Kind, f func(txn statedb.WriteTxn, ch *[]model.Change) error) {
+func (d *DB) observe(kinds []model.Kind, f func(txn opaqueTxn, ch *[]model.Change) error) {
 	if err := d.write(kinds, f, nil); err != nil {
 		panic("model/state: " + err.Error())
 	}
@@ -37,7 +35,7 @@ func (d *DB) observe(kinds []model.Kind, f func(txn statedb.WriteTxn, ch *[]mode
 
 // SwitchConnected implements Observer.
 func (d *DB) SwitchConnected(sw model.Switch, ports []model.SwitchPort) {
-	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn opaqueTxn, ch *[]model.Change) error {
 		if err := d.dropPorts(txn, sw.DPID, ch); err != nil {
 			return err
 		}
@@ -57,8 +55,8 @@ func (d *DB) SwitchConnected(sw model.Switch, ports []model.SwitchPort) {
 
 // SwitchChanged implements Observer.
 func (d *DB) SwitchChanged(id model.DPID, change func(*model.Switch)) {
-	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
-		old, ok := typed(d.t).switches.get(txn, id.String())
+	d.observe(observedKinds, func(txn opaqueTxn, ch *[]model.Change) error {
+		old, ok := typed(d.t).switches.get(reading(txn), id.String())
 		if !ok {
 			return nil
 		}
@@ -73,8 +71,8 @@ func (d *DB) SwitchChanged(id model.DPID, change func(*model.Switch)) {
 
 // SwitchPortChanged implements Observer.
 func (d *DB) SwitchPortChanged(p model.SwitchPort) {
-	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
-		if old, ok := typed(d.t).switchPorts.get(txn, p.Key()); ok && *old == p {
+	d.observe(observedKinds, func(txn opaqueTxn, ch *[]model.Change) error {
+		if old, ok := typed(d.t).switchPorts.get(reading(txn), p.Key()); ok && *old == p {
 			return nil
 		}
 		return d.apply(txn, Event{model.KindSwitchPort, p.Key(), &p}, ch)
@@ -84,9 +82,9 @@ func (d *DB) SwitchPortChanged(p model.SwitchPort) {
 // SwitchPortRemoved implements Observer. A port of that name that has another
 // number by now stays.
 func (d *DB) SwitchPortRemoved(id model.DPID, name string, number uint32) {
-	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(observedKinds, func(txn opaqueTxn, ch *[]model.Change) error {
 		p := model.SwitchPort{DPID: id, Name: name}
-		if old, ok := typed(d.t).switchPorts.get(txn, p.Key()); !ok || old.Number != number {
+		if old, ok := typed(d.t).switchPorts.get(reading(txn), p.Key()); !ok || old.Number != number {
 			return nil
 		}
 		return d.apply(txn, Event{Kind: model.KindSwitchPort, Key: p.Key()}, ch)
@@ -95,8 +93,8 @@ func (d *DB) SwitchPortRemoved(id model.DPID, name string, number uint32) {
 
 // SwitchDisconnected implements Observer.
 func (d *DB) SwitchDisconnected(id model.DPID, reason string) {
-	d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
-		old, ok := typed(d.t).switches.get(txn, id.String())
+	d.observe(observedKinds, func(txn opaqueTxn, ch *[]model.Change) error {
+		old, ok := typed(d.t).switches.get(reading(txn), id.String())
 		if !ok || !old.Connected {
 			return nil
 		}
@@ -111,9 +109,9 @@ func (d *DB) SwitchDisconnected(id model.DPID, reason string) {
 	})
 }
 
-func (d *DB) dropPorts(txn statedb.WriteTxn, id model.DPID, ch *[]model.Change) error {
+func (d *DB) dropPorts(txn opaqueTxn, id model.DPID, ch *[]model.Change) error {
 	var names []string
-	for p := range typed(d.t).switchPorts.List(txn, switchPortBySwitch.Query(id.String())) {
+	for p := range typed(d.t).switchPorts.List(reading(txn), switchPortBySwitch.Query(id.String())) {
 		names = append(names, p.Key())
 	}
 	for _, k := range names {
@@ -131,8 +129,8 @@ func (d *DB) ForgetSwitches(before time.Time) {
 		if sw.Connected || !sw.Since.Before(before) || db.NodeByBridge(sw.DPID) != nil {
 			continue
 		}
-		d.observe(observedKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
-			if now, ok := typed(d.t).switches.get(txn, sw.Key()); !ok || now.Connected {
+		d.observe(observedKinds, func(txn opaqueTxn, ch *[]model.Change) error {
+			if now, ok := typed(d.t).switches.get(reading(txn), sw.Key()); !ok || now.Connected {
 				return nil
 			}
 			return d.apply(txn, Event{Kind: model.KindSwitch, Key: sw.Key()}, ch)

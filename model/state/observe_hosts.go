@@ -3,8 +3,6 @@ package state
 import (
 	"reflect"
 
-	"github.com/cilium/statedb"
-
 	"kvnet/model"
 )
 
@@ -21,7 +19,7 @@ var hostKinds = []model.Kind{model.KindHost, model.KindInterface}
 
 // HostsObserved takes in what is known of some nodes.
 func (d *DB) HostsObserved(all []Observation) {
-	d.observe(hostKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error {
+	d.observe(hostKinds, func(txn opaqueTxn, ch *[]model.Change) error {
 		for _, o := range all {
 			if err := d.hostObserved(txn, o, ch); err != nil {
 				return err
@@ -31,8 +29,8 @@ func (d *DB) HostsObserved(all []Observation) {
 	})
 }
 
-func (d *DB) hostObserved(txn statedb.WriteTxn, o Observation, ch *[]model.Change) error {
-	old, known := typed(d.t).hosts.get(txn, o.Hostname)
+func (d *DB) hostObserved(txn opaqueTxn, o Observation, ch *[]model.Change) error {
+	old, known := typed(d.t).hosts.get(reading(txn), o.Hostname)
 	switch {
 	case o.Host == nil && known:
 		if err := d.apply(txn, Event{Kind: model.KindHost, Key: o.Hostname}, ch); err != nil {
@@ -44,7 +42,7 @@ func (d *DB) hostObserved(txn statedb.WriteTxn, o Observation, ch *[]model.Chang
 		}
 	}
 	left := map[string]*model.Interface{}
-	for i := range typed(d.t).interfaces.List(txn, interfaceByHost.Query(o.Hostname)) {
+	for i := range typed(d.t).interfaces.List(reading(txn), interfaceByHost.Query(o.Hostname)) {
 		left[i.Key()] = i
 	}
 	for _, i := range o.Interfaces {

@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/cilium/statedb"
-
 	"kvnet/model"
 )
 
@@ -25,7 +23,7 @@ func (d *DB) NextHopObserved(h model.NextHop) {
 	if len(h.Reachable)+len(h.Unreachable) > 0 {
 		e.Object = &h
 	}
-	d.observe(nextHopKinds, func(txn statedb.WriteTxn, ch *[]model.Change) error { return d.apply(txn, e, ch) })
+	d.observe(nextHopKinds, func(txn opaqueTxn, ch *[]model.Change) error { return d.apply(txn, e, ch) })
 }
 
 // NextHop returns what is known of a next hop, or nil.

@@ -24,7 +24,7 @@ func (s Snapshot) Version(k model.Kind) uint64 {
 	if !ok {
 		return 0
 	}
-	return t.Revision(s.txn)
+	return t.Revision(reading(s.txn))
 }
 
 // Len is the number of objects of a kind.
@@ -33,5 +33,5 @@ func (s Snapshot) Len(k model.Kind) int {
 	if !ok {
 		return 0
 	}
-	return t.NumObjects(s.txn)
+	return t.NumObjects(reading(s.txn))
 }

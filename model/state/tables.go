@@ -75,7 +75,7 @@ func (t table[T]) find(txn statedb.ReadTxn, key string) (model.Object, bool) {
 // object is find for reads that are remembered.
 func (t table[T]) object(v View, key string) (model.Object, bool) {
 	v.record.read(t.reads, key)
-	return t.find(v.txn, key)
+	return t.find(reading(v.txn), key)
 }
 
 func (t table[T]) keys(txn statedb.ReadTxn) []string {
@@ -389,6 +389,10 @@ func NodeBridges(n *model.Node) []model.DPID {
 }
 
 type tables struct {
+	db *statedb.DB
+	// fork is set if the DB was made by Snapshot.Fork. DB.mu guards what it points to.
+	fork *overlay
+
 	networks       table[*model.Network]
 	routers        table[*model.Router]
 	ports          table[*model.Port]
@@ -437,6 +441,7 @@ func row[T model.Object](o T) []string { return []string{o.Key()} }
 
 func newTables(db *statedb.DB) *tables {
 	t := &tables{
+		db:                   db,
 		networks:             newTable[*model.Network](db, "networks", tunnelBySegment, networkByTag, networkByPrefix),
 		routers:              newTable[*model.Router](db, "routers", routerByInternal, routerByExternal, routerByPeer, routerByPeerMAC, routerByMAC, routerBySubstitute, routerByRouteExternal, routerBySNAT),
 		ports:                newTable[*model.Port](db, "ports", portByNetwork, portByDevice, portByVM, portByQualifiedVM, portByHostName, portByGroup, portByFirewallPolicy.secondary, portByAddress, portByAllowedAddress.secondary, portByAllowedMAC, portByNetworkMAC, portByInterface, portByPlace.secondary, portByUnchecked, portByPlaceless.secondary, portByList),

@@ -101,7 +101,7 @@ func keysByPrefix[T model.Object](v View, t table[T], by *secondary[T], prefix s
 	v.record.read(by.reads, prefix)
 	var buffer [leafSize]T
 	found := buffer[:0]
-	for o := range statedb.ToSeq(t.Prefix(v.txn, by.Query(prefix))) {
+	for o := range statedb.ToSeq(t.Prefix(reading(v.txn), by.Query(prefix))) {
 		if len(found) == limit {
 			return nil, false
 		}

@@ -17,7 +17,7 @@ import (
 // A View that a Follower hands out remembers what is read through it. It belongs to
 // the function that it was made for, and to its goroutine.
 type View struct {
-	txn       statedb.ReadTxn
+	txn       opaqueTxn
 	t         opaqueTables
 	addresses *ipam.Index
 	record    *record    // nil: nothing is remembered
@@ -39,7 +39,7 @@ func (v View) SharesRules() bool { return v.shares }
 
 func get[T model.Object](v View, t table[T], key string) T {
 	v.record.read(t.reads, key)
-	o, ok := t.get(v.txn, key)
+	o, ok := t.get(reading(v.txn), key)
 	if ok && v.family != model.IPv4 {
 		o, _ = v.inIPv6(o).(T)
 	}
@@ -48,18 +48,18 @@ func get[T model.Object](v View, t table[T], key string) T {
 
 func all[T model.Object](v View, t table[T]) iter.Seq[T] {
 	v.record.read(t.whole, "")
-	return inFamily(v, t.all(v.txn))
+	return inFamily(v, t.all(reading(v.txn)))
 }
 
 func list[T model.Object](v View, t table[T], by *secondary[T], key string) iter.Seq[T] {
 	v.record.read(by.reads, key)
-	return inFamily(v, statedb.ToSeq(t.List(v.txn, by.Query(key))))
+	return inFamily(v, statedb.ToSeq(t.List(reading(v.txn), by.Query(key))))
 }
 
 func names[T model.Object](v View, t table[T], by nameIndex[T], key string) iter.Seq[string] {
 	v.record.read(by.reads, key)
 	return func(yield func(string) bool) {
-		for o := range t.List(v.txn, by.Query(key)) {
+		for o := range t.List(reading(v.txn), by.Query(key)) {
 			if !yield(o.Key()) {
 				return
 			}
@@ -90,7 +90,7 @@ func (v View) Keys(k model.Kind) []string {
 		return nil
 	}
 	v.record.read(t.every(), "")
-	return t.keys(v.txn)
+	return t.keys(reading(v.txn))
 }
 
 // Objects iterates over all objects of a kind by key.
@@ -100,7 +100,7 @@ func (v View) Objects(k model.Kind) iter.Seq[model.Object] {
 		return func(func(model.Object) bool) {}
 	}
 	v.record.read(t.every(), "")
-	return inFamily(v, t.objects(v.txn))
+	return inFamily(v, t.objects(reading(v.txn)))
 }
 
 // Network returns a network by its id, or nil.

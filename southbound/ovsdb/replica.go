@@ -26,15 +26,23 @@ type Replica struct {
 
 // Tables is what a replica held at one moment. It never changes.
 type Tables struct {
-	rows map[string]part.Tree[*Record]
+	// rows holds a rowsByTable. With its type here, every importer would compile the radix tree again.
+	rows any
 	size int
+}
+
+type rowsByTable = map[string]part.Tree[*Record]
+
+func rowsOf(t *Tables) rowsByTable {
+	rows, _ := t.rows.(rowsByTable) // the zero Tables has none
+	return rows
 }
 
 // Monitor makes a replica of these columns of these tables. Columns that the server's
 // schema doesn't have are left out: an older Open vSwitch has fewer.
 func (s *Session) Monitor(ctx context.Context, columns map[string][]string) (*Replica, error) {
 	r := &Replica{changed: make(chan struct{}, 1), types: map[string]map[string]columnType{}, max: s.cfg.MaxReplica}
-	empty := &Tables{rows: map[string]part.Tree[*Record]{}}
+	empty := &Tables{rows: rowsByTable{}}
 	r.tables.Store(empty)
 	type monitor struct {
 		Columns []string `json:"columns"`
@@ -54,7 +62,7 @@ func (s *Session) Monitor(ctx context.Context, columns map[string][]string) (*Re
 			}
 		}
 		monitors[table] = []monitor{{present}}
-		empty.rows[table] = part.New[*Record](part.RootOnlyWatch)
+		rowsOf(empty)[table] = part.New[*Record](part.RootOnlyWatch)
 	}
 	s.mu.Lock()
 	name := strconv.Itoa(len(s.replicas))
@@ -105,26 +113,26 @@ func (r *Replica) apply(b json.RawMessage) error {
 		return fmt.Errorf("its update: %w", err)
 	}
 	old := r.tables.Load()
-	next := &Tables{rows: make(map[string]part.Tree[*Record], len(old.rows)), size: old.size}
-	for table, tree := range old.rows {
+	next := &Tables{rows: make(rowsByTable, len(rowsOf(old))), size: old.size}
+	for table, tree := range rowsOf(old) {
 		rows, ok := updates[table]
 		if !ok {
-			next.rows[table] = tree
+			rowsOf(next)[table] = tree
 			continue
 		}
 		txn := tree.Txn()
 		for id, u := range rows {
-			if err := r.applyRow(txn, next, table, id, u); err != nil {
+			if err := applyRow(txn, next, r.types[table], id, u); err != nil {
 				return fmt.Errorf("its update of row %s in table %s: %w", quote([]byte(id)), table, err)
 			}
 			if next.size > r.max {
 				return fmt.Errorf("its tables take more than %d bytes", r.max)
 			}
 		}
-		next.rows[table] = txn.Commit()
+		rowsOf(next)[table] = txn.Commit()
 	}
 	for table := range updates {
-		if _, ok := old.rows[table]; !ok {
+		if _, ok := rowsOf(old)[table]; !ok {
 			return fmt.Errorf("its update is of table %s, which was not asked for", quote([]byte(table)))
 		}
 	}
@@ -133,7 +141,7 @@ func (r *Replica) apply(b json.RawMessage) error {
 	return nil
 }
 
-func (r *Replica) applyRow(txn *part.Txn[*Record], t *Tables, table, id string, u rowUpdate) error {
+func applyRow(txn *part.Txn[*Record], t *Tables, types map[string]columnType, id string, u rowUpdate) error {
 	if !isUUID(id) {
 		return errors.New("that is not a UUID")
 	}
@@ -158,7 +166,7 @@ func (r *Replica) applyRow(txn *part.Txn[*Record], t *Tables, table, id string, 
 			return errors.New("the update is empty")
 		}
 	}
-	row, err := old.with(UUID(id), u.Modify, r.types[table])
+	row, err := old.with(UUID(id), u.Modify, types)
 	if err != nil {
 		return err
 	}
@@ -170,9 +178,11 @@ func (r *Replica) applyRow(txn *part.Txn[*Record], t *Tables, table, id string, 
 }
 
 // All returns the rows of a table, in the order of their UUIDs.
+//
+//go:noinline
 func (t *Tables) All(table string) iter.Seq[*Record] {
 	return func(yield func(*Record) bool) {
-		tree := t.rows[table]
+		tree := rowsOf(t)[table]
 		if tree.Len() == 0 {
 			return
 		}
@@ -185,8 +195,10 @@ func (t *Tables) All(table string) iter.Seq[*Record] {
 }
 
 // Get returns a row, or nil.
+//
+//go:noinline
 func (t *Tables) Get(table string, id UUID) *Record {
-	tree, ok := t.rows[table]
+	tree, ok := rowsOf(t)[table]
 	if !ok {
 		return nil
 	}
