@@ -38,10 +38,10 @@ linters:
             - pkg: github.com/osrg/gobgp
               desc: only cmd/internal/bgp speaks BGP
         client-go:
-          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/cmd/internal/agent/kube/**", "!**/integration/**"]
+          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/cmd/internal/agentapi/kube/**", "!**/integration/**"]
           deny:
             - pkg: k8s.io/client-go
-              desc: only northbound/kubernetes and cmd/internal/agent/kube talk to Kubernetes
+              desc: only northbound/kubernetes and cmd/internal/agentapi/kube talk to Kubernetes
         southbound:
           files: ["**/southbound/**", "!$test"]
           deny:

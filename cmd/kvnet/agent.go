@@ -17,9 +17,9 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cmd/internal/agent"
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/datadir"
+	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/cmd/internal/settings"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/pki"
@@ -83,7 +83,7 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.file, "config", "", "YAML file with any of these settings")
 	f.StringSliceVar(&c.Servers, "server", nil, "HOST[:PORT] of a server's --agent-listen; may be repeated, and a name may have several addresses")
 	f.StringVar(&c.JoinTokenFile, "join-token-file", "", "file with the output of 'kvnet agent token'; needed only until the node has enrolled")
-	f.StringVar(&c.ServiceAccountTokenFile, "service-account-token-file", "", "file with a pod-bound service account token for the audience "+protocol.Audience)
+	f.StringVar(&c.ServiceAccountTokenFile, "service-account-token-file", "", "file with a pod-bound service account token for the audience "+agentapi.Audience)
 	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file for reading --ca-configmap; default: the pod's service account")
 	f.StringVar(&c.CAConfigMap, "ca-configmap", defaultCAConfigMap, "ConfigMap with the server CA, in the pod's namespace")
 	f.Var(&c.ZoneLimit, "conntrack-zone-limit", "entries in each of kvnet's conntrack zones: a number, or a percentage of the table; 0: no limit")
@@ -93,7 +93,7 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.egressProbes, "egress-probe", nil,
 		"outside IPv4 address to ping through the node egress; may be repeated, and routers leave a host on which none responds")
 	f.BoolVar(&c.Capture, "capture", false, "let admins capture the packets of this node's VMs; opens --capture-port, and needs the capability NET_RAW")
-	f.Uint16Var(&c.CapturePort, "capture-port", protocol.DefaultCapturePort, "TCP port at the node's managementIp where servers request captures")
+	f.Uint16Var(&c.CapturePort, "capture-port", agentapi.DefaultCapturePort, "TCP port at the node's managementIp where servers request captures")
 	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9301", "listen address for /metrics, /livez and /readyz; - disables it")
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }
@@ -109,7 +109,7 @@ func (c *agentFlags) load(f *pflag.FlagSet) error {
 	for i, server := range c.Servers {
 		host, port, err := net.SplitHostPort(server)
 		if err != nil {
-			host, port = strings.Trim(server, "[]"), protocol.DefaultPort
+			host, port = strings.Trim(server, "[]"), agentapi.DefaultPort
 		}
 		if number, err := net.LookupPort("tcp", port); err != nil || number == 0 || host == "" || strings.Contains(server, "/") {
 			return usage.Errorf("--server: %q is not an address of the form HOST or HOST:PORT", server)
@@ -143,7 +143,7 @@ func (c *agentFlags) checkComplete() error {
 		return usage.Errorf("--kubeconfig and --ca-configmap have no effect with --join-token-file")
 	case !c.NodeEgress && (c.OpenFirewall || len(c.EgressProbes) > 0):
 		return usage.Errorf("--open-firewall and --egress-probe have no effect without --node-egress")
-	case !c.Capture && c.CapturePort != protocol.DefaultCapturePort:
+	case !c.Capture && c.CapturePort != agentapi.DefaultCapturePort:
 		return usage.Errorf("--capture-port has no effect without --capture")
 	case !filepath.IsAbs(c.StateDir):
 		return usage.Errorf("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"kvnet/cmd/internal/agent/kube"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/agentapi/kube"
 )
 
 const (
@@ -22,7 +22,7 @@ func (c *serverFlags) agentFlags(f *pflag.FlagSet) {
 	a := &c.Agents
 	f.StringVar(&a.Listen, "agent-listen", "", "listen address for agents, such as 0.0.0.0:8184; needs --gossip-key-file")
 	f.StringVar(&a.OpenFlowListen, "agent-openflow-listen", "0.0.0.0:6654", "listen address for OpenFlow over TLS from nodes with an agent")
-	f.Uint16Var(&a.OVSDBPort, "agent-ovsdb-port", protocol.DefaultOVSDBPort, "port at which agents open OVSDB over TLS")
+	f.Uint16Var(&a.OVSDBPort, "agent-ovsdb-port", agentapi.DefaultOVSDBPort, "port at which agents open OVSDB over TLS")
 	f.DurationVar(&a.CertLifetime, "agent-cert-lifetime", 30*24*time.Hour, "lifetime of a node's certificate, at least 10s; agents renew it after half")
 	f.StringVar(&c.agentAccount, "agent-service-account", "", "NAMESPACE/NAME of the agents' service account; default: only join tokens are accepted")
 	f.StringVar(&a.CAConfigMap, "agent-ca-configmap", defaultCAConfigMap, "ConfigMap in that namespace to which the server CA is written")

@@ -20,12 +20,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"kvnet/cmd/internal/agent/connections"
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/firewall"
-	"kvnet/cmd/internal/agent/preflight"
-	"kvnet/cmd/internal/agent/protocol"
-	"kvnet/cmd/internal/agent/resolver"
+	"kvnet/cmd/internal/agent/duties/connections"
+	"kvnet/cmd/internal/agent/duties/dns"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/host/preflight"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"
 	"kvnet/internal/pause"
@@ -75,14 +75,14 @@ type agent struct {
 	metrics *metrics
 	guard   *conntrack.Guard
 
-	resolver    *resolver.Resolver
+	resolver    *dns.Resolver
 	connections *connections.Log
 	// namesChanged is signalled when the resolver has names that are not stored.
 	namesChanged chan struct{}
 
 	// The goroutine that talks to the servers writes these, and then signals changed.
 	credentials atomic.Pointer[credentials]
-	settings    atomic.Pointer[protocol.Settings]
+	settings    atomic.Pointer[agentapi.Settings]
 	changed     chan struct{}
 	// uplinksChanged is also signalled for changes of the host's interfaces.
 	uplinksChanged chan struct{}
@@ -123,7 +123,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger) error {
 		namesChanged: make(chan struct{}, 1),
 	}
 	a.status = newStatus(log, a.metrics.failing)
-	a.resolver = resolver.New(resolver.Config{
+	a.resolver = dns.New(dns.Config{
 		RunDir: c.OVSRunDir, Local: a.metrics.queries.WithLabelValues("local"), Forwarded: a.metrics.queries.WithLabelValues("forwarded"),
 		Report: func(err error) { a.status.record(taskDNS, err) },
 	})
@@ -223,7 +223,7 @@ func (a *agent) loadState() {
 		a.log.Warn("the stored certificate is unusable; enrolling again", "error", err)
 	}
 	a.credentials.Store(creds)
-	var settings *protocol.Settings
+	var settings *agentapi.Settings
 	if err := a.state.readJSON(settingsFile, &settings); err != nil {
 		a.log.Warn("the stored settings are unusable", "error", err)
 		return
@@ -287,7 +287,7 @@ func (a *agent) checkHost(ctx context.Context) {
 	record(taskOVSDB, databaseErr)
 }
 
-func (a *agent) saveState(creds *credentials, settings *protocol.Settings) error {
+func (a *agent) saveState(creds *credentials, settings *agentapi.Settings) error {
 	if err := a.state.writeCredentials(creds, a.database.owner()); err != nil {
 		return fmt.Errorf("store the certificate: %w", err)
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/cmd/internal/agent/capture"
+	"kvnet/cmd/internal/agent/duties/capture"
 	"kvnet/internal/pki"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/firewall"
-	"kvnet/cmd/internal/agent/preflight"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/host/preflight"
 	"kvnet/southbound/bridges"
 )
 
@@ -29,7 +29,7 @@ var hostRoot = os.DirFS("/")
 // servers' defaults. It changes nothing.
 func Check(ctx context.Context, c Config, uplinks []string) preflight.Results {
 	var results preflight.Results
-	var stored *protocol.Settings
+	var stored *agentapi.Settings
 	if err := stateDir(c.StateDir).readJSON(settingsFile, &stored); err != nil {
 		stored = nil
 		results = append(results, preflight.Result{Check: "settings", Status: preflight.Unknown, Found: "using the defaults: " + err.Error()})
@@ -41,7 +41,7 @@ func Check(ctx context.Context, c Config, uplinks []string) preflight.Results {
 		h.Settings = *stored
 	} else {
 		var standard bridges.UDPPorts
-		h.Settings = protocol.Settings{OVSDBPort: protocol.DefaultOVSDBPort, TunnelUDPPorts: []uint16{standard.Of("vxlan"), standard.Of("geneve")}}
+		h.Settings = agentapi.Settings{OVSDBPort: agentapi.DefaultOVSDBPort, TunnelUDPPorts: []uint16{standard.Of("vxlan"), standard.Of("geneve")}}
 	}
 	h.Settings.Uplinks = slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.Settings.Uplinks, uplinks))))
 	if stored == nil || stored.ManagementIP.IsValid() || len(uplinks) > 0 {
@@ -85,7 +85,7 @@ func (u unserved) Unwrap() error { return u.Result }
 
 // preflight runs the checks and records their failures. It returns the one that keeps the agent from using Open vSwitch.
 // No other failure stops a task. The servers are not dialled, because followServers reports on them.
-func (a *agent) preflight(ctx context.Context, s *protocol.Settings) error {
+func (a *agent) preflight(ctx context.Context, s *agentapi.Settings) error {
 	if time.Since(a.kernelRead) > kernelInterval {
 		a.kernel, a.kernelRead = preflight.ReadKernel(hostRoot), time.Now()
 		a.inputFirewalls = firewall.Input()

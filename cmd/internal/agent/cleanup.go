@@ -14,9 +14,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/firewall"
-	"kvnet/cmd/internal/agent/uplink"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/host/uplink"
 	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"

@@ -15,13 +15,13 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pki"
 )
 
 const (
 	connectTimeout = 3 * time.Second
-	requestTimeout = protocol.MaxWait + 10*time.Second
+	requestTimeout = agentapi.MaxWait + 10*time.Second
 	maxResponse    = 4 << 20
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/cmd/internal/agent/connections"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agent/duties/connections"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
@@ -52,9 +52,9 @@ func (a *agent) reportConnections(ctx context.Context) {
 		if len(ports) == 0 || creds == nil {
 			continue
 		}
-		var report []protocol.PortConnections
+		var report []agentapi.PortConnections
 		for _, id := range ports {
-			report = append(report, protocol.PortConnections{PortID: id, Connections: recent.Of(id)})
+			report = append(report, agentapi.PortConnections{PortID: id, Connections: recent.Of(id)})
 		}
 		addresses, _ := c.addresses(ctx) // followServers reports servers that can't be reached
 		var wg sync.WaitGroup
@@ -70,16 +70,16 @@ func (a *agent) reportConnections(ctx context.Context) {
 	}
 }
 
-func sendConnections(ctx context.Context, address string, creds *credentials, report []protocol.PortConnections) error {
+func sendConnections(ctx context.Context, address string, creds *credentials, report []agentapi.PortConnections) error {
 	ctx, cancel := context.WithTimeout(ctx, connectionsTimeout)
 	defer cancel()
-	for part := range slices.Chunk(report, protocol.MaxReportedPorts) {
+	for part := range slices.Chunk(report, agentapi.MaxReportedPorts) {
 		body, err := json.Marshal(part)
 		if err != nil {
 			return err
 		}
 		_, err = send(ctx, address, request{
-			method: http.MethodPost, path: protocol.ConnectionsPath, header: http.Header{}, body: body,
+			method: http.MethodPost, path: agentapi.ConnectionsPath, header: http.Header{}, body: body,
 			serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
 		})
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/cmd/internal/agent/preflight"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/preflight"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -99,7 +99,7 @@ func (d *database) close() {
 
 // configure points Open vSwitch at the certificate, opens OVSDB over TLS, closes the plaintext
 // port when it is no longer needed, and writes the report. None of this touches a bridge.
-func (d *database) configure(ctx context.Context, state stateDir, s *protocol.Settings, report map[string]string, log *slog.Logger) error {
+func (d *database) configure(ctx context.Context, state stateDir, s *agentapi.Settings, report map[string]string, log *slog.Logger) error {
 	tables, root, err := d.read(ctx)
 	if err != nil {
 		return err

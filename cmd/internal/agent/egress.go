@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/egressprobe"
-	"kvnet/cmd/internal/agent/firewall"
-	"kvnet/cmd/internal/agent/protocol"
-	"kvnet/cmd/internal/agent/uplink"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/egressprobe"
+	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"
 	"kvnet/internal/pause"
@@ -40,7 +40,7 @@ type egressTable struct {
 }
 
 // maintainEgress keeps the bridge through which routers leave with the host's address. Its table comes first and goes last.
-func (a *agent) maintainEgress(s *protocol.Settings) error {
+func (a *agent) maintainEgress(s *agentapi.Settings) error {
 	if !a.c.NodeEgress || !slices.Contains(s.Uplinks, model.NodeEgress) {
 		a.egress.Store(&egressTable{})
 		a.guard.WatchEgress(conntrack.Egress{})

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 )
@@ -120,15 +120,15 @@ func requestCertificate(ctx context.Context, c *client, r request) (*credentials
 	if err != nil {
 		return nil, err
 	}
-	r.method, r.path = http.MethodPost, protocol.CertificatePath
-	if r.body, err = json.Marshal(protocol.CertificateRequest{CSR: csr}); err != nil {
+	r.method, r.path = http.MethodPost, agentapi.CertificatePath
+	if r.body, err = json.Marshal(agentapi.CertificateRequest{CSR: csr}); err != nil {
 		return nil, err
 	}
 	resp, err := c.do(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	var issued protocol.CertificateResponse
+	var issued agentapi.CertificateResponse
 	if err := json.Unmarshal(resp.body, &issued); err != nil {
 		return nil, fmt.Errorf("the server's response: %w", err)
 	}
@@ -148,7 +148,7 @@ func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	resp, err := c.do(ctx, request{
-		method: http.MethodGet, path: protocol.SettingsPath, header: http.Header{"If-None-Match": {etag}},
+		method: http.MethodGet, path: agentapi.SettingsPath, header: http.Header{"If-None-Match": {etag}},
 		serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
 	})
 	if etag != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -160,7 +160,7 @@ func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials
 	if resp.status == http.StatusNotModified {
 		return etag, nil
 	}
-	var settings protocol.Settings
+	var settings agentapi.Settings
 	if err := json.Unmarshal(resp.body, &settings); err != nil {
 		return "", fmt.Errorf("the server's response: %w", err)
 	}
@@ -177,7 +177,7 @@ func (a *agent) fetchSettings(ctx context.Context, c *client, creds *credentials
 }
 
 // keepProtections adds the former tunnel filter and conntrack limits to settings, because the switches still forward by the former rules.
-func keepProtections(s, former *protocol.Settings) {
+func keepProtections(s, former *agentapi.Settings) {
 	s.NodeAddresses = union(s.NodeAddresses, former.NodeAddresses, netip.Addr.Compare)
 	s.TunnelTCPPorts = union(s.TunnelTCPPorts, former.TunnelTCPPorts, cmp.Compare)
 	s.Zones = union(s.Zones, former.Zones, cmp.Compare)
@@ -193,7 +193,7 @@ func keepProtections(s, former *protocol.Settings) {
 
 // keepUplinks adds the former uplinks to settings. A partly rebuilt store may have the node without them, and their veth
 // pairs still carry traffic.
-func keepUplinks(s, former *protocol.Settings) {
+func keepUplinks(s, former *agentapi.Settings) {
 	s.Uplinks = union(s.Uplinks, former.Uplinks, cmp.Compare)
 	s.UplinkIPv6 = s.UplinkIPv6 || former.UplinkIPv6
 	if former.Egress != nil {

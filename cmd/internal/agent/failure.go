@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 )
@@ -18,11 +18,11 @@ func (a *agent) sendFailures(ctx context.Context) {
 		if delay = time.Second; failure == nil || creds == nil {
 			continue
 		}
-		delay = protocol.FailureInterval
+		delay = agentapi.FailureInterval
 		addresses, _ := c.addresses(ctx) // followServers reports servers that can't be reached
 		for _, address := range addresses {
 			_, err := send(ctx, address, request{
-				method: http.MethodPut, path: protocol.FailurePath, header: http.Header{}, body: []byte(failure.Error()),
+				method: http.MethodPut, path: agentapi.FailurePath, header: http.Header{}, body: []byte(failure.Error()),
 				serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
 			})
 			if err != nil {

@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/preflight"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/preflight"
 	"kvnet/internal/ovsbugs"
 	"kvnet/southbound/ovsdb"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/connlog"
 	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// maxNames bounds a line of protocol.NamesPath. It holds about 400,000 records.
+	// maxNames bounds a line of agentapi.NamesPath. It holds about 400,000 records.
 	maxNames = 64 << 20
 	// namesTimeout ends a stream whose server has gone silent.
-	namesTimeout = 2 * protocol.NamesKeepalive
+	namesTimeout = 2 * agentapi.NamesKeepalive
 	// storeNamesInterval is the shortest time between two writes of all names.
 	storeNamesInterval = 2 * time.Second
 )
@@ -27,7 +27,7 @@ const (
 // loadNames restores the names of the last run. Without them, the network's DNS servers would deny local names until a
 // server runs, and guests would cache that.
 func (a *agent) loadNames() {
-	var names protocol.Names
+	var names agentapi.Names
 	if err := a.state.readJSON(namesFile, &names); err != nil {
 		a.log.Warn("the stored DNS names are unusable", "error", err)
 		return
@@ -37,7 +37,7 @@ func (a *agent) loadNames() {
 }
 
 // updateNames takes in a line of a server's stream.
-func (a *agent) updateNames(names protocol.Names, first bool) {
+func (a *agent) updateNames(names agentapi.Names, first bool) {
 	a.resolver.Update(names, first)
 	if names.Log != nil {
 		a.connections.Update(*names.Log)
@@ -47,7 +47,7 @@ func (a *agent) updateNames(names protocol.Names, first bool) {
 }
 
 // allNames returns the sum of all lines.
-func (a *agent) allNames() protocol.Names {
+func (a *agent) allNames() agentapi.Names {
 	names := a.resolver.Names()
 	if sources := a.connections.Sources(); len(sources.Ports) > 0 {
 		names.Log = &sources
@@ -109,7 +109,7 @@ func (a *agent) followNames(ctx context.Context) {
 func (a *agent) readNames(ctx context.Context, address string, creds *credentials) error {
 	stream := jsonl.Stream{MaxLine: maxNames, Timeout: namesTimeout, Open: func(ctx context.Context) (io.ReadCloser, error) {
 		resp, err := open(ctx, address, request{
-			method: http.MethodGet, path: protocol.NamesPath, header: http.Header{},
+			method: http.MethodGet, path: agentapi.NamesPath, header: http.Header{},
 			serverCA: pki.PinOf(creds.serverCA), certificate: &creds.Certificate,
 		})
 		if err != nil {
@@ -123,7 +123,7 @@ func (a *agent) readNames(ctx context.Context, address string, creds *credential
 	}}
 	first := true
 	var bridges []string
-	return jsonl.Follow(ctx, stream, func(names protocol.Names) (bool, error) {
+	return jsonl.Follow(ctx, stream, func(names agentapi.Names) (bool, error) {
 		a.updateNames(names, first)
 		if first || names.Log != nil || len(names.Zones)+len(names.Records) > 0 || !slices.Equal(names.Bridges, bridges) {
 			pause.Wake(a.namesChanged)

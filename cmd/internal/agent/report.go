@@ -11,9 +11,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/cmd/internal/agent/firewall"
-	"kvnet/cmd/internal/agent/preflight"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/host/preflight"
 	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/externalids"
 	"kvnet/internal/pki"
@@ -36,7 +36,7 @@ const maxProblems = 8
 
 // report returns what only the host knows. Values are coarse, because each change is a write
 // to the database and wakes the leader.
-func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]string {
+func (a *agent) report(creds *credentials, s *agentapi.Settings) map[string]string {
 	report := map[string]string{
 		keyAgent:          a.c.Version,
 		keyCertExpiry:     creds.Leaf.NotAfter.UTC().Format(time.RFC3339),
@@ -69,7 +69,7 @@ func (a *agent) report(creds *credentials, s *protocol.Settings) map[string]stri
 }
 
 // reportLinks returns the keys of the report that describe network interfaces.
-func (a *agent) reportLinks(s *protocol.Settings) (map[string]string, error) {
+func (a *agent) reportLinks(s *agentapi.Settings) (map[string]string, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("list the interfaces: %w", err)

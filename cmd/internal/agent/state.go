@@ -25,7 +25,7 @@ const (
 	settingsFile = "settings.json"
 	// zonesFile lists the conntrack zones that may have a limit from the agent.
 	zonesFile = "zones.json"
-	// namesFile has all local names as one protocol.Names.
+	// namesFile has all local names as one agentapi.Names.
 	namesFile = "names.json"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/cmd/internal/agent/protocol"
-	"kvnet/cmd/internal/agent/resolver"
+	"kvnet/cmd/internal/agent/duties/dns"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/connlog"
 	"kvnet/internal/localdns"
@@ -16,7 +16,7 @@ import (
 	"kvnet/internal/testsample"
 )
 
-var settingsOfFormat1 = &protocol.Settings{
+var settingsOfFormat1 = &agentapi.Settings{
 	ManagementIP: netip.MustParseAddr("192.0.2.1"),
 	DataIP:       netip.MustParseAddr("198.51.100.1"),
 	Uplinks:      []string{"eth1", "kvnet-egress"},
@@ -64,7 +64,7 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 	want := *settingsOfFormat1
 	want.Egress = new(*want.Egress)
 	want.Egress.Helpers = true
-	want.EgressRouters = []protocol.EgressRouter{{Address: netip.MustParseAddr("169.254.192.10"), Created: 42}}
+	want.EgressRouters = []agentapi.EgressRouter{{Address: netip.MustParseAddr("169.254.192.10"), Created: 42}}
 
 	expect := func(dir stateDir) {
 		a := &agent{state: dir, log: slog.New(slog.NewTextHandler(t.Output(), nil))}
@@ -75,7 +75,7 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 	}
 	expect("testdata/format-1-v0.6.0")
 
-	want.Namespaces = map[string]protocol.Namespace{"red": {Zones: want.Zones, EgressRouters: []netip.Addr{want.EgressRouters[0].Address}}}
+	want.Namespaces = map[string]agentapi.Namespace{"red": {Zones: want.Zones, EgressRouters: []netip.Addr{want.EgressRouters[0].Address}}}
 	want.Provisional = true
 	expect("testdata/format-1-v0.7.0")
 	testsample.RequireAllFields(t, want)
@@ -84,7 +84,7 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 	only := func(ip string) []netip.Addr { return []netip.Addr{netip.MustParseAddr(ip)} }
 	app := localdns.ZoneOf("blue/app")
-	want := protocol.Names{Bridges: []string{"br-int"}}
+	want := agentapi.Names{Bridges: []string{"br-int"}}
 	want.SetZone(app, &localdns.Zone{
 		Domain: "internal", Namespace: "blue", Prefixes: []netip.Prefix{netip.MustParsePrefix("10.10.0.0/24")},
 		Neighbours: []localdns.ZoneID{localdns.ZoneOf("blue/data")},
@@ -98,8 +98,8 @@ func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 	}
 	testsample.RequireAllFields(t, want)
 
-	for dir, want := range map[stateDir]protocol.Names{"testdata/format-1-v0.6.0": {}, "testdata/format-1-v0.7.0": want} {
-		a := &agent{state: dir, log: slog.New(slog.NewTextHandler(t.Output(), nil)), resolver: resolver.New(resolver.Config{})}
+	for dir, want := range map[stateDir]agentapi.Names{"testdata/format-1-v0.6.0": {}, "testdata/format-1-v0.7.0": want} {
+		a := &agent{state: dir, log: slog.New(slog.NewTextHandler(t.Output(), nil)), resolver: dns.New(dns.Config{})}
 		a.metrics = newMetrics()
 		a.connections = a.newConnectionLog()
 		a.loadNames()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvnet/cmd/internal/agent/preflight"
+	"kvnet/cmd/internal/host/preflight"
 )
 
 // task is a part of the agent's work that fails on its own. It is a label of a metric.

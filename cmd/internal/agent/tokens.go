@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/cmd/internal/agent/kube"
+	"kvnet/cmd/internal/agentapi/kube"
 	"kvnet/internal/pki"
 	"kvnet/internal/textfile"
 )

@@ -4,12 +4,12 @@ import (
 	"reflect"
 	"slices"
 
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/agent/filter"
 )
 
 // installFilter writes the tunnel filter if its rules have changed or a firewall tool has changed it.
-func (a *agent) installFilter(s *protocol.Settings) error {
+func (a *agent) installFilter(s *agentapi.Settings) error {
 	if !a.c.TunnelFilter {
 		// The flag is also for hosts without nftables, where the removal fails.
 		if removed, _ := filter.Remove(); removed {

@@ -10,9 +10,9 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"kvnet/cmd/internal/agent/preflight"
-	"kvnet/cmd/internal/agent/protocol"
-	"kvnet/cmd/internal/agent/uplink"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/preflight"
+	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
 	"kvnet/model"
@@ -109,7 +109,7 @@ func (a *agent) egressReport(root *ovsdb.Record) string {
 
 // rescueOperations take an uplink out of its bridge if the management address has come to it, as
 // when NICs swap their names. The leader cannot, because it no longer reaches the host.
-func (a *agent) rescueOperations(tables *ovsdb.Tables, host *uplink.Host, s *protocol.Settings) (ops []ovsdb.Operation) {
+func (a *agent) rescueOperations(tables *ovsdb.Tables, host *uplink.Host, s *agentapi.Settings) (ops []ovsdb.Operation) {
 	for _, name := range s.Uplinks {
 		if !host.CutsOff(name, s.ManagementIP) {
 			continue

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"kvnet/cmd/internal/agent/conntrack"
-	"kvnet/cmd/internal/agent/protocol"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/internal/externalids"
 )
 
@@ -146,7 +146,7 @@ func (a *agent) limitDatapath(ctx context.Context, vswitchd conntrack.Switch, da
 	}
 	var blocked conntrack.Blocked
 	if !conntrack.InKernel(datapath) { // there the Guard does it
-		blocked = namespaces.Block(table, func(n protocol.Namespace) (entries uint32) {
+		blocked = namespaces.Block(table, func(n agentapi.Namespace) (entries uint32) {
 			for _, zone := range n.Zones {
 				entries += usage[zone].Entries
 			}

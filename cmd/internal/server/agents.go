@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/cluster/gossip"
-	"kvnet/cmd/internal/agent/kube"
-	"kvnet/cmd/internal/agent/protocol"
-	"kvnet/cmd/internal/agent/service"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/cmd/internal/server/agents"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/southbound/ovsdb"
@@ -31,21 +31,21 @@ type AgentConfig struct {
 	TLSOnly bool
 }
 
-// agents is the service for agents with its listeners.
-type agents struct {
-	*service.Service
+// agentService is the service for agents with its listeners.
+type agentService struct {
+	*agents.Service
 	listener, openFlow net.Listener
 }
 
-func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry prometheus.Registerer) (*agents, error) {
+func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry prometheus.Registerer) (*agentService, error) {
 	c := s.c.Agents
 	key, err := gossip.ReadKey(s.c.GossipKeyFile)
 	if err != nil {
 		return nil, err
 	}
-	config := service.Config{
+	config := agents.Config{
 		DB: s.db, CatchUp: s.catchUp, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry, Connections: s.connections,
-		Settings: protocol.Settings{
+		Settings: agentapi.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
 		},
 		TunnelPorts:  s.c.TunnelPorts,
@@ -59,10 +59,10 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		if err != nil {
 			return nil, fmt.Errorf("--agent-service-account: %w", err)
 		}
-		config.Kubernetes = &service.Kubernetes{Client: client, Account: c.ServiceAccount, ConfigMap: c.CAConfigMap}
+		config.Kubernetes = &agents.Kubernetes{Client: client, Account: c.ServiceAccount, ConfigMap: c.CAConfigMap}
 	}
-	a := &agents{openFlow: openFlow}
-	if a.Service, err = service.New(config); err != nil {
+	a := &agentService{openFlow: openFlow}
+	if a.Service, err = agents.New(config); err != nil {
 		return nil, err
 	}
 	if a.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", c.Listen); err != nil {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"kvnet/cmd/internal/agent/protocol"
-	"kvnet/cmd/internal/agent/service"
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/server/agents"
 	"kvnet/internal/jsonl"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -65,7 +65,7 @@ func (s *server) capturingAgent(ctx context.Context, n *model.Node) (model.Agent
 }
 
 func explainCaptureError(err error, node string, agent model.AgentReport) error {
-	if refusal, ok := errors.AsType[service.CaptureRefusal](err); ok {
+	if refusal, ok := errors.AsType[agents.CaptureRefusal](err); ok {
 		return rest.CaptureRefusal(fmt.Sprintf("node %s: %s", node, refusal))
 	}
 	dial, ok := errors.AsType[*net.OpError](err)
@@ -112,9 +112,9 @@ func (t captureTarget) vm() string {
 	return t.port.QualifiedVMName()
 }
 
-func (t captureTarget) request(q api.CaptureQuery) protocol.CaptureRequest {
+func (t captureTarget) request(q api.CaptureQuery) agentapi.CaptureRequest {
 	q.VM = t.vm()
-	request := protocol.CaptureRequest{Query: q, Interface: t.iface, InterfaceIDs: t.port.InterfaceIDs}
+	request := agentapi.CaptureRequest{Query: q, Interface: t.iface, InterfaceIDs: t.port.InterfaceIDs}
 	if !t.port.BindsOnlyByPod(t.network) {
 		request.MAC = t.port.MAC
 	}

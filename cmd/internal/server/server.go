@@ -51,7 +51,7 @@ type server struct {
 	// controllers are where switches connect, ovsdbTLS are settings for their databases.
 	controllers *controllers
 	ovsdbTLS    func() *tls.Config
-	agents      *agents                 // nil without --agent-listen
+	agents      *agentService           // nil without --agent-listen
 	connections *connlog.Recent         // what agents have reported
 	leading     atomic.Pointer[leading] // nil: not leading
 	stale       chan uint64             // generations of switches that refused ours

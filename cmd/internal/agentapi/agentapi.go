@@ -1,0 +1,110 @@
+// Package agentapi defines the HTTPS requests between agents and servers. Errors are plain text.
+package agentapi
+
+import (
+	"net/netip"
+	"time"
+
+	"kvnet/internal/agent/filter"
+	"kvnet/internal/connlog"
+	"kvnet/internal/localdns"
+)
+
+const (
+	// DefaultPort is where agents look for a server whose address has no port.
+	DefaultPort = "8184"
+	// DefaultOVSDBPort is the default of Settings.OVSDBPort.
+	DefaultOVSDBPort = 6651
+	// Audience is the audience of the agents' service account tokens.
+	Audience = "kvnet"
+
+	// CertificatePath takes a POST of a CertificateRequest and returns a CertificateResponse.
+	// The agent authenticates with a bearer token, or else with its certificate, even an expired one.
+	CertificatePath = "/v1/certificate"
+	// SettingsPath returns the Settings of the node that the client's certificate names. With
+	// If-None-Match it waits up to MaxWait for a change, and then answers 304.
+	SettingsPath = "/v1/settings"
+	// MaxWait bounds the wait for changed settings.
+	MaxWait = 25 * time.Second
+
+	// NamesPath streams a line of JSON with Names for each change of the local names that the node's VMs see. The first
+	// has all of them, and an idle stream gets an empty one every NamesKeepalive.
+	NamesPath = "/v1/names"
+	// NamesKeepalive is the longest time between two such lines.
+	NamesKeepalive = 10 * time.Second
+
+	// FailurePath takes a PUT of a sentence that says why the agent has not opened OVSDB, where
+	// it would report anything else. The agent sends it to all servers every FailureInterval,
+	// because it does not know the leader.
+	FailurePath = "/v1/failure"
+	// FailureInterval is the time between two such requests.
+	FailureInterval = 10 * time.Second
+)
+
+// CertificateRequest asks for a certificate. The credentials decide for which node.
+type CertificateRequest struct {
+	// CSR is a PKCS #10 request in DER.
+	CSR []byte `json:"csr"`
+}
+
+// CertificateResponse carries a node's certificate.
+type CertificateResponse struct {
+	// Certificate is in DER.
+	Certificate []byte `json:"certificate"`
+}
+
+// Settings tell an agent how to prepare its host.
+type Settings struct {
+	// ManagementIP is invalid if the host is not a node of kvnet. OVSDB then stays closed.
+	ManagementIP netip.Addr `json:"managementIp,omitzero"`
+	DataIP       netip.Addr `json:"dataIp,omitzero"`
+	Uplinks      []string   `json:"uplinks,omitempty"`
+	// UplinkIPv6 says that a FLAT or VLAN network is dual-stack, so uplinks must forward IPv6.
+	UplinkIPv6 bool `json:"uplinkIpv6,omitempty"`
+	// Egress is for a node with the uplink model.NodeEgress, once a network uses that.
+	Egress *filter.Egress `json:"egress,omitempty"`
+	// EgressRouters are the routers that leave through the node. It is nil without Egress, and from servers up to v0.5.0.
+	EgressRouters []EgressRouter `json:"egressRouters,omitzero"`
+
+	// OVSDBPort is the port to open with TLS.
+	OVSDBPort uint16 `json:"ovsdbPort"`
+	// PlaintextOVSDBPort is the port to close once the bridges use TLS.
+	PlaintextOVSDBPort uint16 `json:"plaintextOvsdbPort"`
+	// TLSOnly says that the servers never use the plaintext port.
+	TLSOnly bool `json:"tlsOnly,omitempty"`
+
+	// NodeAddresses are the management and data addresses of all nodes.
+	NodeAddresses []netip.Addr `json:"nodeAddresses,omitempty"`
+	// TunnelUDPPorts and TunnelTCPPorts are the destination ports of kvnet's tunnels.
+	TunnelUDPPorts []uint16 `json:"tunnelUdpPorts,omitempty"`
+	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
+	// Zones are the conntrack zones that the node may use, ascending. Servers up to v0.3.0 send those of all nodes.
+	Zones []uint16 `json:"zones,omitempty"`
+	// Namespaces say whose the Zones and EgressRouters are. Servers up to v0.6.0 send none.
+	Namespaces map[string]Namespace `json:"namespaces,omitempty"`
+
+	// Provisional says that no switch has accepted the server's store yet. It may be the wrong one, or partly rebuilt.
+	Provisional bool `json:"provisional,omitempty"`
+}
+
+// Namespace says where a Kubernetes namespace has conntrack entries on a node.
+type Namespace struct {
+	Zones         []uint16     `json:"zones,omitempty"`
+	EgressRouters []netip.Addr `json:"egressRouters,omitempty"`
+}
+
+// EgressRouter is a router on the node egress.
+type EgressRouter struct {
+	Address netip.Addr `json:"address"`
+	// Created tells it from a former router with that address.
+	Created int64 `json:"created"`
+}
+
+// Names is a line of NamesPath.
+type Names struct {
+	localdns.Update
+	// Bridges are all on which the agent answers.
+	Bridges []string `json:"bridges,omitempty"`
+	// Log replaces the sources of the connection log. Without it they stay, or in the first line there are none.
+	Log *connlog.Sources `json:"log,omitempty"`
+}

@@ -1,0 +1,89 @@
+package agents
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/internal/connlog"
+	"kvnet/internal/jsonl"
+	"kvnet/internal/pause"
+)
+
+// namesDelay combines a burst of changes into one line.
+const namesDelay = 50 * time.Millisecond
+
+// errProvisional keeps an empty or partly rebuilt store from erasing the names of VMs that still run.
+var errProvisional = &statusError{http.StatusServiceUnavailable, errors.New("no switch has accepted the server's store yet")}
+
+// serveNames streams until the agent hangs up, its certificate no longer counts, or the server loses its quorum.
+func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
+	node, refusal := s.verifyNode(r)
+	if refusal != nil {
+		refusal.write(w)
+		return
+	}
+	if s.shared.Load().Provisional {
+		errProvisional.write(w)
+		return
+	}
+	sub := s.names.Subscribe(node)
+	defer sub.Close()
+	update, bridges, loaded := sub.Take()
+	if !loaded {
+		errNotLoaded.write(w)
+		return
+	}
+	w.Header().Set("Content-Type", jsonl.ContentType)
+	stream := http.NewResponseController(w)
+	verified := time.Now()
+	keepalive := time.NewTicker(agentapi.NamesKeepalive)
+	defer keepalive.Stop()
+	var sent *connlog.Sources
+	for {
+		line := agentapi.Names{Update: update, Bridges: bridges}
+		if sources := s.names.LogOn(node); sources != sent {
+			line.Log = cmp.Or(sources, &connlog.Sources{})
+			sent = sources
+		}
+		// The server's timeouts are for whole requests.
+		deadline := time.Now().Add(3 * agentapi.NamesKeepalive)
+		err := errors.Join(stream.SetReadDeadline(deadline), stream.SetWriteDeadline(deadline))
+		if err != nil || json.NewEncoder(w).Encode(line) != nil || stream.Flush() != nil {
+			return // the agent connects again
+		}
+		select {
+		case <-sub.Changed():
+		case <-keepalive.C:
+			if s.checkCurrent(r.Context()) != nil {
+				return
+			}
+		case <-r.Context().Done():
+		}
+		if !pause.For(r.Context(), namesDelay) {
+			return
+		}
+		if time.Since(verified) > time.Minute {
+			if _, refusal := s.verifyNode(r); refusal != nil {
+				return
+			}
+			verified = time.Now()
+		}
+		update, bridges, _ = sub.Take()
+	}
+}
+
+// verifyNode returns the node that a request's certificate stands for in the current state.
+func (s *Service) verifyNode(r *http.Request) (string, *statusError) {
+	id, refusal := s.verifyClient(r)
+	if refusal != nil {
+		return "", refusal
+	}
+	if refusal := s.checkCurrent(r.Context()); refusal != nil {
+		return "", refusal
+	}
+	return id.Node, checkNodeObject(s.c.DB.Snapshot(), id)
+}

@@ -1,0 +1,184 @@
+package agents
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// zoneOwners has the namespace of each zone, or "" for an object without one.
+type zoneOwners map[uint16]string
+
+func (z zoneOwners) addRouter(zone uint16, namespace string) {
+	if zone == 0 {
+		return
+	}
+	for _, each := range model.RouterZones(zone) {
+		z[each] = namespace
+	}
+}
+
+// zonesOn returns the conntrack zones that a node may use. They include those that it is about to use: a migration target
+// has the networks of the VM before the VM runs there, and a gateway has all routers, because any may fail over to it.
+func zonesOn(db state.View, n *model.Node) zoneOwners {
+	zones := zoneOwners{}
+	if n.IsGateway() {
+		for _, r := range routerZones.Of(db, struct{}{}) {
+			zones.addRouter(r.Stored.ZoneOn(n), r.Namespace)
+		}
+	}
+	if !n.IsDedicatedGateway() {
+		for _, id := range handlers.NetworksOn(db, n.Hostname) {
+			maps.Copy(zones, workerZones.Of(db, id))
+		}
+	}
+	return zones
+}
+
+// routerZone has the stored zones of a router, without the rest of its status.
+type routerZone struct {
+	Stored    model.RouterStatus
+	Namespace string
+}
+
+var routerZones = state.NewFact(func(db state.View, _ struct{}) (zones []routerZone) {
+	for st := range db.RouterStatuses() {
+		if st.Zone == 0 {
+			continue
+		}
+		zone := routerZone{Stored: model.RouterStatus{Zone: st.Zone, CombinedZone: st.CombinedZone}}
+		if r := db.Router(st.Name); r != nil {
+			zone.Namespace = r.Origin.Namespace
+		}
+		zones = append(zones, zone)
+	}
+	return zones
+})
+
+// workerZones are those of a worker with a port in a network. It balances load in the zones of the network's routers.
+var workerZones = state.NewFact(func(db state.View, network string) zoneOwners {
+	zones := zoneOwners{}
+	n := db.Network(network)
+	if zone := handlers.ZoneOf(db, network); zone != 0 && n != nil {
+		zones[zone] = n.Origin.Namespace
+	}
+	for r := range db.RoutersByInternal(network) {
+		if st := db.RouterStatus(r.Name); st != nil {
+			zones.addRouter(st.Zone, r.Origin.Namespace)
+		}
+	}
+	return zones
+})
+
+// egressRoutersOn returns the routers that have entries in the host's own zone.
+func egressRoutersOn(db state.View, n *model.Node) (routers []*model.Router) {
+	if !n.HasNodeEgress() {
+		return nil
+	}
+	for name := range db.RoutersByGateway(n.Hostname) {
+		if r := db.Router(name); r != nil && r.External != nil && db.Network(r.External.NetworkID).IsNodeEgress() {
+			routers = append(routers, r)
+		}
+	}
+	return routers
+}
+
+// conntrackUsers are the fields of agentapi.Settings that say who has entries on a node.
+type conntrackUsers struct {
+	zones         []uint16
+	egressRouters []agentapi.EgressRouter
+	namespaces    map[string]agentapi.Namespace
+}
+
+func conntrackUsersOn(db state.View, n *model.Node) conntrackUsers {
+	owners := zonesOn(db, n)
+	u := conntrackUsers{
+		zones:         slices.Sorted(maps.Keys(owners)),
+		egressRouters: []agentapi.EgressRouter{}, // nil would say that they are not known
+		namespaces:    map[string]agentapi.Namespace{},
+	}
+	for _, zone := range u.zones {
+		namespace := u.namespaces[owners[zone]]
+		namespace.Zones = append(namespace.Zones, zone)
+		u.namespaces[owners[zone]] = namespace
+	}
+	for _, r := range egressRoutersOn(db, n) {
+		u.egressRouters = append(u.egressRouters, agentapi.EgressRouter{Address: r.SNATIP(), Created: r.Created})
+		namespace := u.namespaces[r.Origin.Namespace]
+		namespace.EgressRouters = append(namespace.EgressRouters, r.SNATIP())
+		u.namespaces[r.Origin.Namespace] = namespace
+	}
+	delete(u.namespaces, "")
+	return u
+}
+
+// nodeZones are the zones of one node.
+type nodeZones struct {
+	conntrackUsers
+	// replaced is closed when they change. It is nil for a host that is no node.
+	replaced chan struct{}
+}
+
+// zoneTracker follows the zones of all nodes, so that a change wakes only the agents that it concerns.
+type zoneTracker struct {
+	follower *state.Follower[struct{}] // belongs to the caller of update
+
+	mu    sync.Mutex
+	nodes map[string]nodeZones
+}
+
+// update takes in the changes that lead to a state. The first call ignores them, and reads the whole state.
+func (t *zoneTracker) update(db state.View, changes []model.Change) {
+	var units []*state.Unit[struct{}]
+	if t.follower == nil {
+		t.follower = state.NewFollower[struct{}](state.Objects(model.KindNode))
+		units = t.follower.Renew(db)
+	} else {
+		units = t.follower.Update(db, changes)
+	}
+	for _, u := range units {
+		if !u.Gone() {
+			t.follower.Run(u, func(db state.View) {
+				if n := db.Node(u.Key); n != nil {
+					t.set(u.Key, conntrackUsersOn(db, n))
+				}
+			})
+		} else if db.Node(u.Key) == nil {
+			t.remove(u.Key)
+		}
+	}
+}
+
+func (t *zoneTracker) set(node string, users conntrackUsers) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if old, ok := t.nodes[node]; ok {
+		if reflect.DeepEqual(old.conntrackUsers, users) {
+			return
+		}
+		close(old.replaced)
+	}
+	if t.nodes == nil {
+		t.nodes = map[string]nodeZones{}
+	}
+	t.nodes[node] = nodeZones{users, make(chan struct{})}
+}
+
+// remove wakes nobody: the shared settings change with every node.
+func (t *zoneTracker) remove(node string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.nodes, node)
+}
+
+func (t *zoneTracker) of(node string) nodeZones {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[node]
+}

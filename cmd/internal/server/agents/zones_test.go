@@ -1,0 +1,102 @@
+package agents
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
+	db, revision := state.New(), int64(0)
+	sub, _ := db.Subscribe()
+	defer sub.Close()
+	var tracker zoneTracker
+	step := func(what string, want map[string][]uint16, objects ...model.Object) {
+		t.Helper()
+		before := map[string]nodeZones{}
+		for _, name := range []string{"w1", "w2", "gw1", "gw2"} {
+			before[name] = tracker.of(name)
+		}
+		var events []state.Event
+		for _, o := range objects {
+			events = append(events, state.Event{Kind: o.Kind(), Key: o.Key(), Object: o})
+		}
+		revision++
+		if err := db.Apply(revision, events); err != nil {
+			t.Fatal(err)
+		}
+		snap, changes := sub.Take()
+		tracker.update(snap.View, changes)
+		for name, old := range before {
+			zones, changed := want[name]
+			if !changed {
+				zones = old.zones
+			}
+			woken := false
+			select {
+			case <-old.replaced:
+				woken = true
+			default:
+			}
+			if got := tracker.of(name).zones; !slices.Equal(got, zones) || woken != changed {
+				t.Errorf("%s: %s has the zones %d, want %d; woken: %t", what, name, got, zones, woken)
+			}
+		}
+	}
+	device := func(d model.DPID) model.DeviceID { return model.DeviceID(d.String()) }
+	node := func(name string, role model.NodeType, d model.DPID) *model.Node {
+		return &model.Node{Hostname: name, Type: role, IntegrationBridge: device(d)}
+	}
+	const zone = model.ZoneNetworks
+	mac := model.MAC{2}
+	step("nodes", nil, node("w1", model.NodeWorker, 1), node("w2", model.NodeWorker, 2), node("gw1", model.NodeGateway, 3), node("gw2", model.NodeGateway, 4))
+	step("a network without ports", nil, &model.Network{ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.NetworkStatus{ID: "n", Zone: zone})
+	step("a port", map[string][]uint16{"w1": {zone}}, &model.Port{MAC: mac, NetworkID: "n", DeviceID: device(1)})
+
+	ofRouter, ofWorker := model.RouterZones(1), []uint16{1, model.ZoneBalancers + 1, model.ZoneHairpin + 1, zone}
+	step("a router", map[string][]uint16{"w1": ofWorker, "gw1": ofRouter, "gw2": ofRouter},
+		&model.Router{Name: "r", Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Gateway: "gw1", Zone: 1})
+	step("a failover", nil, &model.RouterStatus{Name: "r", Gateway: "gw2", Zone: 1})
+	step("a migration begins", map[string][]uint16{"w2": ofWorker},
+		&model.PortStatus{MAC: mac, NetworkID: "n", DeviceID: device(1), Targets: []model.Plug{{DeviceID: device(2), Interface: "tap"}}})
+	step("it ends", map[string][]uint16{"w1": nil},
+		&model.Port{MAC: mac, NetworkID: "n", DeviceID: device(2)}, &model.PortStatus{MAC: mac, NetworkID: "n", DeviceID: device(2)})
+	step("a port that may be on any worker", map[string][]uint16{"w1": {zone + 1}, "w2": append(ofWorker, zone+1)},
+		&model.Network{ID: "flat", Type: model.NetworkFLAT}, &model.NetworkStatus{ID: "flat", Zone: zone + 1},
+		&model.Port{MAC: model.MAC{4}, NetworkID: "flat"})
+
+	combined := node("w2", model.NodeWorker, 2)
+	combined.EnableGateway = true
+	both := slices.Concat(model.RouterZones(8192), ofWorker, []uint16{zone + 1})
+	slices.Sort(both)
+	step("a worker becomes a gateway too", map[string][]uint16{"w2": both}, combined)
+}
+
+func TestZonesBelongToTheNamespaceOfTheirNetworkOrRouter(t *testing.T) {
+	in := func(namespace string) model.Written { return model.Written{Origin: model.Origin{Namespace: namespace}} }
+	worker := &model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: model.DeviceID(model.DPID(1).String())}
+	gateway := &model.Node{Hostname: "gw1", Type: model.NodeGateway}
+	db := state.New()
+	if err := db.Replace(1, []model.Object{
+		worker, gateway,
+		&model.Network{Written: in("red"), ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.NetworkStatus{ID: "n", Zone: model.ZoneNetworks},
+		&model.Port{MAC: model.MAC{2}, NetworkID: "n", DeviceID: worker.IntegrationBridge},
+		&model.Router{Written: in("red"), Name: "r", Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Zone: 1},
+		&model.Router{Written: in("blue"), Name: "b"}, &model.RouterStatus{Name: "b", Zone: 2},
+		&model.Router{Name: "rest"}, &model.RouterStatus{Name: "rest", Zone: 3},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for n, want := range map[*model.Node]map[string]agentapi.Namespace{
+		worker:  {"red": {Zones: append(model.RouterZones(1), model.ZoneNetworks)}},
+		gateway: {"red": {Zones: model.RouterZones(1)}, "blue": {Zones: model.RouterZones(2)}},
+	} {
+		if got := conntrackUsersOn(db.Snapshot().View, n).namespaces; !reflect.DeepEqual(got, want) {
+			t.Errorf("%s has %v, want %v", n.Hostname, got, want)
+		}
+	}
+}
