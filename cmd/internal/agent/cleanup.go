@@ -5,22 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
+	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/cmd/internal/host/conntrack"
-	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/agent/duty"
+	"kvnet/cmd/internal/agent/statedir"
+	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/cmd/internal/localswitch"
-	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
-	"kvnet/model"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/vswitch"
 )
@@ -30,162 +29,80 @@ const cleanupTimeout = 2 * time.Minute
 // Cleanup removes what kvnet has made on the host, and writes a line to out for each item.
 // The tunnel filter and the state stay for as long as a bridge does.
 func Cleanup(ctx context.Context, p Paths, out io.Writer) error {
+	return newNode(Config{Paths: p}, slog.New(slog.DiscardHandler)).cleanup(ctx, out)
+}
+
+func (n *node) cleanup(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	c := cleanup{Paths: p, state: stateDir(p.StateDir), out: out}
-	if _, err := os.Stat(p.StateDir); err == nil {
-		unlock, err := c.state.lock()
+	dir := n.env.State
+	if _, err := os.Stat(string(dir)); err == nil {
+		unlock, err := dir.Lock()
 		if err != nil {
 			return err
 		}
 		defer unlock()
 	}
-	if p.CNIBinDir != "" {
-		if err := c.removeFile(filepath.Join(p.CNIBinDir, pluginName)); err != nil {
-			return err
-		}
-	}
-	if err := c.cleanOVS(ctx); err != nil {
+	c := cleanup{db: n.env.Database, out: out}
+	c.db.Connect(ctx)
+	defer c.db.Close()
+	if err := n.table.Cleanup(ctx, dir, func() error { return c.removeBridges(ctx) }, c.removed); err != nil {
 		return err
 	}
-	if err := c.removeVeths(); err != nil {
+	if err := statedir.Remove(dir.Path(localswitch.OtherSwitchFile), c.removed); err != nil {
 		return err
 	}
-	for _, item := range []struct {
-		what   string
-		remove func() (bool, error)
-	}{
-		{"bridge " + model.NodeEgress, uplink.RemoveEgress},
-		{"the accept rules in the host's firewall", firewall.Close},
-		{"the nftables table inet " + filter.EgressName, filter.RemoveEgress},
-		{"the tunnel filter", filter.Remove},
-	} {
-		switch removed, err := item.remove(); {
-		case removed:
-			c.removed(item.what)
-		case err != nil && !errors.Is(err, syscall.EPROTONOSUPPORT) && !errors.Is(err, syscall.EINVAL): // no nftables
-			return err
-		}
-	}
-	for _, name := range []string{keyPairFile, serverCAFile, settingsFile, zonesFile, namesFile, localswitch.OtherSwitchFile} {
-		if err := c.removeFile(c.state.path(name)); err != nil {
-			return err
-		}
-	}
-	_ = syscall.Rmdir(p.StateDir) // stays if it is a mount point or has files of others
+	_ = syscall.Rmdir(string(dir)) // stays if it is a mount point or has files of others
 	return nil
 }
 
+// cleanup removes what the servers and the CNI plugin have made, and so no duty owns.
 type cleanup struct {
-	Paths
-	state stateDir
-	out   io.Writer
+	db  *ovs.Database
+	out io.Writer
 }
 
 func (c cleanup) removed(what string) { _, _ = fmt.Fprintln(c.out, "removed", what) }
 
-func (c cleanup) removeFile(path string) error {
-	removeTempFiles(path)
-	err := os.Remove(path)
-	if err == nil {
-		c.removed(path)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
+func (c cleanup) removeBridges(ctx context.Context) error {
+	db := c.db.Snapshot()
+	if errors.Is(db.Err, ovs.ErrNotRunning) {
+		_, _ = fmt.Fprintln(c.out, "skipped Open vSwitch:", db.Err)
 		return nil
 	}
-	return err
-}
-
-func (c cleanup) cleanOVS(ctx context.Context) error {
-	db := database{runDir: c.OVSRunDir}
-	defer db.close()
-	tables, root, err := db.read(ctx)
-	if errors.Is(err, errNoOVS) {
-		// Only an agent that has been a node's has written this file.
-		if _, statErr := os.Stat(c.state.path(zonesFile)); statErr != nil {
-			_, _ = fmt.Fprintln(c.out, "skipped Open vSwitch:", err)
-			return nil
-		}
-		return fmt.Errorf("clean up Open vSwitch: %w; start it, and clean up again", err)
+	if db.Err != nil {
+		return fmt.Errorf("clean up Open vSwitch: %w", db.Err)
 	}
-	if err != nil {
-		return fmt.Errorf("clean up Open vSwitch: %w", err)
-	}
-	// The limits go first: the datapath disappears with its last bridge.
-	if err := c.removeLimits(ctx); err != nil {
-		return err
-	}
-	// The listener goes before the bridges, or a server that still runs would restore them.
-	ops := slices.Concat(managerOperations(tables, ""), reportOperations(root, nil))
-	for row := range tables.All(tableSSL) {
-		if row.HasExternalID(keyAgent) {
-			ops = append(ops, mutateRoot("ssl", "delete", ovsdb.Of(row.ID)))
-		}
-	}
-	if len(ops) > 0 {
-		if _, err := db.session.Transact(ctx, ops...); err != nil {
-			return fmt.Errorf("remove the agent's settings from OVSDB: %w", err)
-		}
-		c.removed("the OVSDB listener, TLS settings and host report")
-	}
-	if err := c.removePluginPorts(ctx, db.session); err != nil {
+	if err := c.removePluginPorts(ctx, db.Tables); err != nil {
 		return fmt.Errorf("remove the ports of the CNI plugin: %w", err)
 	}
-	return withAddresses(ctx, &db, func() error {
-		bridges, err := vswitch.Cleanup(ctx, db.remote())
-		slices.Sort(bridges)
-		for _, name := range bridges {
-			c.removed("bridge " + name)
-		}
-		return err
-	})
-}
-
-func (c cleanup) removeVeths() error {
-	host, err := uplink.ReadHost(uplink.Switch{})
-	if err != nil {
-		return err
+	// A bridge stays if the report says that the host has an address on it.
+	host, err := uplink.ReadHost(uplink.SwitchOf(db.Tables))
+	if err == nil {
+		err = c.reportAddressed(ctx, host.Addressed())
 	}
-	names, err := host.RemoveVeths(nil)
+	if err != nil {
+		return fmt.Errorf("find the bridges that have an address: %w", err)
+	}
+	names, err := vswitch.Cleanup(ctx, c.db.Remote())
+	slices.Sort(names)
 	for _, name := range names {
-		c.removed("the veth pair " + name)
+		c.removed("bridge " + name)
 	}
-	if err != nil {
-		return err
-	}
-	removed, err := uplink.RemoveTable()
-	if removed {
-		c.removed("the nftables table bridge kvnet")
-	}
-	return err
+	return errors.Join(err, c.reportAddressed(ctx, nil))
 }
 
-func (c cleanup) removeLimits(ctx context.Context) error {
-	var zones []uint16
-	if err := c.state.readJSON(zonesFile, &zones); err != nil || len(zones) == 0 {
-		return err
+func (c cleanup) reportAddressed(ctx context.Context, names []string) error {
+	db := c.db.Snapshot()
+	if db.Err != nil {
+		return db.Err
 	}
-	vswitchd := conntrack.Switch{RunDir: c.OVSRunDir}
-	datapaths, err := vswitchd.Datapaths(ctx)
-	if err != nil {
-		return err
-	}
-	for _, datapath := range datapaths {
-		if err := vswitchd.DeleteLimits(ctx, datapath, zones); err != nil {
-			return err
-		}
-		c.removed("the conntrack limits in " + datapath)
-	}
-	return nil
+	return c.db.Transact(ctx, duty.ReportOperations(db.Root, map[string]string{externalids.AgentAddressed: strings.Join(names, " ")})...)
 }
 
 // removePluginPorts removes the plugin's veth pairs and their ports.
-func (c cleanup) removePluginPorts(ctx context.Context, session *ovsdb.Session) error {
-	replica, err := session.Monitor(ctx, map[string][]string{"Port": {"name", externalIDs}})
-	if err != nil {
-		return err
-	}
-	for port := range replica.Tables().All("Port") {
+func (c cleanup) removePluginPorts(ctx context.Context, tables *ovsdb.Tables) error {
+	for port := range tables.All(ovs.TablePort) {
 		if !port.HasExternalID(externalids.Configuration) {
 			continue
 		}
@@ -195,7 +112,7 @@ func (c cleanup) removePluginPorts(ctx context.Context, session *ovsdb.Session) 
 				return fmt.Errorf("delete %s: %w", name, err)
 			}
 		}
-		if _, err := session.Transact(ctx, ovsdb.Mutate("Bridge", []ovsdb.Mutation{{Column: "ports", Mutator: "delete", Value: ovsdb.Of(port.ID)}})); err != nil {
+		if err := c.db.Transact(ctx, ovs.DeletePort(port)); err != nil {
 			return err
 		}
 		c.removed("port " + name)

@@ -5,8 +5,6 @@ import (
 	"net/netip"
 	"time"
 
-	"kvnet/internal/agent/filter"
-	"kvnet/internal/connlog"
 	"kvnet/internal/localdns"
 )
 
@@ -62,7 +60,7 @@ type Settings struct {
 	// UplinkIPv6 says that a FLAT or VLAN network is dual-stack, so uplinks must forward IPv6.
 	UplinkIPv6 bool `json:"uplinkIpv6,omitempty"`
 	// Egress is for a node with the uplink model.NodeEgress, once a network uses that.
-	Egress *filter.Egress `json:"egress,omitempty"`
+	Egress *Egress `json:"egress,omitempty"`
 	// EgressRouters are the routers that leave through the node. It is nil without Egress, and from servers up to v0.5.0.
 	EgressRouters []EgressRouter `json:"egressRouters,omitzero"`
 
@@ -93,6 +91,19 @@ type Namespace struct {
 	EgressRouters []netip.Addr `json:"egressRouters,omitempty"`
 }
 
+// Egress says what routers may reach through the node egress.
+type Egress struct {
+	// Address is that of the bridge.
+	Address netip.Prefix   `json:"address,omitzero"`
+	Blocked []netip.Prefix `json:"blocked,omitempty"`
+	// Allowed are single addresses that may be reached, also if they are the host's own or those of a Service.
+	Allowed []netip.Addr `json:"allowed,omitempty"`
+	// DNSServers may be reached on port 53.
+	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
+	// Helpers says that NAT follows FTP and TFTP to their data connections.
+	Helpers bool `json:"helpers,omitempty"`
+}
+
 // EgressRouter is a router on the node egress.
 type EgressRouter struct {
 	Address netip.Addr `json:"address"`
@@ -105,6 +116,5 @@ type Names struct {
 	localdns.Update
 	// Bridges are all on which the agent answers.
 	Bridges []string `json:"bridges,omitempty"`
-	// Log replaces the sources of the connection log. Without it they stay, or in the first line there are none.
-	Log *connlog.Sources `json:"log,omitempty"`
+	Sections
 }

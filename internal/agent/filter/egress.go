@@ -19,14 +19,14 @@ const EgressName = "kvnet-egress"
 // A table of its own masquerades them. It checks destinations after DNAT, so no Service leads past it.
 type Egress struct {
 	// Address is that of the bridge.
-	Address netip.Prefix   `json:"address,omitzero"`
-	Blocked []netip.Prefix `json:"blocked,omitempty"`
+	Address netip.Prefix
+	Blocked []netip.Prefix
 	// Allowed are single addresses that may be reached, also if they are the host's own or those of a Service.
-	Allowed []netip.Addr `json:"allowed,omitempty"`
+	Allowed []netip.Addr
 	// DNSServers may be reached on port 53.
-	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
+	DNSServers []netip.Addr
 	// Helpers says that NAT follows FTP and TFTP to their data connections.
-	Helpers bool `json:"helpers,omitempty"`
+	Helpers bool
 }
 
 var egressTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: EgressName}

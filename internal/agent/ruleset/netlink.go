@@ -87,6 +87,14 @@ func dump(command netlink.HeaderType, t *nftables.Table, filters ...netlink.Attr
 	return out, nil
 }
 
+// IgnoreUnsupported returns nil for the error of a kernel without nftables.
+func IgnoreUnsupported(err error) error {
+	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EINVAL) {
+		return nil
+	}
+	return err
+}
+
 // Generation changes with every transaction on any table.
 type Generation uint32
 

@@ -64,13 +64,6 @@ func (s *Set) Want(names []string) {
 	pause.Wake(s.changed)
 }
 
-// Wanted returns the bridges, sorted.
-func (s *Set) Wanted() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.bridges))
-}
-
 // Run serves the bridges until ctx ends.
 func (s *Set) Run(ctx context.Context) {
 	var wg sync.WaitGroup

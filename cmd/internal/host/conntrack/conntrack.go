@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"kvnet/cmd/internal/host/ovs"
 )
 
 // zonesPerCall keeps the netlink message of a kernel datapath small.
@@ -56,10 +58,13 @@ func (l *Limit) Of(size uint32) uint32 {
 // Usage is the state of a zone or of a whole table.
 type Usage struct{ Entries, Limit uint32 }
 
+// Switch reads and limits the conntrack tables of an ovs-vswitchd.
+type Switch struct{ ovs.Control }
+
 // Datapaths returns those that have a bridge, by names such as system@ovs-system. dpctl/dump-dps would list them too,
 // but makes a switch without the kernel module log a warning each time.
 func (s Switch) Datapaths(ctx context.Context) ([]string, error) {
-	output, err := s.call(ctx, "dpif/dump-dps")
+	output, err := s.Call(ctx, "dpif/dump-dps")
 	var datapaths []string
 	for bridge := range strings.FieldsSeq(output) { // TYPE@BRIDGE
 		kind, _, _ := strings.Cut(bridge, "@")
@@ -78,7 +83,7 @@ func (s Switch) Table(ctx context.Context, datapath string) (Usage, error) {
 		if InKernel(datapath) {
 			return readSysctl(sysctl)
 		}
-		return parseNumber(s.call(ctx, command, datapath))
+		return parseNumber(s.Call(ctx, command, datapath))
 	}
 	entries, err := read("dpctl/ct-get-nconns", sysctlCount)
 	if err != nil {
@@ -110,7 +115,7 @@ func parseNumber(text string, err error) (uint32, error) {
 func (s Switch) Zones(ctx context.Context, datapath string, zones []uint16) (map[uint16]Usage, error) {
 	usage := map[uint16]Usage{}
 	for chunk := range slices.Chunk(zones, zonesPerCall) {
-		output, err := s.call(ctx, "dpctl/ct-get-limits", datapath, zoneList(chunk))
+		output, err := s.Call(ctx, "dpctl/ct-get-limits", datapath, zoneList(chunk))
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +142,7 @@ func (s Switch) SetLimits(ctx context.Context, datapath string, zones []uint16, 
 		for _, zone := range chunk {
 			args = append(args, fmt.Sprintf("zone=%d,limit=%d", zone, limit))
 		}
-		if _, err := s.call(ctx, "dpctl/ct-set-limits", args...); err != nil {
+		if _, err := s.Call(ctx, "dpctl/ct-set-limits", args...); err != nil {
 			return err
 		}
 	}
@@ -147,7 +152,7 @@ func (s Switch) SetLimits(ctx context.Context, datapath string, zones []uint16, 
 // DeleteLimits removes the limits of zones.
 func (s Switch) DeleteLimits(ctx context.Context, datapath string, zones []uint16) error {
 	for chunk := range slices.Chunk(zones, zonesPerCall) {
-		if _, err := s.call(ctx, "dpctl/ct-del-limits", datapath, zoneList(chunk)); err != nil {
+		if _, err := s.Call(ctx, "dpctl/ct-del-limits", datapath, zoneList(chunk)); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"kvnet/cmd/internal/host/ovs"
 	"kvnet/internal/agent/filter"
 )
 
@@ -147,7 +148,7 @@ func (g *Guard) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ovs.CallTimeout)
 			defer cancel()
 			limited, err := g.Switch.Zones(ctx, want.datapath, want.zones)
 			return errors.Join(err, g.Switch.SetLimits(ctx, want.datapath, slices.Sorted(maps.Keys(limited)), want.share))

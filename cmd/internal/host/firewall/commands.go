@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/nftables"
 
@@ -36,6 +37,21 @@ type Firewalls []firewall
 
 // Input returns the firewalls that may drop packets for the host itself.
 func Input() Firewalls { return detect(nftables.ChainHookInput) }
+
+// InputCache calls Input at most once a minute, because a ruleset may be large. It is for one goroutine.
+type InputCache struct {
+	found Firewalls
+	read  time.Time
+}
+
+// Get returns a recent result of Input.
+func (c *InputCache) Get() Firewalls {
+	if time.Since(c.read) > time.Minute {
+		c.found = Input()
+		c.read = time.Now()
+	}
+	return c.found
+}
 
 func detect(hook *nftables.ChainHook) (found Firewalls) {
 	chains, _ := chainsAt(hook) // fails on a host without nftables

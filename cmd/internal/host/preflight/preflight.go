@@ -115,7 +115,7 @@ type Host struct {
 
 // Switch is the state of Open vSwitch.
 type Switch struct {
-	// Tables have the Columns, and Root is the row of Open_vSwitch. Both are nil if DatabaseErr is not.
+	// Tables and Root are those of an ovs.Snapshot. Both are nil if DatabaseErr is not.
 	Tables      *ovsdb.Tables
 	Root        *ovsdb.Record
 	DatabaseErr error

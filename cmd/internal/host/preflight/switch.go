@@ -11,21 +11,39 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/cmd/internal/host/ovs"
+	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/externalids"
 	"kvnet/internal/ovsbugs"
 	"kvnet/model"
 	"kvnet/southbound/ovsdb"
 )
 
-// Columns are those that the checks read, by table.
-var Columns = map[string][]string{
-	"Open_vSwitch": {"external_ids"},
-	"Bridge":       {"name", "datapath_type"},
-	"Controller":   {"target", "is_connected", "status", "external_ids"},
-	"Interface":    {"name", "type", "options"},
-	"Manager":      {"target", "status"},
-	"Port":         {"name", "external_ids"},
-	"SSL":          {"private_key", "certificate", "ca_cert", "external_ids"},
+// ReadSwitch returns the state of Open vSwitch.
+func ReadSwitch(ctx context.Context, db ovs.Snapshot, control ovs.Control) *Switch {
+	s := &Switch{Tables: db.Tables, Root: db.Root, DatabaseErr: db.Err, Names: uplink.SwitchOf(db.Tables)}
+	s.Version, s.VersionErr = control.Version(ctx)
+	return s
+}
+
+// Unserved is the failure of a host whose Open vSwitch is missing or another CNI's.
+type Unserved struct{ Result }
+
+func (u Unserved) Unwrap() error { return u.Result }
+
+// Usable returns db, or in its place the failed check that keeps the agent from using Open vSwitch. No other failure stops a task.
+func Usable(db ovs.Snapshot) ovs.Snapshot {
+	s := &Switch{Tables: db.Tables, Root: db.Root, DatabaseErr: db.Err}
+	if errors.Is(db.Err, ovs.ErrNotRunning) {
+		return ovs.Snapshot{Err: Unserved{s.database()}}
+	}
+	if db.Err != nil {
+		return ovs.Snapshot{Err: s.database()}
+	}
+	if owner := s.Owner(); owner.Status == Failed {
+		return ovs.Snapshot{Err: Unserved{owner}}
+	}
+	return db
 }
 
 // find returns the first row of a table that has a name, or nil.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/connlog"
 	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
 )
@@ -42,13 +41,10 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 	verified := time.Now()
 	keepalive := time.NewTicker(agentapi.NamesKeepalive)
 	defer keepalive.Stop()
-	var sent *connlog.Sources
+	var sent agentapi.Sections
 	for {
 		line := agentapi.Names{Update: update, Bridges: bridges}
-		if sources := s.names.LogOn(node); sources != sent {
-			line.Log = cmp.Or(sources, &connlog.Sources{})
-			sent = sources
-		}
+		line.Log = changedSection(&sent.Log, s.names.LogOn(node))
 		// The server's timeouts are for whole requests.
 		deadline := time.Now().Add(3 * agentapi.NamesKeepalive)
 		err := errors.Join(stream.SetReadDeadline(deadline), stream.SetWriteDeadline(deadline))
@@ -74,6 +70,15 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 		}
 		update, bridges, _ = sub.Take()
 	}
+}
+
+// changedSection returns a section for the next line, or nil if it is the one that was sent last. One that has gone is sent empty.
+func changedSection[T any](sent **T, current *T) *T {
+	if current == *sent {
+		return nil
+	}
+	*sent = current
+	return cmp.Or(current, new(T))
 }
 
 // verifyNode returns the node that a request's certificate stands for in the current state.

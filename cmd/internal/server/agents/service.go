@@ -69,7 +69,7 @@ type Service struct {
 	// reviewing has the client addresses for which a token review is in progress.
 	reviewing sync.Map
 	shared    atomic.Pointer[sharedSettings] // nil until the state is loaded
-	zones     zoneTracker
+	zones     *tracker[conntrackUsers]
 	names     *dns.Feed
 	tenants   tenantBridges
 	failures  failures
@@ -83,6 +83,7 @@ func New(c Config) (*Service, error) {
 	}
 	s := &Service{
 		c: c, certificate: certificate, names: dns.NewFeed(c.DB).WithLog(), refusalLog: rate.NewLimiter(1, 20),
+		zones: newTracker(conntrackUsersOn),
 		requests: promauto.With(c.Registry).NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
 		}, []string{"result"}),

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/agent/filter"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -119,8 +118,8 @@ func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
 	return settings
 }
 
-func egressOf(n *model.Network, nodes []netip.Addr) *filter.Egress {
-	e := &filter.Egress{
+func egressOf(n *model.Network, nodes []netip.Addr) *agentapi.Egress {
+	e := &agentapi.Egress{
 		Address:    netip.PrefixFrom(n.GatewayIP, n.Prefix().Bits()),
 		Blocked:    slices.DeleteFunc(n.Blocked(nodes), func(p netip.Prefix) bool { return !p.Addr().Is4() }),
 		DNSServers: slices.DeleteFunc(slices.Clone(n.DNSes), netip.Addr.Is6),
@@ -150,10 +149,10 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		settings, zones := withNode(shared.Settings, snap.Node(id.Node)), s.zones.of(id.Node)
-		settings.Zones = zones.zones
-		settings.Namespaces = zones.namespaces
+		settings.Zones = zones.value.zones
+		settings.Namespaces = zones.value.namespaces
 		if settings.Egress != nil {
-			settings.EgressRouters = zones.egressRouters
+			settings.EgressRouters = zones.value.egressRouters
 		}
 		body, err := json.Marshal(settings)
 		if err != nil {

@@ -2,9 +2,7 @@ package agents
 
 import (
 	"maps"
-	"reflect"
 	"slices"
-	"sync"
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/handlers"
@@ -116,69 +114,4 @@ func conntrackUsersOn(db state.View, n *model.Node) conntrackUsers {
 	}
 	delete(u.namespaces, "")
 	return u
-}
-
-// nodeZones are the zones of one node.
-type nodeZones struct {
-	conntrackUsers
-	// replaced is closed when they change. It is nil for a host that is no node.
-	replaced chan struct{}
-}
-
-// zoneTracker follows the zones of all nodes, so that a change wakes only the agents that it concerns.
-type zoneTracker struct {
-	follower *state.Follower[struct{}] // belongs to the caller of update
-
-	mu    sync.Mutex
-	nodes map[string]nodeZones
-}
-
-// update takes in the changes that lead to a state. The first call ignores them, and reads the whole state.
-func (t *zoneTracker) update(db state.View, changes []model.Change) {
-	var units []*state.Unit[struct{}]
-	if t.follower == nil {
-		t.follower = state.NewFollower[struct{}](state.Objects(model.KindNode))
-		units = t.follower.Renew(db)
-	} else {
-		units = t.follower.Update(db, changes)
-	}
-	for _, u := range units {
-		if !u.Gone() {
-			t.follower.Run(u, func(db state.View) {
-				if n := db.Node(u.Key); n != nil {
-					t.set(u.Key, conntrackUsersOn(db, n))
-				}
-			})
-		} else if db.Node(u.Key) == nil {
-			t.remove(u.Key)
-		}
-	}
-}
-
-func (t *zoneTracker) set(node string, users conntrackUsers) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if old, ok := t.nodes[node]; ok {
-		if reflect.DeepEqual(old.conntrackUsers, users) {
-			return
-		}
-		close(old.replaced)
-	}
-	if t.nodes == nil {
-		t.nodes = map[string]nodeZones{}
-	}
-	t.nodes[node] = nodeZones{users, make(chan struct{})}
-}
-
-// remove wakes nobody: the shared settings change with every node.
-func (t *zoneTracker) remove(node string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.nodes, node)
-}
-
-func (t *zoneTracker) of(node string) nodeZones {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.nodes[node]
 }

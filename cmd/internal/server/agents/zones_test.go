@@ -14,10 +14,10 @@ func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
 	db, revision := state.New(), int64(0)
 	sub, _ := db.Subscribe()
 	defer sub.Close()
-	var tracker zoneTracker
+	tracker := newTracker(conntrackUsersOn)
 	step := func(what string, want map[string][]uint16, objects ...model.Object) {
 		t.Helper()
-		before := map[string]nodeZones{}
+		before := map[string]tracked[conntrackUsers]{}
 		for _, name := range []string{"w1", "w2", "gw1", "gw2"} {
 			before[name] = tracker.of(name)
 		}
@@ -34,7 +34,7 @@ func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
 		for name, old := range before {
 			zones, changed := want[name]
 			if !changed {
-				zones = old.zones
+				zones = old.value.zones
 			}
 			woken := false
 			select {
@@ -42,7 +42,7 @@ func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {
 				woken = true
 			default:
 			}
-			if got := tracker.of(name).zones; !slices.Equal(got, zones) || woken != changed {
+			if got := tracker.of(name).value.zones; !slices.Equal(got, zones) || woken != changed {
 				t.Errorf("%s: %s has the zones %d, want %d; woken: %t", what, name, got, zones, woken)
 			}
 		}

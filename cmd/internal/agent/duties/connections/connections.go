@@ -82,8 +82,7 @@ type connection struct {
 	list    uint32 // 0: no rule has matched
 }
 
-// New makes a Log.
-func New(c Config) *Log {
+func newLog(c Config) *Log {
 	l := &Log{Recent: connlog.NewRecent(), nameOf: c.NameOf, output: newOutput(c), logged: map[connlog.PortID]map[connection]time.Time{}}
 	l.bridges = bridgeconn.New(bridgeconn.Config{RunDir: c.RunDir, ID: connlog.ControllerID, Open: l.open, Interval: interval, Report: c.ReportBridges})
 	return l

@@ -59,7 +59,7 @@ type fixture struct {
 func withLog(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{blocked: make(chan struct{})}
-		f.Log = New(Config{
+		f.Log = newLog(Config{
 			Output: f, NameOf: func(network string, ip netip.Addr) string { return ip.String() + " in " + network },
 			Written: prometheus.NewCounter(prometheus.CounterOpts{Name: "written"}), Lost: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lost"}, []string{"reason"}),
 			ReportBridges: func(error) {}, ReportOutput: func(err error) { f.locked(func() { f.reported = err }) },

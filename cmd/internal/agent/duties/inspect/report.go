@@ -1,0 +1,79 @@
+package inspect
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+
+	"kvnet/cmd/internal/agent/duty"
+	"kvnet/cmd/internal/host/firewall"
+	"kvnet/cmd/internal/host/preflight"
+	"kvnet/cmd/internal/localswitch"
+	"kvnet/internal/externalids"
+)
+
+var keys = []string{
+	externalids.AgentKernelDatapath, externalids.AgentSwitchVersion,
+	externalids.AgentDataInterface, externalids.AgentMTU, externalids.AgentUDPPorts, externalids.AgentAllowTunnels,
+}
+
+func (d *Duty) report(h preflight.Host) duty.Result {
+	links, err := reportLinks(h)
+	result := taskReport.Result(err)
+	result.Report = map[string]string{
+		externalids.AgentKernelDatapath: strconv.FormatBool(d.kernelDatapath),
+		externalids.AgentSwitchVersion:  localswitch.Version(d.env.RunDir),
+	}
+	maps.Copy(result.Report, links)
+	return result
+}
+
+// reportLinks returns the keys of the report that describe network interfaces.
+func reportLinks(h preflight.Host) (map[string]string, error) {
+	s := h.Settings
+	links, err := netlink.LinkList()
+	if err != nil {
+		return nil, fmt.Errorf("list the interfaces: %w", err)
+	}
+	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil {
+		return nil, fmt.Errorf("list the addresses: %w", err)
+	}
+	dataIndex := 0
+	var allowTunnels string
+	for _, address := range addresses {
+		if ip, _ := netip.AddrFromSlice(address.IP); ip.Unmap() == s.DataIP {
+			dataIndex = address.LinkIndex
+			if bits, _ := address.Mask.Size(); s.DataIP.Is4() {
+				allowTunnels = h.Firewalls.Allow(netip.PrefixFrom(s.DataIP, bits).Masked(), firewall.UDP, h.Switch.TunnelPorts()...)
+			}
+		}
+	}
+	var dataInterface string
+	var mtus, ports []string
+	for _, link := range links {
+		attrs := link.Attrs()
+		if attrs.Index == dataIndex {
+			dataInterface = attrs.Name
+		}
+		if attrs.Index == dataIndex || slices.Contains(s.Uplinks, attrs.Name) {
+			mtus = append(mtus, fmt.Sprintf("%s=%d", attrs.Name, attrs.MTU))
+		}
+		if port := preflight.ForeignTunnelPort(link); port != 0 {
+			ports = append(ports, fmt.Sprintf("%d=%s", port, attrs.Name))
+		}
+	}
+	slices.Sort(mtus)
+	slices.Sort(ports)
+	return map[string]string{
+		externalids.AgentDataInterface: dataInterface,
+		externalids.AgentMTU:           strings.Join(mtus, ","),
+		externalids.AgentUDPPorts:      strings.Join(ports, ","),
+		externalids.AgentAllowTunnels:  allowTunnels,
+	}, nil
+}

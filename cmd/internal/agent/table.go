@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"kvnet/cmd/internal/agent/duties/capture"
+	"kvnet/cmd/internal/agent/duties/connections"
+	"kvnet/cmd/internal/agent/duties/dns"
+	"kvnet/cmd/internal/agent/duties/egress"
+	"kvnet/cmd/internal/agent/duties/inspect"
+	"kvnet/cmd/internal/agent/duties/listener"
+	"kvnet/cmd/internal/agent/duties/megaflows"
+	"kvnet/cmd/internal/agent/duties/plugin"
+	"kvnet/cmd/internal/agent/duties/tunnelfilter"
+	"kvnet/cmd/internal/agent/duties/uplinks"
+	"kvnet/cmd/internal/agent/duties/zonelimits"
+	"kvnet/cmd/internal/agent/duty"
+	"kvnet/cmd/internal/agent/feed"
+	"kvnet/cmd/internal/agent/statedir"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/ovs"
+)
+
+// node is the table of duties, with the two that supply its input.
+type node struct {
+	env       duty.Env
+	registry  *prometheus.Registry
+	enrolment *feed.Enrolment
+	stream    *feed.Stream
+	table     duty.Table
+}
+
+func newNode(c Config, log *slog.Logger) *node {
+	n := &node{registry: prometheus.NewRegistry()}
+	metrics := promauto.With(n.registry)
+	n.env = duty.Env{
+		Log: log, Status: duty.NewStatus(log, metrics), Metrics: metrics,
+		State: statedir.Dir(c.StateDir), RunDir: c.OVSRunDir, Database: ovs.NewDatabase(c.OVSRunDir),
+	}
+	n.enrolment = feed.NewEnrolment(n.env, c.Config, func() { n.table.Wake() })
+	n.stream = feed.NewStream(n.env, n.enrolment.Client())
+	n.table = newTable(c, n.env, n.enrolment, n.stream)
+	return n
+}
+
+func (n *node) input() duty.Input {
+	return duty.Input{Credentials: n.enrolment.Credentials(), Settings: n.enrolment.Settings(), Stream: n.stream.Current()}
+}
+
+// newTable lists the duties. What they share is an argument.
+func newTable(c Config, env duty.Env, enrolment *feed.Enrolment, stream *feed.Stream) duty.Table {
+	guard := &conntrack.Guard{Switch: conntrack.Switch{Control: ovs.Control{RunDir: c.OVSRunDir}}}
+	ovsdbListener := listener.New(env, enrolment.Client(), enrolment.StoreErr)
+	inspector := inspect.New(env, c.preflightHost(), ovsdbListener.ManagerChanged)
+
+	// Calls to ovs-vswitchd can hang. The listener is last, because the leader uses a host as soon as it is open.
+	host := duty.NewLoop(duty.LoopConfig{Main: true, Transaction: listener.Task},
+		inspector,
+		enrolment,
+		plugin.New(env, c.CNIBinDir),
+		tunnelfilter.New(env, tunnelfilter.Config{Enabled: c.TunnelFilter, DropDNAT: c.inKubernetes()}),
+		megaflows.New(env, inspector.SwitchVersion),
+		zonelimits.New(env, c.ZoneLimit, guard),
+		ovsdbListener,
+	)
+	// A failover waits for this report. Each pod that starts is a change, and a round reads all interfaces.
+	links := duty.NewLoop(duty.LoopConfig{Throttled: true, Transaction: uplinks.Task},
+		egress.New(env, egress.Config{Enabled: c.NodeEgress, OpenFirewall: c.OpenFirewall, Probes: c.EgressProbes, Limit: c.ZoneLimit}, guard),
+		uplinks.New(env),
+	)
+	// Each line of the stream starts a round, so these leave their work to Run.
+	packets := duty.NewLoop(duty.LoopConfig{},
+		stream,
+		dns.New(env),
+		connections.New(env, enrolment.Client(), c.ConnectionLog),
+		capture.New(env, c.Capture, c.CapturePort),
+	)
+	return duty.Table{host, links, packets}
+}

@@ -1,0 +1,27 @@
+package agentapi
+
+import (
+	"cmp"
+
+	"kvnet/internal/connlog"
+)
+
+// Sections are the optional parts of a line of NamesPath. Each replaces its former value as a whole. One that is nil stays
+// as it was, or in the first line is empty.
+type Sections struct {
+	// Log has the sources of the connection log.
+	Log *connlog.Sources `json:"log,omitempty"`
+}
+
+// Merge takes in the sections of a later line.
+func (s *Sections) Merge(later Sections) {
+	s.Log = cmp.Or(later.Log, s.Log)
+}
+
+// Stored returns the sections that an agent keeps across a restart.
+func (s *Sections) Stored() (stored Sections) {
+	if s.Log != nil && len(s.Log.Ports) > 0 {
+		stored.Log = s.Log
+	}
+	return stored
+}
