@@ -167,4 +167,4 @@ func addRanges(c *nftables.Conn, prefixes []netip.Prefix) (*nftables.Set, error)
 }
 
 // RemoveEgress deletes the table, and reports whether it existed.
-func RemoveEgress() (bool, error) { return remove(egressTable) }
+func RemoveEgress() (bool, error) { return ruleset.Remove(egressTable) }

@@ -16,7 +16,6 @@ package filter
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -228,25 +227,5 @@ func hasBits(key expr.CtKey, bits uint32) []expr.Any {
 // Dropped returns how many packets the table has dropped since Apply.
 func Dropped() uint64 { return packets(table, droppedCounter) }
 
-func tableExists(c *nftables.Conn, table *nftables.Table) (bool, error) {
-	tables, err := c.ListTablesOfFamily(table.Family)
-	if err != nil {
-		return false, fmt.Errorf("list the nftables tables: %w", err)
-	}
-	return slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == table.Name }), nil
-}
-
 // Remove deletes the table, and reports whether it existed.
-func Remove() (bool, error) { return remove(table) }
-
-func remove(table *nftables.Table) (bool, error) {
-	c := &nftables.Conn{}
-	if exists, err := tableExists(c, table); !exists {
-		return false, err
-	}
-	c.DelTable(table)
-	if err := c.Flush(); err != nil {
-		return false, fmt.Errorf("delete the nftables table %s: %w", table.Name, err)
-	}
-	return true, nil
-}
+func Remove() (bool, error) { return ruleset.Remove(table) }

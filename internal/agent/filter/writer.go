@@ -20,10 +20,7 @@ type writer struct {
 }
 
 func replace(t *nftables.Table) *writer {
-	w := &writer{Conn: &nftables.Conn{}, table: t}
-	w.DelTable(w.AddTable(t)) // only one that exists can be deleted
-	w.AddTable(t)
-	return w
+	return &writer{Conn: ruleset.Replace(t), table: t}
 }
 
 func (w *writer) chain(name string) *nftables.Chain {

@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"kvnet/internal/agent/ruleset"
 	"kvnet/internal/uplinks"
 )
 
@@ -86,7 +87,8 @@ func untrackedRules(veth, nic string) []untrackedRule {
 }
 
 // hasRules reports whether the table has exactly these rules.
-func hasRules(c *nftables.Conn, rules []untrackedRule) bool {
+func hasRules(rules []untrackedRule) bool {
+	c := &nftables.Conn{}
 	for _, chain := range untrackedChains {
 		have, _ := c.GetRules(untrackedTable, chain) // fails if there is no table
 		want := slices.DeleteFunc(slices.Clone(rules), func(r untrackedRule) bool { return r.chain != chain })
@@ -137,16 +139,14 @@ func (h *Host) untrack(names []string) error {
 		_, err := RemoveTable()
 		return err
 	}
-	c := &nftables.Conn{}
-	if hasRules(c, want) {
+	if hasRules(want) {
 		return nil
 	}
 	macs, err := h.localMACs(bridges)
 	if err != nil {
 		return err
 	}
-	c.DelTable(c.AddTable(untrackedTable)) // only one that exists can be deleted
-	c.AddTable(untrackedTable)
+	c := ruleset.Replace(untrackedTable)
 	err = c.AddSet(&nftables.Set{
 		Table: untrackedTable, Name: localSet, KeyType: nftables.TypeEtherAddr, Dynamic: true, HasTimeout: true, Timeout: macTimeout, Size: maxMACs,
 		ID: 1, // or the library takes one from a global counter, which it does not lock
@@ -167,15 +167,4 @@ func (h *Host) untrack(names []string) error {
 }
 
 // RemoveTable deletes the table that exempts VMs from the host's conntrack, and reports whether it existed.
-func RemoveTable() (bool, error) {
-	c := &nftables.Conn{}
-	tables, _ := c.ListTablesOfFamily(untrackedTable.Family) // fails on a host without nftables
-	if !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == untrackedTable.Name }) {
-		return false, nil
-	}
-	c.DelTable(untrackedTable)
-	if err := c.Flush(); err != nil {
-		return false, fmt.Errorf("delete the nftables table bridge kvnet: %w", err)
-	}
-	return true, nil
-}
+func RemoveTable() (bool, error) { return ruleset.Remove(untrackedTable) }

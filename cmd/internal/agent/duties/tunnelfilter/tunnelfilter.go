@@ -61,7 +61,7 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 // install writes the tunnel filter if its rules have changed or a firewall tool has changed it.
 func (d *Duty) install(s *agentapi.Settings) error {
 	if !d.c.Enabled {
-		// The flag is also for hosts without nftables, where the removal fails.
+		// The flag is also for hosts without nftables, where the removal may fail.
 		if removed, _ := filter.Remove(); removed {
 			d.env.Log.Info("tunnel filter removed")
 		}
@@ -94,5 +94,5 @@ func (*Duty) Cleanup(_ context.Context, removed func(string)) error {
 	if existed {
 		removed("the tunnel filter")
 	}
-	return ruleset.IgnoreUnsupported(err)
+	return err
 }
