@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 
+	"kvnet/cmd/internal/host/ovs"
 	"kvnet/southbound/openflow/flowsave"
 	"kvnet/southbound/ovsdb"
 )
@@ -30,30 +30,13 @@ func (d *daemons) ports() map[string]int64 {
 	return numbers
 }
 
-func (d *daemons) withBridge(ctx context.Context, bridge string, use func(*flowsave.Conn) error) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", d.path(bridge+".mgmt"))
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	c, err := flowsave.Open(conn)
-	if err == nil {
-		err = use(c)
-	}
-	if err != nil {
-		return fmt.Errorf("bridge %s: %w", bridge, err)
-	}
-	return nil
-}
-
 // save writes the rules, groups and meters of the bridges that respond.
 func (d *daemons) save() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	s := saved{Ports: d.ports(), Rules: map[string]*flowsave.Rules{}}
 	for _, bridge := range d.bridges() {
-		err := d.withBridge(ctx, bridge, func(c *flowsave.Conn) error {
+		err := ovs.WithBridge(ctx, d.RunDir, bridge, func(c *flowsave.Conn) error {
 			rules, err := c.Snapshot()
 			if err == nil {
 				s.Rules[bridge] = rules.WithoutLog()
@@ -88,7 +71,9 @@ func (d *daemons) restore(ctx context.Context) error {
 	for bridge, rules := range s.Rules {
 		if rules != nil {
 			d.log.Info("restoring rules", "bridge", bridge, "rules", rules.Len())
-			err = errors.Join(err, d.withBridge(ctx, bridge, func(c *flowsave.Conn) error { return c.Restore(rules) }))
+			if failure := ovs.WithBridge(ctx, d.RunDir, bridge, func(c *flowsave.Conn) error { return c.Restore(rules) }); failure != nil {
+				err = errors.Join(err, fmt.Errorf("bridge %s: %w", bridge, failure))
+			}
 		}
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kvnet/cmd/internal/host/ovs"
 	"kvnet/southbound/openflow/flowsave"
 	"kvnet/southbound/ovsdb"
 )
@@ -112,20 +113,9 @@ func (h *host) virtualPorts(bridge *ovsdb.Record) map[string]int64 {
 
 // withBridge runs f on an OpenFlow connection to a bridge.
 func (h *host) withBridge(ctx context.Context, bridge string, f func(*flowsave.Conn) error) error {
-	conn, err := h.socket(bridge+".mgmt").Connect(ctx, "ovs-vswitchd", ovsdb.Config{})
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := conn.SetDeadline(time.Now().Add(bridgeTimeout)); err != nil {
-		return err
-	}
-	c, err := flowsave.Open(conn)
-	if err != nil {
-		return err
-	}
-	return f(c)
+	ctx, cancel := context.WithTimeout(ctx, bridgeTimeout)
+	defer cancel()
+	return ovs.WithBridge(ctx, h.runDir, bridge, f)
 }
 
 // await returns the last error of check if the database does not satisfy it within limit.
