@@ -99,7 +99,7 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 	)
 	mc.Transport = t
 	if g.ml, err = memberlist.Create(mc); err != nil {
-		_ = t.Shutdown()
+		t.abort()
 		return nil, fmt.Errorf("start the gossip: %w", err)
 	}
 	g.wg.Go(g.announce)
@@ -148,7 +148,7 @@ func (g *Gossip) listen(ctx context.Context, mc *memberlist.Config) (t *transpor
 	mc.AdvertisePort = cmp.Or(advertisedPort, mc.BindPort)
 	ip, p, err := t.FinalAdvertiseAddr(mc.AdvertiseAddr, mc.AdvertisePort)
 	if err != nil {
-		_ = t.NodeAwareTransport.Shutdown()
+		t.abort()
 		return nil, fmt.Errorf("find the address by which others reach this server (advertise): %w", err)
 	}
 	g.address = net.JoinHostPort(ip.String(), strconv.Itoa(p))

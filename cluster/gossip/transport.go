@@ -98,10 +98,10 @@ func newTransport(inner memberlist.Transport) *transport {
 // newSockets listens on host and port for UDP and TCP. With port 0 it takes one
 // that is free for both; it returns which one it took.
 func newSockets(host string, port int, logger *log.Logger) (t *transport, bound int, err error) {
-	var inner *sockets
+	var inner *memberlist.NetTransport
 	// A port that is free for TCP may be taken for UDP.
 	for range 10 {
-		inner, err = listenOn(host, port, logger)
+		inner, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{host}, BindPort: port, Logger: logger})
 		if err == nil || port != 0 {
 			break
 		}
@@ -114,7 +114,7 @@ func newSockets(host string, port int, logger *log.Logger) (t *transport, bound 
 		d := net.Dialer{Timeout: timeout}
 		return d.DialContext(ctx, "tcp", addr)
 	}
-	return t, inner.address().Port, nil
+	return t, inner.GetAutoBindPort(), nil
 }
 
 // start begins to sort incoming streams.
@@ -221,6 +221,23 @@ func (t *transport) Shutdown() error {
 	close(t.stopped)
 	t.wg.Wait()
 	return err
+}
+
+// abort is Shutdown for a transport that memberlist does not read. The listeners do not end before
+// they have handed over what has arrived.
+func (t *transport) abort() {
+	t.wg.Go(func() {
+		for {
+			select {
+			case <-t.PacketCh():
+			case c := <-t.NodeAwareTransport.StreamCh():
+				c.Close()
+			case <-t.stopped:
+				return
+			}
+		}
+	})
+	_ = t.Shutdown() // the caller has the error that matters
 }
 
 // nobodyListens says that err means that no process listens at the address that
