@@ -72,6 +72,31 @@ linters:
           deny:
             - pkg: kvnet/cmd/internal/server
               desc: cmd/internal/server wires the other packages, and only main imports it
+        duties:
+          files: ["**/cmd/internal/agent/*/**"]
+          deny:
+            - pkg: kvnet/cmd/internal/agent/duties
+              desc: only the table imports a duty; what duties share is an argument
+        host:
+          files: ["**/cmd/internal/host/**"]
+          deny:
+            - pkg: kvnet/cmd/internal/agent$
+              desc: the agent uses cmd/internal/host, not the reverse
+            - pkg: kvnet/cmd/internal/agent/
+              desc: the agent uses cmd/internal/host, not the reverse
+        node:
+          files: ["**/cmd/internal/server/**", "**/cmd/internal/agentapi/**"]
+          deny:
+            - pkg: kvnet/cmd/internal/agent$
+              desc: servers and agents share only cmd/internal/agentapi
+            - pkg: kvnet/cmd/internal/agent/
+              desc: servers and agents share only cmd/internal/agentapi
+            - pkg: kvnet/cmd/internal/host
+              desc: a server does not change its host
+            - pkg: kvnet/internal/agent
+              desc: a server does not change its host
+            - pkg: github.com/google/nftables
+              desc: a server does not change its host
         utilities:
           files: ["${base-path}/internal/**", "!$test"]
           deny:
