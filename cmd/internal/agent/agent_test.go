@@ -3,6 +3,7 @@ package agent
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,6 +32,31 @@ func TestManualNamesAllMetricsAndTasks(t *testing.T) {
 	for _, name := range names {
 		if !strings.Contains(string(manual), "`"+name+"`") {
 			t.Errorf("docs/reference/agent.md lacks %s", name)
+		}
+	}
+}
+
+func TestManualNamesAllReportKeys(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/develop/hosts.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range newNode(Config{}, nil).table.Info().Keys {
+		if !strings.Contains(string(manual), "`"+key+"`") {
+			t.Errorf("docs/develop/hosts.md lacks %s", key)
+		}
+	}
+}
+
+func TestEachTaskKeyAndFileHasOneOwner(t *testing.T) {
+	info := newNode(Config{}, nil).table.Info()
+	names := slices.Concat(info.Keys, info.Files)
+	for _, task := range info.Tasks {
+		names = append(names, task.Name)
+	}
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			t.Errorf("two duties declare %s", name)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Duty is the only writer of some links, tables, keys or files of a host. One that is turned off stays in the table, and
-// removes what it has made. Its constructor registers its metrics, and does no I/O.
+// removes what it has made. Its constructor registers its metrics, does no I/O, and returns a pointer.
 type Duty interface {
 	// Info is constant.
 	Info() Info
