@@ -19,9 +19,21 @@ func (s Site) AnswerOutside(ip netip.Addr, mac model.MAC) flow.Rule {
 	r := ARPResponder{Switch: s.Integration, From: flow.Match{InPort: patch}, IP: ip, MAC: mac}.Rule()
 	r.Announce = &flow.Announcement{
 		Address: ip, Scope: s.External, Ports: []flow.Port{patch},
-		Frame: string(packet.Tagged(packet.AnnouncementFrame(mac, ip), s.ExternalTag)),
+		Frame:   string(packet.Tagged(packet.AnnouncementFrame(mac, ip), s.ExternalTag)),
+		Refresh: string(s.refreshFrame(ip, mac)),
 	}
 	return r
+}
+
+// refreshFrame returns a unicast ARP request for the upstream router's address, from which that router learns that ip is at mac
+// (RFC 826). It is nil for a routed address, which has no ARP entry, and for IPv6, which detects an outdated entry by itself.
+func (s Site) refreshFrame(ip netip.Addr, mac model.MAC) []byte {
+	if !ip.Is4() || !s.externalPrefix.Contains(ip) || !s.PeerIP.Is4() || s.PeerMAC.IsZero() {
+		return nil
+	}
+	frame := packet.RequestFrame(mac, ip, s.PeerIP)
+	copy(frame, s.PeerMAC[:]) // the Ethernet destination
+	return packet.Tagged(frame, s.ExternalTag)
 }
 
 // Leave are the last actions for an untagged packet to the outside. It has the upstream router's MAC, which

@@ -31,6 +31,8 @@ type Site struct {
 	Patch       string    // the port of Integration to the outside
 	ExternalMAC model.MAC // what it speaks to the outside with
 
+	externalPrefix netip.Prefix // the IPv4 prefix of External
+
 	noGateway, noTag, noSNAT, noPatch, noZone *model.Problem
 }
 
@@ -81,6 +83,9 @@ func siteOf(db state.View, router string) Site {
 	}
 	if s.External != "" {
 		s.ExternalTag, s.noTag = VLANTag(db, s.External)
+		if n := NetworkOf(db, s.External); n != nil {
+			s.externalPrefix = n.Prefix()
+		}
 	}
 	st := db.RouterStatus(router)
 	s.PeerMAC = decide.PeerMAC(r, st)

@@ -56,6 +56,8 @@ type Announcement struct {
 	Actions []Action
 	// Frame is the whole Ethernet frame.
 	Frame string
+	// Refresh, if set, is a frame that leaves by Ports periodically, for a neighbour that has missed Frame.
+	Refresh string
 	// Zones has no effect.
 	//
 	// Deprecated: the reconciler finds the conntrack zones of rules in their actions.
@@ -71,7 +73,7 @@ func (a *Announcement) Equal(o *Announcement) bool {
 	if a == nil || o == nil {
 		return a == o
 	}
-	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Roams == o.Roams &&
+	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Refresh == o.Refresh && a.Roams == o.Roams &&
 		slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Actions, o.Actions) && slices.Equal(a.Zones, o.Zones)
 }
 

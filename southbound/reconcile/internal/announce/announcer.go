@@ -5,6 +5,7 @@
 package announce
 
 import (
+	"container/list"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -37,6 +38,8 @@ type responder struct {
 	wanted, installed *flow.Announcement
 	arriving          bool // the bundle under way adds it, or changes what it announces
 	schedule          []transmission
+	queued            *list.Element // in the switch's refreshQueue, or nil
+	refreshAt         time.Time
 }
 
 // New returns an announcer without switches.
@@ -143,6 +146,7 @@ const (
 	gratuitous packetKind = iota
 	probe                 // asks whether somebody else responds
 	defence               // somebody else does
+	refresh               // for an upstream router that has missed the others
 )
 
 // repeat replaces the schedule of a responder that has just been announced.

@@ -28,6 +28,8 @@ func (s *Switch) encode(p duePacket, ports ruleset.Ports) (msgs []openflow.Messa
 	}
 	arp, err := packet.ParseARP(frame)
 	switch isARP := err == nil; {
+	case p.kind == refresh:
+		frame = []byte(a.Refresh)
 	case p.kind == probe && !isARP:
 		return nil
 	case p.kind == probe:

@@ -26,6 +26,7 @@ type Switch struct {
 	scheduled map[*responder]struct{}
 	active    bool // it has been read in this session, and may be written to
 	conflict  conflictState
+	refreshes refreshQueue
 }
 
 // NewSwitch returns a switch that calls wake when Due has news. wake must not block.
@@ -50,8 +51,12 @@ func (s *Switch) update(f *ruleset.Flow, change func(*responder, *flow.Announcem
 		s.bySlot[f.Slot] = r
 	}
 	change(r, a)
-	if r.wanted == nil && r.installed == nil {
+	switch {
+	case r.wanted == nil && r.installed == nil:
 		delete(s.bySlot, f.Slot)
+		s.refreshes.remove(r)
+	case r.wanted != nil && r.wanted.Refresh != "":
+		s.refreshes.add(r)
 	}
 }
 
@@ -145,6 +150,7 @@ func (s *Switch) Due(ports ruleset.Ports) (msgs []openflow.Message, next time.Ti
 func (s *Switch) takeDue(now time.Time) (due []duePacket, next time.Time) {
 	s.all.mu.Lock()
 	defer s.all.mu.Unlock()
+	due, next = s.refreshes.takeDue(now)
 	for r := range s.scheduled {
 		r.schedule = slices.DeleteFunc(r.schedule, func(t transmission) bool {
 			switch {
