@@ -9,6 +9,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 )
@@ -63,6 +64,9 @@ func TestRouter(t *testing.T) {
 		{"the first packet to a neighbour in the LAN arrives", firstPacketToLAN, short, common},
 		{"a silent neighbour is found", silentHolder, short, common},
 		{"a neighbour that moves silently is found", silentMove, long, common},
+		{"a floating IP finds a silent machine inside a VM", silentFixedAddress, short, common},
+		{"a VM uses many addresses at once", manyAddresses, short, common},
+		{"the upstream router relearns addresses", upstreamRelearns, ovs.VirtualClock(), common}, // it waits for 30 s
 
 		{"static routes lead through VMs", routesThroughVMs, short, all},
 		{"a static route follows a virtual next hop", virtualNextHop, long, common},

@@ -15,6 +15,8 @@ import (
 const (
 	searchRequests = 600
 	checkRequests  = 300
+	// checksPerHolder keeps the responses below the port's meter, which would drop them and its DHCP requests.
+	checksPerHolder = 80
 )
 
 // searchInterval is the least time between two searches for an address. It lets each of a ping's packets cause one.
@@ -55,7 +57,7 @@ func newCache() *cache {
 	return &cache{searched: map[address]time.Time{}, searchesLeft: searchRequests}
 }
 
-// search returns the requests for an address to which the router could not deliver a packet.
+// search returns the requests for an address to which the router could not deliver a packet, or to which a new floating IP leads.
 func (c *cache) search(l link, ip netip.Addr, now time.Time) []request {
 	a := address{l.ID, ip}
 	if !l.Prefix.Contains(ip) || c.searchesLeft <= 0 || now.Sub(c.searched[a]) < searchInterval {
@@ -88,11 +90,18 @@ func (c *cache) nextRound(links iter.Seq[link], heard map[address]bool) (out []r
 			steps[n] = func() []request { return n.step(l, ip, named) }
 		}
 	}
+	checked := map[model.MAC]int{}
 	for _, n := range slices.SortedFunc(maps.Keys(steps), func(a, b *neighbour) int { return cmp.Compare(a.lastRound, b.lastRound) }) {
 		if c.checksLeft <= 0 {
 			break
 		}
+		if checked[n.holder] == checksPerHolder {
+			continue
+		}
 		requests := steps[n]()
+		if len(requests) > 0 && !n.holder.IsZero() {
+			checked[n.holder]++
+		}
 		n.lastRound = c.rounds
 		c.checksLeft -= len(requests)
 		out = append(out, requests...)
@@ -127,7 +136,7 @@ func (n *neighbour) step(l link, ip netip.Addr, named bool) []request {
 	switch {
 	case n.silence%every == 0:
 		return l.askAll(ip)
-	case n.silence >= askReceiverAfter && n.silence < askAllEvery:
+	case n.holder.IsZero(), n.silence >= askReceiverAfter && n.silence < askAllEvery:
 		return l.askReceiver(ip)
 	}
 	return nil

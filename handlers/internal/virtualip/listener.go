@@ -28,7 +28,7 @@ const (
 	// two VMs that fight over one must not keep the store busy.
 	changesPerSecond = 2
 	changesAtOnce    = 2 * model.MaxVirtualAddresses
-	macChangesAtOnce = 64 // twice the MACs that a port may list
+	macChangesAtOnce = 2 * model.MaxAllowedMACs
 )
 
 // Listener records the announcements that change the holder of a virtual address. One that is lost does

@@ -99,11 +99,15 @@ func (r *Resolver) confirm(router string, a address) {
 
 // Run asks until ctx ends.
 func (r *Resolver) Run(ctx context.Context) error {
+	changes, _ := r.db.Subscribe()
+	defer changes.Close()
 	ticker := time.NewTicker(round / turns)
 	defer ticker.Stop()
 	var turn uint32
 	for {
 		select {
+		case <-changes.C():
+			r.reportFloatingIPs(changes.Take())
 		case <-r.wake:
 			r.search(ctx)
 		case <-ticker.C:
@@ -111,6 +115,20 @@ func (r *Resolver) Run(ctx context.Context) error {
 			r.check(ctx, turn)
 		case <-ctx.Done():
 			return nil
+		}
+	}
+}
+
+// reportFloatingIPs reports the fixed addresses of changed floating IPs that have no holder. The gateway
+// reports none of them, because it forwards their packets to the VM's own MAC.
+func (r *Resolver) reportFloatingIPs(snap state.Snapshot, changes []model.Change) {
+	for _, c := range changes {
+		f, ok := c.New.(*model.FloatingIP)
+		if !ok {
+			continue
+		}
+		if p := snap.PortOfFloatingIP(f); p != nil && snap.HolderOfAddress(p.NetworkID, f.FixedIP) == nil {
+			r.report(f.RouterName, f.FixedIP)
 		}
 	}
 }

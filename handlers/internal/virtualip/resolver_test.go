@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,5 +86,73 @@ func TestAScanCausesABoundedNumberOfRequests(t *testing.T) {
 	})
 	if n := asked[sw] + asked[backupSwitch]; n < 600 || n > 3*600+10 {
 		t.Errorf("%d requests in 6 s, want at most 600 for each round", n)
+	}
+}
+
+// sentRequest is an ARP request of the resolver.
+type sentRequest struct {
+	at        time.Time
+	target    netip.Addr
+	broadcast bool
+}
+
+type requestLog []sentRequest
+
+func (l *requestLog) PacketThrough(_ context.Context, _ model.DPID, actions []flow.Action, frame []byte) error {
+	q, err := packet.ParseARP(frame)
+	unicast := slices.Contains(actions, flow.Action(flow.SetMAC{Field: flow.FieldEthDst, MAC: vm}))
+	*l = append(*l, sentRequest{time.Now(), q.TargetIP, !unicast})
+	return err
+}
+
+// logRequests runs a resolver to which no guest responds. It returns the requests of some time after a change.
+func logRequests(t *testing.T, l *handlertest.Lab, change func(), d time.Duration) (log requestLog) {
+	synctest.Test(t, func(t *testing.T) {
+		go func() {
+			if err := virtualip.NewResolver(l.DB, &log, slog.New(slog.DiscardHandler)).Run(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}()
+		synctest.Wait()
+		change()
+		time.Sleep(d)
+		synctest.Wait()
+	})
+	return log
+}
+
+func TestTheFixedAddressOfAFloatingIPIsSoughtInsideItsVM(t *testing.T) {
+	for wait, want := range map[time.Duration]int{0: 1, 30 * time.Second: 11} {
+		l := cloud(t)
+		p := *l.DB.Snapshot().Port(vm)
+		p.VMName = "vm"
+		p.AllowedMACs = []model.MAC{{2, 0, 0, 0, 0, 1}}
+		l.Put(&p)
+		floating := &model.FloatingIP{ID: "f", RouterName: "r1", FloatingIP: netip.MustParseAddr("172.16.0.151"), VMName: &p.VMName, FixedIP: virtual}
+		log := logRequests(t, l, func() { l.Put(floating) }, wait)
+		if len(log) != want || slices.ContainsFunc(log, func(r sentRequest) bool { return !r.broadcast }) {
+			t.Errorf("the requests after %s are %v, want %d broadcasts", wait, log, want)
+		}
+	}
+}
+
+func TestChecksOfManyAddressesFitThePortsMeter(t *testing.T) {
+	const addresses = 160
+	l := cloud(t)
+	l.EditStatus(vm.String(), func(st *model.PortStatus) {
+		for i := range byte(addresses) {
+			st.VirtualIPs = append(st.VirtualIPs, netip.AddrFrom4([4]byte{192, 168, 10, 33 + i}))
+		}
+	})
+	atOnce := map[time.Time]uint32{}
+	asked := map[netip.Addr]bool{}
+	for _, r := range logRequests(t, l, func() {}, 9*time.Second) {
+		asked[r.target] = true
+		if atOnce[r.at]++; atOnce[r.at] == flow.RateOf(flow.MeterIDPorts) {
+			t.Errorf("the port gets at least %d requests at once", atOnce[r.at])
+		}
+	}
+	if len(asked) != addresses {
+		t.Errorf("%d of %d addresses are checked", len(asked), addresses)
 	}
 }

@@ -51,15 +51,19 @@ func (l link) askAll(ip netip.Addr) (out []request) {
 	holder := l.db.HolderOfAddress(l.ID, ip)
 	for p := range l.db.PortsWithOtherAddresses(l.ID) {
 		holds := holder != nil && holder.MAC == p.MAC
-		switch {
-		case !holds && len(decide.Announced(l.snap, p.MAC, ip)) == 0:
-		case len(p.AllowedMACs) > 0: // only a multicast reaches the machines inside the VM too
-			out = append(out, l.ask(p, model.MAC{}, ip)...)
-		default:
-			out = append(out, l.ask(p, p.MAC, ip)...)
+		if holds || len(decide.Announced(l.snap, p.MAC, ip)) > 0 {
+			out = append(out, l.askPort(p, ip)...)
 		}
 	}
 	return out
+}
+
+// askPort returns the requests to a VM and to the machines inside it, which only a multicast reaches.
+func (l link) askPort(p *model.Port, ip netip.Addr) []request {
+	if len(p.AllowedMACs) > 0 {
+		return l.ask(p, model.MAC{}, ip)
+	}
+	return l.ask(p, p.MAC, ip)
 }
 
 // ask returns the requests to one MAC of a port, or for the zero MAC to all.
@@ -136,6 +140,9 @@ func (l link) askReceiver(ip netip.Addr) []request {
 	p := l.receiver(ip)
 	if p == nil {
 		return nil
+	}
+	if l.db.HolderOfAddress(l.ID, ip) == nil {
+		return l.askPort(p, ip)
 	}
 	return l.ask(p, handlers.LinkAddress(l.db, handlers.WithAddress(p, ip)), ip)
 }
