@@ -155,7 +155,7 @@ test-long: RACE := rest
 test-long: PARALLEL := -p 1 -parallel 3
 test-long: ALONE := -p 1 -parallel 1
 test-long: export ONLY_SHARD := $(SHARD)
-test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test ## Run vet, and test with all cases and repetitions (SHARD=3/16: a part of that and of test-kubernetes)
+test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test $(if $(SHARD),,test-workload) ## Run vet, test with all cases and repetitions, and test-workload (SHARD=3/16: a part of that and of test-kubernetes)
 
 valid-shard:
 	@[ -z "$$ONLY_SHARD" ] || GO='$(GO)' .ci/shard "$$ONLY_SHARD" >/dev/null
@@ -316,6 +316,11 @@ FRAGMENT_TESTS   := ^Test(FragmentsStayWithTheirTenantUnlessCheckWarns|ClientsTh
 test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch and the kernel datapath
 	OVS_DATAPATH=system $(SHIPPED_TEST) $(SHIPPED_PACKAGES) -short $(TESTFLAGS)
 	OVS_DATAPATH=netdev $(SHIPPED_TEST) ./integration/tenants ./integration/agent -short -run '$(FRAGMENT_TESTS)' $(TESTFLAGS)
+
+.PHONY: test-workload
+test-workload: shipped ## Run one workload through all disturbances: migrations, failovers, restarts, an upgrade, no leader
+	earlier=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestWorkloadSurvives$$' $(TESTFLAGS)
 
 # kube-apiserver spins while it starts.
 .PHONY: test-quiet

@@ -1,11 +1,8 @@
 package agent
 
 import (
-	"fmt"
 	"net/http"
 	"net/netip"
-	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -13,9 +10,10 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/model"
 )
@@ -24,9 +22,8 @@ import (
 // to the next keep coming, in both directions and families. Only the switch of w1 stands in their way.
 type deniedSite struct {
 	*site
-	stopSwitch        func()
-	closed            []*probe.Service
-	attempts, markers []*probe.Stream
+	stopSwitch func()
+	traffic    *workload.Workload
 }
 
 func newDeniedSite(t *testing.T, servers int) *deniedSite {
@@ -46,59 +43,32 @@ func newDeniedSite(t *testing.T, servers int) *deniedSite {
 		"name": "deny", "priority": 100, "action": "Deny", "log": "All", "ports": []string{tenant{segment: segment}.mac(1)}, "rules": rules,
 	})
 	red := s.addTenant(segment)
-	t.Cleanup(s.stopStreams)
+	var paths []workload.Path
 	for _, f := range model.Families {
-		s.keepTrying(red.vm1, red.vm2, netip.AddrPortFrom(inFamily(f, vm2IP), deniedPort))
-		s.keepTrying(red.vm2, red.vm1, netip.AddrPortFrom(inFamily(f, vm1IP), deniedPort))
+		paths = append(paths, deniedAndAllowed(red.vm1, red.vm2, netip.AddrPortFrom(inFamily(f, vm2IP), deniedPort))...)
+		paths = append(paths, deniedAndAllowed(red.vm2, red.vm1, netip.AddrPortFrom(inFamily(f, vm1IP), deniedPort))...)
 	}
+	s.traffic = s.startWorkload(workload.Config{}, paths...)
 	s.requireDenied("the start")
 	s.WaitInstalled(s.ctx)
 	return s
 }
 
-func (s *deniedSite) keepTrying(from, to *lab.Host, denied netip.AddrPort) {
-	s.t.Helper()
+func deniedAndAllowed(from, to *lab.Host, denied netip.AddrPort) []workload.Path {
+	path := func(kind workload.Kind, at netip.AddrPort, interval time.Duration) workload.Path {
+		return workload.Path{
+			Name: at.String(), Client: from.NS, To: at, Servers: []*netns.NS{to.NS}, Kinds: []workload.Kind{kind}, Interval: ovs.Patience(interval),
+		}
+	}
 	allowed := netip.AddrPortFrom(denied.Addr(), denied.Port()+1)
-	s.closed = append(s.closed, harness.ServeUDP(s.t, to.NS, denied))
-	harness.ServeUDP(s.t, to.NS, allowed)
-	attempts, err := probe.StartUDP(from.NS, denied, ovs.Patience(5*time.Millisecond))
-	s.must(err)
-	s.attempts = append(s.attempts, attempts)
-	markers, err := probe.StartUDP(from.NS, allowed, ovs.Patience(20*time.Millisecond))
-	s.must(err)
-	s.markers = append(s.markers, markers)
+	return []workload.Path{path(workload.DeniedUDP, denied, 5*time.Millisecond), path(workload.UDPEcho, allowed, 20*time.Millisecond)}
 }
 
-// stopStreams stops all at once, because each waits for late responses.
-func (s *deniedSite) stopStreams() {
-	var stopping sync.WaitGroup
-	for _, stream := range slices.Concat(s.attempts, s.markers) {
-		stopping.Go(func() { stream.Stop() })
-	}
-	stopping.Wait()
-}
-
-func (s *deniedSite) waitResponses(after string, streams []*probe.Stream) {
-	s.t.Helper()
-	for i, stream := range streams {
-		enough := stream.Answered() + 3
-		s.eventually("responses after "+after, func() error {
-			if got := stream.Answered(); got < enough {
-				return fmt.Errorf("%d of %d from %s", got, enough, s.closed[i].Address.Addr())
-			}
-			return nil
-		})
-	}
-}
-
-// requireDenied waits until allowed datagrams pass, and fails if a denied one has ever arrived.
+// requireDenied waits until allowed datagrams pass, and fails if a denied one has arrived.
 func (s *deniedSite) requireDenied(after string) {
 	s.t.Helper()
-	s.waitResponses(after, s.markers)
-	for _, service := range s.closed {
-		if n := len(service.Peers()); n > 0 {
-			s.t.Fatalf("after %s, %d datagrams have reached %s", after, n, service.Address)
-		}
+	if err := s.traffic.Check(workload.Allowance{Gap: timeout}).Err(); err != nil {
+		s.t.Fatalf("after %s: %v", after, err)
 	}
 }
 
@@ -114,7 +84,8 @@ func (s *deniedSite) requireDeniedUnderServer(after string) {
 func (s *deniedSite) requireOpenWithoutPolicy() {
 	s.t.Helper()
 	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("firewall-policy", "deny"), nil)
-	s.waitResponses("the policy's deletion", s.attempts)
+	open := workload.Allowance{Gap: timeout, Exempt: []workload.Exemption{{Kind: workload.DeniedUDP, Reason: "the policy is deleted"}}}
+	s.eventually("the denied datagrams arrive", func() error { return s.traffic.Check(open).Err() })
 }
 
 func TestADenyHoldsThroughRestarts(t *testing.T) {

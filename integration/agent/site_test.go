@@ -14,7 +14,9 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -209,24 +211,32 @@ func (s *site) addRouter(t tenant) {
 	s.must(probe.Ping(s.within(timeout), t.vm1.NS, internet))
 }
 
-// startTraffic pings across the tunnel and through the router. The result checks that nothing was lost.
+func (s *site) startWorkload(c workload.Config, paths ...workload.Path) *workload.Workload {
+	s.t.Helper()
+	traffic, err := workload.Start(s.ctx, c, paths...)
+	s.must(err)
+	s.t.Cleanup(traffic.Stop)
+	return traffic
+}
+
+// startTraffic starts a workload across the tunnel and through the router. The result ends it, and checks that nothing was lost.
 func (s *site) startTraffic(t tenant) (requireNoLoss func()) {
 	s.t.Helper()
 	testenv.RequireAlone(s.t)
-	var streams []*probe.Stream
-	for _, target := range []netip.Addr{vm2IP, internet} {
-		stream, err := probe.StartPing(t.vm1.NS, target, 20*time.Millisecond)
-		s.must(err)
-		streams = append(streams, stream)
+	path := func(server *lab.Host, ip netip.Addr) workload.Path {
+		return workload.Path{
+			Name: "to " + server.Name, Client: t.vm1.NS, To: netip.AddrPortFrom(ip, 8000), Servers: []*netns.NS{server.NS},
+			Kinds: []workload.Kind{workload.Ping, workload.ClientFirst, workload.ServerFirst}, Interval: 20 * time.Millisecond,
+		}
 	}
+	traffic := s.startWorkload(workload.Config{}, path(t.vm2, vm2IP), path(s.Lab.Host(lab.External), internet))
 	return func() {
 		s.t.Helper()
-		for _, stream := range streams {
-			if result := stream.Stop(); result.Sent == 0 || len(result.Lost) > 0 || result.Err != nil {
-				s.t.Errorf("pings: %s", result)
-			} else {
-				s.t.Logf("pings: %s", result)
-			}
+		defer traffic.Stop()
+		report := traffic.Check(workload.Allowance{})
+		s.t.Log(report)
+		if err := report.Err(); err != nil {
+			s.t.Error(err)
 		}
 	}
 }

@@ -4,67 +4,46 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
+	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
+	"kvnet/integration/netns"
 )
 
 // Pulse is the time between two packets of each stream.
 const Pulse = 20 * time.Millisecond
 
-// held is how many TCP connections stay open, in each direction.
-const held = 4
+// trafficPort is that of the server outside. Calls use another.
+const trafficPort = 444
+
+var trafficConnections = []workload.Kind{workload.ClientFirst, workload.ServerFirst, workload.Echo, workload.Push}
 
 // Traffic is what goes on while a fault happens: pings and datagrams of a VM that
 // leave through the router, pings and TCP connections from outside to the
 // balancer, TCP connections of the VM to the outside.
 type Traffic struct {
-	streams map[string]*probe.Stream
-	open    []*probe.Connection
+	workload *workload.Workload
 }
 
-// StartTraffic returns when all of it flows.
+// StartTraffic returns when all of it flows. A World has one Traffic at a time.
 func (w *World) StartTraffic(ctx context.Context) (t *Traffic, err error) {
-	t = &Traffic{streams: map[string]*probe.Stream{}}
-	defer func() {
-		if err != nil {
-			t.Stop()
-		}
-	}()
-	vm, ext := w.Host(talker().Name).NS, w.Host(lab.External).NS
-	for name, start := range map[string]func() (*probe.Stream, error){
-		"ping out": func() (*probe.Stream, error) { return probe.StartPing(vm, internet, Pulse) },
-		"UDP out":  func() (*probe.Stream, error) { return probe.StartUDP(vm, outside, Pulse) },
-		"ping in":  func() (*probe.Stream, error) { return probe.StartPing(ext, floating.Addr(), Pulse) },
-	} {
-		if t.streams[name], err = start(); err != nil {
-			return t, err
-		}
+	ext := w.Host(lab.External).NS
+	out := workload.Path{
+		Name: "out", Client: w.Host(talker().Name).NS, To: netip.AddrPortFrom(internet, trafficPort), Servers: []*netns.NS{ext},
+		Kinds: append([]workload.Kind{workload.Ping, workload.UDPEcho}, trafficConnections...), Interval: Pulse,
 	}
-	tcp, cancel := context.WithTimeout(ctx, ovs.Patience(setUpTime))
-	defer cancel()
-	for range held {
-		out, err := probe.OpenTCP(tcp, vm, outside)
-		if err != nil {
-			return t, err
-		}
-		t.open = append(t.open, out)
-		in, err := probe.OpenTCP(tcp, ext, floating)
-		if err != nil {
-			return t, err
-		}
-		t.open = append(t.open, in)
+	in := workload.Path{Name: "in", Client: ext, To: floating, Kinds: append([]workload.Kind{workload.Ping}, trafficConnections...), Interval: Pulse}
+	for _, vm := range VMs {
+		in.Servers = append(in.Servers, w.Host(vm.Name).NS)
 	}
-	return t, Await(ctx, setUpTime, "traffic", func() error {
-		for name, s := range t.streams {
-			if s.Answered() < 10 {
-				return fmt.Errorf("%s: %d answers", name, s.Answered())
-			}
-		}
-		return nil
-	})
+	running, err := workload.Start(ctx, workload.Config{}, out, in)
+	if err != nil {
+		return nil, err
+	}
+	return &Traffic{running}, nil
 }
 
 // Loss is what became of the traffic.
@@ -79,22 +58,19 @@ type Loss struct {
 
 // Stop ends the traffic.
 func (t *Traffic) Stop() Loss {
-	l := Loss{Connections: len(t.open)}
-	for _, c := range t.open {
-		if err := c.Echo("still there?", 2*time.Second); err != nil {
-			l.Broken++
-			l.Details = append(l.Details, "TCP: "+err.Error())
+	defer t.workload.Stop()
+	report := t.workload.Check(workload.Allowance{})
+	total := report.Total()
+	l := Loss{Sent: total.Sent, Lost: total.Lost, LongestGap: total.LongestGap}
+	for _, r := range report {
+		if r.Err != nil {
+			l.Details = append(l.Details, fmt.Sprintf("%s %s: %v", r.Kind, r.Path, r.Err))
 		}
-		_ = c.Close()
-	}
-	for name, s := range t.streams {
-		if s == nil {
-			continue
-		}
-		r := s.Stop()
-		l.Sent, l.Lost, l.LongestGap = l.Sent+r.Sent, l.Lost+len(r.Lost), max(l.LongestGap, r.LongestGap)
-		if len(r.Lost) > 0 || r.Err != nil {
-			l.Details = append(l.Details, name+": "+r.String())
+		if slices.Contains(trafficConnections, r.Kind) {
+			l.Connections++
+			if r.Err != nil {
+				l.Broken++
+			}
 		}
 	}
 	return l

@@ -21,7 +21,7 @@ var (
 	floating = netip.MustParseAddrPort(BalancerIP + ":80")
 )
 
-// World is a cluster with a workload and the services that traffic needs.
+// World is a cluster with a workload and the service that Calls need.
 type World struct {
 	*Cluster
 	// BurstPause is the time between two writes of a Burst.
@@ -31,7 +31,7 @@ type World struct {
 // LabConfig is the lab of a World: six switches with a controller.
 var LabConfig = lab.FlatConfig{Workers: 1, Gateways: 2}
 
-// NewWorld builds the lab with the VMs and their services, and the management
+// NewWorld builds the lab with the VMs and that service, and the management
 // network. There are no servers yet.
 func NewWorld(ctx context.Context, c Config) (w *World, err error) {
 	l, err := lab.NewFlat(ctx, LabConfig)
@@ -52,23 +52,12 @@ func NewWorld(ctx context.Context, c Config) (w *World, err error) {
 		if _, err := l.AddVM(ctx, lab.Worker(1), lab.HostConfig{Name: v.Name, MAC: v.MAC, Address: v.IP + "/24", Gateway: "192.168.10.1"}); err != nil {
 			return w, err
 		}
-		if err := w.serve(v.Name, netip.MustParseAddrPort(v.IP+":80"), false); err != nil {
-			return w, err
-		}
 	}
-	return w, errors.Join(w.serve(lab.External, outside, false), w.serve(lab.External, outside, true))
-}
-
-func (w *World) serve(host string, at netip.AddrPort, udp bool) error {
-	start := probe.ServeTCP
-	if udp {
-		start = probe.ServeUDP
-	}
-	s, err := start(w.Host(host).NS, at)
+	service, err := probe.ServeTCP(w.Host(lab.External).NS, outside)
 	if err == nil {
-		w.OnClose(s.Close)
+		w.OnClose(service.Close)
 	}
-	return err
+	return w, err
 }
 
 // Close stops and removes everything.

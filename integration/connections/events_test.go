@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 )
@@ -125,7 +126,7 @@ func (e event) missed(w way, r result) error {
 		far     bool
 		percent int
 	}{{"where a VM speaks first", false, e.near}, {"where a machine outside speaks first", true, e.far}} {
-		all, lost, reason := r.lost(func(k kind) bool { return w.farSpeaks(k) == goal.far })
+		all, lost, reason := r.lost(func(k workload.Kind) bool { return w.farSpeaks(k) == goal.far })
 		if lost*100 > all*goal.percent {
 			errs = append(errs, fmt.Errorf("%d of %d connections %s have ended, the goal is %d %% at most; one of them: %w", lost, all, goal.who, goal.percent, reason))
 		}

@@ -2,31 +2,31 @@ package connections
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"kvnet/integration/cluster"
+	"kvnet/integration/internal/workload"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 )
+
+var kinds = []workload.Kind{workload.Echo, workload.Push, workload.Upload, workload.ServerFirst}
 
 // way is where connections come from and go to.
 type way struct {
 	name    string
-	clients []place
+	clients []*netns.NS
 	service netip.AddrPort
 	// clientOutside and serverOutside say which end is no VM, if one is.
 	clientOutside, serverOutside bool
 }
 
 // farSpeaks reports whether a machine outside speaks first.
-func (w way) farSpeaks(k kind) bool {
-	if k.serverSpeaks() {
+func (w way) farSpeaks(k workload.Kind) bool {
+	if k.ServerSends() {
 		return w.serverOutside
 	}
 	return w.clientOutside
@@ -35,10 +35,10 @@ func (w way) farSpeaks(k kind) bool {
 // fleet are connections of all kinds on one way.
 type fleet struct {
 	way
-	*services
-	round       atomic.Int64
-	connections []*connection // nil: it could not be made
-	failures    []error       // why not
+	services    *workload.Services
+	senders     sync.WaitGroup
+	connections []*workload.Connection
+	failures    []error // why each could not be made, or has ended
 }
 
 const (
@@ -56,14 +56,9 @@ func (f *fleet) fill(ctx context.Context, n int) {
 		if i == len(f.connections) {
 			f.connections, f.failures = append(f.connections, nil), append(f.failures, nil)
 		}
-		if c := f.connections[i]; c != nil {
-			if alive, _, _ := c.state(f.round.Load()); alive {
-				continue
-			}
-			c.end(net.ErrClosed)
-			f.connections[i] = nil
+		if f.connections[i] == nil || f.failures[i] != nil {
+			missing = append(missing, i)
 		}
-		missing = append(missing, i)
 	}
 	if len(missing) == 0 {
 		return
@@ -74,6 +69,7 @@ func (f *fleet) fill(ctx context.Context, n int) {
 		}
 		return
 	}
+	f.failures[missing[0]] = nil
 	var wg sync.WaitGroup
 	for d := range dialers {
 		wg.Go(func() {
@@ -87,63 +83,40 @@ func (f *fleet) fill(ctx context.Context, n int) {
 
 // open makes one connection and waits until data has passed in both directions.
 func (f *fleet) open(ctx context.Context, i int) error {
-	ctx, cancel := context.WithTimeout(ctx, ovs.Patience(dialTime))
+	dial, cancel := context.WithTimeout(ctx, ovs.Patience(dialTime))
 	defer cancel()
-	from := f.clients[i/len(kinds)%len(f.clients)]
-	clientEnd, serverEnd, err := f.services.open(ctx, from, f.service)
+	c, err := f.services.Open(dial, kinds[i%len(kinds)], f.clients[i/len(kinds)%len(f.clients)], f.service)
 	if err != nil {
 		return err
 	}
-	c := start(kinds[i%len(kinds)], clientEnd, serverEnd, &f.round)
 	f.connections[i] = c
-	if c.kind == idle {
-		c.speak(f.round.Load())
-	}
-	return cluster.Await(ctx, dialTime, "data in both directions", func() error {
-		alive, _, err := c.state(f.round.Load())
-		if !alive && err == nil {
-			err = errors.New("there is no answer")
-		}
-		return err
-	})
+	f.senders.Go(func() { c.Run(ctx, time.Second) })
+	return nil
 }
 
 // begin comes before a change.
 func (f *fleet) begin() {
 	for _, c := range f.connections {
 		if c != nil {
-			c.reset()
+			c.LongestDelay() // starts a new measurement
 		}
 	}
 }
 
-// next comes after a change: what is sent from now on has to be answered.
-func (f *fleet) next() {
-	round := f.round.Add(1)
-	for _, c := range f.connections {
-		if c != nil && c.kind == idle {
-			c.speak(round)
+// verify comes after a change. It waits until it is known of each connection whether it lives on, or ctx ends.
+func (f *fleet) verify(ctx context.Context) {
+	var wg sync.WaitGroup
+	for i, c := range f.connections {
+		if f.failures[i] == nil {
+			wg.Go(func() { f.failures[i] = c.Verify(ctx) })
 		}
 	}
-}
-
-// wait waits until it is known of each connection whether it lives on, or ctx ends.
-func (f *fleet) wait(ctx context.Context) {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for _, c := range f.connections {
-		for c != nil && ctx.Err() == nil {
-			if alive, _, err := c.state(f.round.Load()); alive || err != nil {
-				break
-			}
-			<-tick.C
-		}
-	}
+	wg.Wait()
 }
 
 // tally is what became of the connections of one kind.
 type tally struct {
-	kind       kind
+	kind       workload.Kind
 	all, alive int
 	// longest is how long a frame was under way on one that lives on.
 	longest time.Duration
@@ -168,20 +141,12 @@ func (f *fleet) result() result {
 		t := &r[i%len(kinds)]
 		t.kind = kinds[i%len(kinds)]
 		t.all++
-		if c == nil {
+		if f.failures[i] != nil {
 			t.reason = f.failures[i]
 			continue
 		}
-		alive, longest, err := c.state(f.round.Load())
-		switch {
-		case alive:
-			t.alive++
-			t.longest = max(t.longest, longest)
-		case err != nil:
-			t.reason = err
-		default:
-			t.reason = errors.New("no answer")
-		}
+		t.alive++
+		t.longest = max(t.longest, c.LongestDelay())
 	}
 	return r
 }
@@ -196,7 +161,7 @@ func (r result) String() string {
 
 // lost counts the connections of some kinds, and those of them that have ended, with the
 // reason of one.
-func (r result) lost(of func(kind) bool) (all, lost int, reason error) {
+func (r result) lost(of func(workload.Kind) bool) (all, lost int, reason error) {
 	for _, t := range r {
 		if !of(t.kind) {
 			continue
@@ -213,7 +178,8 @@ func (r result) lost(of func(kind) bool) (all, lost int, reason error) {
 func (f *fleet) close() {
 	for _, c := range f.connections {
 		if c != nil {
-			c.end(net.ErrClosed)
+			c.Close()
 		}
 	}
+	f.senders.Wait()
 }

@@ -14,6 +14,7 @@ import (
 	"kvnet/integration/cluster"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -66,7 +67,7 @@ func (w *world) addTenant() {
 	w.Create(w.ctx, "router", router)
 	w.settled(before, time.Second)
 	way := w.ways[0]
-	way.name, way.clients = "another tenant", []place{w.Host(tenant.Name).Do}
+	way.name, way.clients = "another tenant", []*netns.NS{w.Host(tenant.Name).NS}
 	w.ways = append(w.ways, way)
 }
 

@@ -3,19 +3,21 @@ package connections
 import (
 	"errors"
 	"testing"
+
+	"kvnet/integration/internal/workload"
 )
 
 func TestAGoalCountsWhoSpeaksFirst(t *testing.T) {
 	snat := way{serverOutside: true}
 	e := event{near: 0, far: 2}
 	for _, c := range []struct {
-		lost   map[kind]int
+		lost   map[workload.Kind]int
 		missed bool
 	}{
 		{nil, false},
-		{map[kind]int{echo: 1}, true},
-		{map[kind]int{idle: 2}, false},
-		{map[kind]int{idle: 2, download: 1}, true},
+		{map[workload.Kind]int{workload.Echo: 1}, true},
+		{map[workload.Kind]int{workload.ServerFirst: 2}, false},
+		{map[workload.Kind]int{workload.ServerFirst: 2, workload.Push: 1}, true},
 	} {
 		var r result
 		for _, k := range kinds {

@@ -136,14 +136,13 @@ func (r *run) under(e event, n int) {
 			}
 		}
 	}
-	for _, f := range r.fleets {
-		f.next()
-	}
 	ctx, cancel := context.WithTimeout(r.ctx, ovs.Patience(*patience))
 	defer cancel()
+	var verifying sync.WaitGroup
 	for _, f := range r.fleets {
-		f.wait(ctx)
+		verifying.Go(func() { f.verify(ctx) })
 	}
+	verifying.Wait()
 	r.t.Logf("%s: %s, %.0f s", r.network, e.name, time.Since(began).Seconds())
 	for _, f := range r.fleets {
 		result := f.result()

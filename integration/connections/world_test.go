@@ -14,7 +14,9 @@ import (
 	"kvnet/integration/cluster"
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -50,7 +52,7 @@ type world struct {
 	*harness.Flat
 	t        *testing.T
 	ctx      context.Context
-	services *services
+	services *workload.Services
 	// ways are all ways of connections. The first one leads from the VMs to a machine
 	// outside.
 	ways []way
@@ -66,8 +68,8 @@ var (
 // newWorld builds the lab with internal networks of a type, for a server of its own.
 func newWorld(t *testing.T, c lab.FlatConfig, networkType model.NetworkType, binary func() (string, error)) *world {
 	t.Helper()
-	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(time.Hour)), services: newServices()}
-	t.Cleanup(w.services.close)
+	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(time.Hour)), services: workload.NewServices()}
+	t.Cleanup(w.services.Close)
 	external := testbed.Network{ID: "ext", CIDR: testbed.External.CIDR}
 	if networkType == model.NetworkVLAN {
 		c.ExternalVLAN, external.Type, external.Segment = externalVLAN, networkType, externalVLAN
@@ -106,7 +108,7 @@ func (w *world) start(v vm, n testbed.Network) {
 
 func (w *world) serve(host string, at netip.AddrPort) {
 	w.t.Helper()
-	if err := w.services.serve(w.Host(host).Do, at); err != nil {
+	if err := w.services.Serve(w.Host(host).NS, at); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -116,16 +118,16 @@ func (w *world) findWays() {
 	w.t.Helper()
 	outside := netip.MustParseAddrPort(lab.InternetIP + ":443")
 	w.serve(lab.External, outside)
-	var all []place
+	var all []*netns.NS
 	for _, v := range vms {
-		all = append(all, w.Host(v.Name).Do)
+		all = append(all, w.Host(v.Name).NS)
 	}
 	vip := netip.MustParseAddrPort(cluster.VIP + ":80")
 	w.ways = []way{
 		{name: "SNAT", clients: all, service: outside, serverOutside: true},
-		{name: "floating IP", clients: []place{w.Host(lab.External).Do}, service: netip.MustParseAddrPort(cluster.BalancerIP + ":80"), clientOutside: true},
-		{name: "VIP, other network", clients: []place{w.Host("far").Do}, service: vip},
-		{name: "VIP, same network", clients: []place{w.Host("near").Do}, service: vip},
+		{name: "floating IP", clients: []*netns.NS{w.Host(lab.External).NS}, service: netip.MustParseAddrPort(cluster.BalancerIP + ":80"), clientOutside: true},
+		{name: "VIP, other network", clients: []*netns.NS{w.Host("far").NS}, service: vip},
+		{name: "VIP, same network", clients: []*netns.NS{w.Host("near").NS}, service: vip},
 	}
 }
 

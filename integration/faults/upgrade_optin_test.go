@@ -86,7 +86,7 @@ func (l *tenantLab) addOptInFeatures() []feature {
 	l.must(outside.IP(l.ctx, "route", "replace", n.CIDR, "via", plainRouter))
 	l.must(outside.IP(l.ctx, "route", "replace", "10.1.0.0/24", "via", snat))
 	for _, h := range []*lab.Host{vm, member.Host, outside} {
-		service, err := probe.ServeTCP(h.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), portBusy))
+		service, err := probe.ServeTCP(h.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), servicePort))
 		l.must(err)
 		l.t.Cleanup(func() { _ = service.Close() })
 	}
@@ -97,7 +97,7 @@ func (l *tenantLab) addOptInFeatures() []feature {
 		id, vip, port := fmt.Sprint("forward", i), fmt.Sprint("10.1.0.", 240+i), 2000+i
 		l.Create(l.ctx, "loadbalancer", object{
 			"name": id, "vip": vip, "networkId": "VXLAN", "members": []netip.Addr{member.ip},
-			"rules": []object{{"protocol": "TCP", "portRangeMin": port, "portRangeMax": port, "targetPort": portBusy}},
+			"rules": []object{{"protocol": "TCP", "portRangeMin": port, "portRangeMax": port, "targetPort": servicePort}},
 		})
 		floating = append(floating, object{"id": id, "routerName": "r1", "networkName": "external", "floatingIp": address, "fixedIp": vip})
 		l.Create(l.ctx, "floating-ip", floating[i])
@@ -126,9 +126,9 @@ func (l *tenantLab) addOptInFeatures() []feature {
 		{"a switch limits bandwidth", l.limitsBandwidth, set("network", n.ID, network, "bandwidth", object{"egressKbps": 100_000})},
 		{"a second load balancer shares a floating address", connects(outside, shared, 2001), func() { share(0); share(1) }},
 		{"a port of the SNAT address is forwarded", connects(outside, snat, 2002), func() { share(2) }},
-		{"a router without SNAT forwards to its VMs", connects(outside, ip.String(), portBusy), route},
-		{"a router without SNAT forwards from its VMs", connects(vm, lab.InternetIP, portBusy), route},
-		{"a router with SNAT forwards to its VMs", connects(outside, member.ip.String(), portBusy), set("router", "r1", l.router, "routeExternal", true)},
+		{"a router without SNAT forwards to its VMs", connects(outside, ip.String(), servicePort), route},
+		{"a router without SNAT forwards from its VMs", connects(vm, lab.InternetIP, servicePort), route},
+		{"a router with SNAT forwards to its VMs", connects(outside, member.ip.String(), servicePort), set("router", "r1", l.router, "routeExternal", true)},
 	}
 }
 

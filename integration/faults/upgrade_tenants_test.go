@@ -65,9 +65,9 @@ func newTenantLab(t *testing.T, earlier string) *tenantLab {
 func upgradeTenants(t *testing.T, earlier string, upgrade func(*tenantLab)) (lossy bool, err error) {
 	l := newTenantLab(t, earlier)
 	began := time.Now()
-	lost, broken := l.underTraffic(func() { upgrade(l) })
+	lost, broken := l.underWorkload(func() { upgrade(l) })
 	if took := time.Since(began); lost != nil && broken == nil {
-		calm, _ := l.underTraffic(func() { l.must(pass(l.ctx, took)) })
+		calm, _ := l.underWorkload(func() { l.must(pass(l.ctx, took)) })
 		lossy = calm != nil
 	}
 	return lossy, errors.Join(lost, broken)
@@ -114,8 +114,9 @@ func (l *tenantLab) addGroup() {
 	l.Create(l.ctx, "security-group", testbed.GroupBody("web", rules...))
 }
 
+// tcpPorts is a range, so that an upgrade meets rules with port masks.
 func tcpPorts() object {
-	return object{"protocol": "tcp", "portRangeMin": portBusy, "portRangeMax": portServerFirst}
+	return object{"protocol": "tcp", "portRangeMin": servicePort, "portRangeMax": servicePort + 2}
 }
 
 // networkVMs are the VMs of one network. The digit is that of the worker.

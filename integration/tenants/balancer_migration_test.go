@@ -7,7 +7,9 @@ import (
 	"net/netip"
 	"syscall"
 
+	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 )
 
@@ -74,29 +76,41 @@ func (s *site) finishMigration(vm *mobileVM, worker string) {
 	s.settle()
 }
 
-// expectSurvival has idle connections of clients to a server outlive an event twice: once the clients send first
-// afterwards, and once the server.
+// The servers of a workload listen at workloadPort, to which workloadRule forwards balancedWorkloadPort.
+const (
+	workloadPort         = 7000
+	balancedWorkloadPort = 7001
+)
+
+func workloadRule() object {
+	return object{"protocol": "TCP", "portRangeMin": balancedWorkloadPort, "portRangeMax": balancedWorkloadPort, "targetPort": workloadPort}
+}
+
+func (b *balancer) withWorkloadRule() {
+	rules, _ := b.body["rules"].([]object)
+	b.body["rules"] = append(rules, workloadRule())
+}
+
+// expectSurvival has a workload of idle connections outlive an event. It does so twice, for both directions of a move.
 func (s *site) expectSurvival(clients hosts, to netip.AddrPort, server *host, event func()) {
 	s.t.Helper()
-	for _, serverFirst := range []bool{true, false} {
-		var held []*probe.Connection
-		for _, client := range clients {
-			held = append(held, s.hold(client, 0, to))
-		}
+	var paths []workload.Path
+	for _, client := range clients {
+		paths = append(paths, workload.Path{
+			Name: client.name + " to " + server.name, Client: client.NS, To: to, Servers: []*netns.NS{server.NS}, TargetPort: workloadPort,
+			Kinds: []workload.Kind{workload.ClientFirst, workload.ServerFirst},
+		})
+	}
+	for round := range 2 {
+		traffic, err := workload.Start(s.ctx, workload.Config{}, paths...)
+		s.must(err)
+		s.t.Cleanup(traffic.Stop)
 		s.sendMarkers()
 		event()
-		if serverFirst {
-			server.service.Say("news")
+		if err := traffic.Check(workload.Allowance{Gap: timeout}).Err(); err != nil {
+			s.t.Errorf("after event %d: %v", round+1, err)
 		}
-		for i, c := range held {
-			var err error
-			if serverFirst {
-				err = c.Hear("news", timeout)
-			}
-			if err = errors.Join(err, c.Echo("ping", timeout), c.Echo("again", timeout), c.Shutdown(s.within(timeout))); err != nil {
-				s.t.Errorf("from %s on %s to %s on %s, server first: %t: %v", clients[i].name, clients[i].worker, server.name, server.worker, serverFirst, err)
-			}
-		}
+		traffic.Stop()
 	}
 }
 
@@ -110,16 +124,17 @@ func otherWorker(vm *mobileVM) string {
 func balancedMemberMigrates(s *site, b *balancer) {
 	member := s.addMobile(b.members, w1, 21)
 	clients := hosts{s.addVM("client", b.clients, w1, 11), s.addVM("client", b.clients, w2, 12)}
-	b.withTargetPorts()
+	b.withWorkloadRule()
 	s.setMembers(b, member.host)
-	s.expectSurvival(clients, b.at(otherTCPPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+	s.expectSurvival(clients, b.at(balancedWorkloadPort), member.host, func() { s.migrate(member, otherWorker(member)) })
 }
 
 func directMemberMigrates(s *site, b *balancer) {
 	member := s.addMobile(b.members, w1, 21)
 	clients := hosts{s.addVM("client", b.clients, w1, 11), s.addVM("client", b.clients, w2, 12)}
+	b.withWorkloadRule()
 	s.setMembers(b, member.host)
-	s.expectSurvival(clients, netip.AddrPortFrom(member.ip, tcpPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+	s.expectSurvival(clients, netip.AddrPortFrom(member.ip, workloadPort), member.host, func() { s.migrate(member, otherWorker(member)) })
 }
 
 // resetsReachMember checks that the member's worker drops only the resets that a second copy causes.
@@ -154,9 +169,9 @@ func resetsReachMember(s *site, b *balancer) {
 
 func balancedClientMigrates(s *site, b *balancer) {
 	client, member, later := s.addMobile(b.clients, w1, 11), s.addMember(b, w1, 21), s.addMember(b, w2, 22)
-	b.withTargetPorts()
+	b.withWorkloadRule()
 	s.setMembers(b, member)
-	s.expectSurvival(hosts{client.host}, b.at(otherTCPPort), member, func() {
+	s.expectSurvival(hosts{client.host}, b.at(balancedWorkloadPort), member, func() {
 		s.setMembers(b, later, member)
 		s.migrate(client, otherWorker(client))
 		s.setMembers(b, member)

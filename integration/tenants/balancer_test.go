@@ -369,6 +369,7 @@ func memberAsClient(s *site, b *balancer) {
 	}
 	gateway := b.members.address(1)
 	b.withTargetPorts()
+	b.withWorkloadRule()
 	b.body["preserveClientAddress"] = false
 	s.setMembers(b, member.host)
 	older := []*probe.Connection{expectSource(other, member.host, gateway), s.hold(other, 0, netip.AddrPortFrom(member.ip, tcpPort))}
@@ -387,7 +388,7 @@ func memberAsClient(s *site, b *balancer) {
 	s.must(expectSource(member.host, member.host, gateway).Shutdown(s.within(timeout)))
 	s.must(probe.AskUDP(s.within(timeout), member.NS, 0, b.at(otherUDPPort)))
 	s.must(probe.Ping(s.within(timeout), member.NS, b.vip))
-	s.expectSurvival(hosts{member.host}, b.at(otherTCPPort), member.host, func() { s.migrate(member, otherWorker(member)) })
+	s.expectSurvival(hosts{member.host}, b.at(balancedWorkloadPort), member.host, func() { s.migrate(member, otherWorker(member)) })
 }
 
 func balancedVirtualAddresses(s *site, b *balancer) {

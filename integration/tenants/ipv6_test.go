@@ -3,6 +3,7 @@ package tenants
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -286,7 +287,11 @@ func solicitationsByServer(s *site, l layoutPair) {
 func failover6(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
 	vms, member := hosts{s.addVM("a", red.first, w1, 11), s.addVM("b", red.first, w2, 12)}, s.addVM("member", red.second, w2, 21)
-	vip := netip.AddrPortFrom(s.balancerOf(red.second, member), tcpPort)
+	name := s.newName("lb")
+	body := object{"name": name, "networkId": red.second.id, "members": []netip.Addr{member.ip}, "rules": []object{workloadRule()}}
+	maps.Copy(body, red.second.vipFields(200))
+	s.create("loadbalancer", name, body)
+	vip := netip.AddrPortFrom(red.second.address(200), balancedWorkloadPort)
 	s.routeExternal6(red)
 	s.settle()
 	move := func() {
@@ -296,6 +301,6 @@ func failover6(s *site, l layoutPair) {
 		s.write(http.MethodPost, "/kvnet/v1/gateways/"+from+"/undrain", nil)
 		s.settle()
 	}
-	s.expectSurvival(vms, netip.AddrPortFrom(internetIP6, tcpPort), s.ext, move)
+	s.expectSurvival(vms, netip.AddrPortFrom(internetIP6, workloadPort), s.ext, move)
 	s.expectSurvival(append(hosts{s.ext}, vms...), vip, member, move)
 }

@@ -1,0 +1,242 @@
+package agent
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/integration/internal/nic"
+	"kvnet/integration/lab"
+	"kvnet/integration/server"
+)
+
+// copyTime is how long a hypervisor takes to copy a small VM.
+const copyTime = 1500 * time.Millisecond
+
+func (vm *workloadVM) otherWorker() string {
+	if vm.worker == w1 {
+		return w2
+	}
+	return w1
+}
+
+func (s *workloadSite) mobileVMs() []*workloadVM {
+	return []*workloadVM{s.consumer, s.web, s.appliance}
+}
+
+// migrate moves VMs together, each to the other worker.
+func (s *workloadSite) migrate(vms ...*workloadVM) {
+	s.plugTargets(vms...)
+	s.handOver(vms...)
+	s.unplugUnused(vms...)
+}
+
+func (s *workloadSite) plugTargets(vms ...*workloadVM) {
+	for _, vm := range vms {
+		_, err := vm.Plug(s.ctx, s.Node(vm.otherWorker()), lab.BrInt)
+		s.must(err)
+	}
+	time.Sleep(copyTime)
+}
+
+// handOver lets VMs run on their other worker, and repeats their RARP as QEMU does.
+func (s *workloadSite) handOver(vms ...*workloadVM) {
+	for _, vm := range vms {
+		vm.worker = vm.otherWorker()
+		s.must(vm.Run(s.ctx, s.Node(vm.worker)))
+	}
+	for _, pause := range []time.Duration{50, 150, 250, 350} {
+		time.Sleep(pause * time.Millisecond)
+		for _, vm := range vms {
+			s.must(nic.Announce(vm.NS, "to-"+vm.worker, vm.mac))
+		}
+	}
+}
+
+// unplugUnused ends a migration, or aborts one before its handover.
+func (s *workloadSite) unplugUnused(vms ...*workloadVM) {
+	for _, vm := range vms {
+		s.must(vm.Unplug(s.ctx, s.Node(vm.otherWorker())))
+	}
+	time.Sleep(500 * time.Millisecond)
+}
+
+// migrateInTurn lets the consumer join the worker of its server, which then leaves.
+func migrateInTurn(s *workloadSite) {
+	s.migrate(s.consumer, s.appliance)
+	s.migrate(s.web)
+}
+
+func migrateTogether(s *workloadSite) { s.migrate(s.mobileVMs()...) }
+
+// migrateFromOneWorker is a drain of VMs that talk to each other.
+func migrateFromOneWorker(s *workloadSite) {
+	s.migrate(s.web)
+	migrateTogether(s)
+}
+
+func migrateAndBack(s *workloadSite) {
+	migrateTogether(s)
+	migrateTogether(s)
+}
+
+func beginMigrations(s *workloadSite) { s.plugTargets(s.mobileVMs()...) }
+
+func abortMigrations(s *workloadSite) { s.unplugUnused(s.mobileVMs()...) }
+
+func migrateWhileTheLeaderDies(s *workloadSite) {
+	s.plugTargets(s.mobileVMs()...)
+	s.must(s.waitLeader().Kill())
+	s.handOver(s.mobileVMs()...)
+	s.unplugUnused(s.mobileVMs()...)
+	s.waitLeader()
+}
+
+func (s *workloadSite) waitLeader() (leader *server.Server) {
+	s.eventually("a leader", func() error {
+		i := slices.IndexFunc(s.Servers, func(m *server.Server) bool {
+			leading, _, err := m.Metric(s.ctx, "kvnet_leading")
+			return err == nil && leading == 1
+		})
+		if i < 0 {
+			return errors.New("no server leads")
+		}
+		leader = s.Servers[i]
+		return nil
+	})
+	return leader
+}
+
+func (s *workloadSite) gateway() string {
+	router, err := s.Router(s.ctx, "router")
+	s.must(err)
+	return router.Gateway
+}
+
+func (s *workloadSite) waitRouterLeaves(gateway string) {
+	s.eventually("the router leaves "+gateway, func() error {
+		if s.gateway() == gateway {
+			return errors.New("it is still there")
+		}
+		return nil
+	})
+}
+
+func unplugGateway(s *workloadSite) {
+	s.failedGateway = s.gateway()
+	s.must(s.Node(s.failedGateway).Unplug(s.ctx))
+	s.waitRouterLeaves(s.failedGateway)
+}
+
+func plugGateway(s *workloadSite) {
+	s.must(s.Node(s.failedGateway).Plug(s.ctx))
+	s.waitManaged()
+}
+
+// unplugGatewayUnnoticed keeps the broadcasts of five seconds from the upstream router.
+func unplugGatewayUnnoticed(s *workloadSite) {
+	fabric, _ := s.SegmentPort(gw1, lab.SegmentExternal)
+	const flood = "link set %s type bridge_slave bcast_flood %s"
+	port := s.Lab.Host(lab.External).Tap
+	s.ip(fabric, flood, port, "off")
+	unplugGateway(s)
+	time.Sleep(5 * time.Second)
+	s.ip(fabric, flood, port, "on")
+}
+
+func drainGateway(s *workloadSite) {
+	gateway := s.gateway()
+	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
+	s.waitRouterLeaves(gateway)
+	s.settle()
+}
+
+// waitManaged waits until a leader has compared all switches with its rules.
+func (s *workloadSite) waitManaged() {
+	s.waitComplete(s.nodes()...)
+	s.eventually("all switches connect", func() error {
+		time.Sleep(time.Second) // each attempt starts many processes
+		return s.allSwitchesConnected(s.Server)
+	})
+	s.settle()
+}
+
+func killServers(s *workloadSite) {
+	for _, m := range s.Servers {
+		s.must(m.Kill())
+	}
+}
+
+func startServers(s *workloadSite) {
+	var starts errgroup.Group // none is ready without a quorum
+	for _, m := range s.Servers {
+		starts.Go(func() error { return m.Start(s.ctx) })
+	}
+	s.must(starts.Wait())
+	s.waitManaged()
+}
+
+func restartServers(s *workloadSite) {
+	for _, m := range s.Servers {
+		s.must(m.Stop())
+		s.must(m.Start(s.ctx))
+	}
+	s.waitManaged()
+}
+
+func restartAgents(s *workloadSite) {
+	for _, node := range s.nodes() {
+		a := s.agents[node]
+		s.must(a.cmd.Process.Signal(syscall.SIGTERM))
+		s.must(a.cmd.Wait())
+		a.start()
+		a.waitPage("/readyz", "")
+	}
+	s.settle()
+}
+
+func useKvnetSwitch(s *workloadSite) { s.stopSwitch = s.superviseSwitch() }
+
+func restartSwitch(s *workloadSite) {
+	s.stopSwitch()
+	s.stopSwitch = s.startSwitch(switchRunning)
+	s.waitManaged()
+}
+
+func restartDatabases(s *workloadSite) {
+	for _, node := range s.nodes() {
+		s.must(s.Node(node).KillDatabase())
+		s.must(s.Node(node).StartDatabase(s.ctx))
+	}
+	s.waitManaged()
+}
+
+// upgrade replaces the servers, and then the agents.
+func upgrade(s *workloadSite) {
+	binary, err := server.Binary()
+	s.must(err)
+	for _, m := range s.Servers {
+		m.Binary = binary
+	}
+	restartServers(s)
+	restartAgents(s)
+}
+
+// restoreAfter restores a backup that is older than an event.
+func restoreAfter(event func(*workloadSite)) func(*workloadSite) {
+	return func(s *workloadSite) {
+		restore := s.backUp()
+		event(s)
+		restore()
+		s.waitManaged()
+	}
+}
+
+func nothing(*workloadSite) { time.Sleep(time.Second) }
+
+// stayIdle outlasts the five minutes for which routers keep a neighbour, and conntrack a connection with unacknowledged data.
+func stayIdle(s *workloadSite) { s.traffic.Idle(6 * time.Minute) }

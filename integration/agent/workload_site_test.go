@@ -1,0 +1,258 @@
+package agent
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/workload"
+	"kvnet/integration/lab"
+	"kvnet/integration/netns"
+	"kvnet/model"
+)
+
+// The destination ports of the workload.
+const (
+	portAllowed  = 80
+	portDenied   = 81 // no group admits it
+	portRevoked  = 82 // a Deny comes when its flows are open
+	portBalanced = 83
+)
+
+var (
+	appNetwork      = testbed.Network{ID: "app", CIDR: "10.10.0.0/24", Type: model.NetworkVXLAN, Segment: 1, MTU: testbed.TunnelMTU}
+	backNetwork     = testbed.Network{ID: "back", CIDR: "10.20.0.0/24", Type: model.NetworkGENEVE, Segment: 2, MTU: testbed.TunnelMTU}
+	providerNetwork = testbed.Network{ID: "provider", CIDR: "10.30.0.0/24"}
+
+	webVIP         = appNetwork.Address(201)
+	idleVIP        = appNetwork.Address(202)
+	providerHostIP = providerNetwork.Address(5)
+	narrowClientIP = netip.MustParseAddr("198.51.100.2")
+
+	upstreamIP         = testbed.External.Address(1)
+	lanHostIP          = testbed.External.Address(2)
+	routerIP           = testbed.External.Address(10)
+	webFloatingIP      = testbed.External.Address(11)
+	balancerFloatingIP = testbed.External.Address(12)
+	idleFloatingIP     = testbed.External.Address(13)
+	deadHostIP         = testbed.External.Address(100) // the silent hosts follow it
+)
+
+// workloadSite has agents, and dual-stack VMs with a team's usual rules: they may open any connection, and admit only their services.
+//
+//	consumer, web ── app ──┐          ┌── upstream router ── the internet, narrowClient
+//	                     router ── external
+//	database ─────── back ─┘          └── lanHost, and the silent hosts
+//
+//	appliance ───── provider ── providerHost
+type workloadSite struct {
+	*site
+	// web has a floating IP, and is the member of the busy load balancer. The database never migrates.
+	consumer, web, database, appliance            *workloadVM
+	upstream, lanHost, narrowClient, providerHost *netns.NS
+
+	traffic *workload.Workload
+	// These pass from one step to a later one.
+	stopSwitch    func()
+	failedGateway string
+}
+
+type workloadVM struct {
+	*lab.Mobile
+	mac    string
+	ip     netip.Addr
+	worker string
+}
+
+func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
+	t.Helper()
+	s := &workloadSite{site: newSiteWithBinary(t, d.binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
+	s.ctx = harness.Context(t, time.Hour)
+	s.startAgents(s.nodes())
+	if d.prepare != nil {
+		d.prepare(s)
+	}
+	s.waitComplete(s.nodes()...)
+	s.addOutside(len(d.steps))
+	s.addNetworks()
+	s.consumer = s.addVM("consumer", appNetwork, 11, w1)
+	s.web = s.addVM("web", appNetwork, 12, w2)
+	s.database = s.addVM("database", backNetwork, 13, w1)
+	s.appliance = s.addVM("appliance", providerNetwork, 14, w1)
+	s.addServices()
+	s.settle()
+	s.traffic = s.startWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
+	return s
+}
+
+// twin returns the IPv6 address that goes with an IPv4 one. Each /24 has a /64.
+func twin(ip netip.Addr) netip.Addr {
+	b := ip.As4()
+	return netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, b[0], b[1], 0, b[2], 12: b[0], b[1], b[2], b[3]})
+}
+
+func twinPrefix(n testbed.Network) netip.Prefix {
+	return netip.PrefixFrom(twin(n.Address(0)), 64).Masked()
+}
+
+func (s *workloadSite) ip(ns *netns.NS, format string, args ...any) {
+	s.t.Helper()
+	s.must(ns.Batch(s.ctx, fmt.Sprintf(format+"\n", args...)))
+}
+
+func (s *workloadSite) sysctl(ns *netns.NS, name string, value int64) {
+	s.t.Helper()
+	s.must(ns.Do(func() error { return os.WriteFile("/proc/sys/net/"+name, fmt.Append(nil, value), 0o600) }))
+}
+
+func (s *workloadSite) addIPv6(ns *netns.NS, mac string, ip netip.Addr) {
+	s.t.Helper()
+	parsed, err := model.ParseMAC(mac)
+	s.must(err)
+	s.sysctl(ns, "ipv6/conf/eth0/accept_ra", 0)
+	s.ip(ns, "address add %s/64 dev eth0 nodad\naddress add %s/64 dev eth0 nodad", model.WithMAC(model.LinkLocal, parsed), twin(ip))
+}
+
+func (s *workloadSite) addHost(name, segment string, ip netip.Addr) *netns.NS {
+	s.t.Helper()
+	mac := fmt.Sprintf("02:00:00:00:01:%02x", ip.As4()[3])
+	host, err := s.AddSegmentHost(s.ctx, segment, lab.HostConfig{Name: name, MAC: mac, Address: ip.String() + "/24"})
+	s.must(err)
+	s.addIPv6(host.NS, mac, ip)
+	return host.NS
+}
+
+func (s *workloadSite) addOutside(checks int) {
+	s.t.Helper()
+	s.setUpUpstreamRouter()
+	s.addNarrowClient()
+	s.providerHost = s.addHost("host", lab.SegmentProvider, providerHostIP)
+	s.lanHost = s.addHost("lan", lab.SegmentExternal, lanHostIP)
+	for _, ns := range []*netns.NS{s.upstream, s.lanHost} {
+		s.ip(ns, "route add %s via %s", twinPrefix(appNetwork), twin(routerIP))
+	}
+	var commands strings.Builder
+	silent := deadHostIP
+	for range checks * workload.HostsPerCheck {
+		silent = silent.Next()
+		fmt.Fprintf(&commands, "address add %s/24 dev eth0\naddress add %s/64 dev eth0 nodad preferred_lft 0\n", silent, twin(silent))
+	}
+	s.must(s.lanHost.Batch(s.ctx, commands.String()))
+}
+
+// setUpUpstreamRouter makes it behave as many firewalls do. It keeps ARP entries for hours, and forwards nothing back into the external network.
+func (s *workloadSite) setUpUpstreamRouter() {
+	s.t.Helper()
+	s.upstream = s.Lab.Host(lab.External).NS
+	s.addIPv6(s.upstream, lab.PeerMAC, upstreamIP)
+	s.sysctl(s.upstream, "ipv4/conf/all/forwarding", 1)
+	s.sysctl(s.upstream, "ipv6/conf/all/forwarding", 1)
+	const arpTimeout = 4 * time.Hour
+	s.sysctl(s.upstream, "ipv4/neigh/eth0/base_reachable_time_ms", arpTimeout.Milliseconds())
+	s.sysctl(s.upstream, "ipv4/neigh/eth0/delay_first_probe_time", int64(arpTimeout.Seconds()))
+	s.ip(s.upstream, "address add %s dev lo\nrule add iif eth0 to %s blackhole", twin(internet), testbed.External.CIDR)
+	s.must(s.upstream.IP(s.ctx, "-6", "rule", "add", "iif", "eth0", "to", twinPrefix(testbed.External).String(), "blackhole"))
+}
+
+// addNarrowClient adds a host behind the upstream router. Only that router knows of the small MTU, so the host announces a large MSS.
+func (s *workloadSite) addNarrowClient() {
+	s.t.Helper()
+	var err error
+	s.narrowClient, err = s.AddNamespace(s.ctx, "narrow")
+	s.must(err)
+	s.must(lab.Veth(s.ctx, s.upstream, "narrow", s.narrowClient, "eth0"))
+	gateway := narrowClientIP.Prev()
+	s.ip(s.upstream, `address add %s/24 dev narrow
+		address add fe80::1/64 dev narrow nodad
+		route add %s dev narrow mtu lock 1200
+		route add %s dev narrow mtu lock 1280`, gateway, narrowClientIP, twin(narrowClientIP))
+	s.ip(s.narrowClient, `address add %s/24 dev eth0
+		address add %s/64 dev eth0 nodad
+		route add default via %s
+		route add default via fe80::1 dev eth0`, narrowClientIP, twin(narrowClientIP), gateway)
+}
+
+func (s *workloadSite) addNetworks() {
+	s.t.Helper()
+	for _, n := range []testbed.Network{testbed.External, appNetwork, backNetwork, providerNetwork} {
+		body := n.Body()
+		body["cidr6"] = twinPrefix(n)
+		body["gatewayIp6"] = twin(n.Address(1))
+		if n.Type.IsTunnel() {
+			body["dedicatedBridge"] = false
+		}
+		if n == testbed.External {
+			body["ipv6Mode"] = model.ModeExternal
+		}
+		s.Create(s.ctx, "network", body)
+	}
+	router := testbed.RouterBody("router", "fa:16:3e:01:00:01", testbed.External.ID, routerIP.String(), appNetwork.ID, backNetwork.ID)
+	router["routeExternal6"] = true
+	s.Create(s.ctx, "router", router)
+
+	rules := []testbed.Object{{"direction": "egress"}}
+	for _, port := range []int{portAllowed, portRevoked, portBalanced} {
+		rules = append(rules, portRule("ingress", "tcp", port), portRule("ingress", "udp", port))
+	}
+	group := testbed.GroupBody("team", inBothFamilies(rules...)...)
+	group["log"] = "Denied"
+	s.Create(s.ctx, "security-group", group)
+}
+
+func (s *workloadSite) addVM(name string, n testbed.Network, host int, worker string) *workloadVM {
+	s.t.Helper()
+	vm := &workloadVM{mac: fmt.Sprintf("fa:16:3e:00:00:%02x", host), ip: n.Address(host), worker: worker}
+	var err error
+	vm.Mobile, err = s.AddMobile(s.ctx, n.Guest(name, vm.mac, vm.ip.String()))
+	s.must(err)
+	s.addIPv6(vm.NS, vm.mac, vm.ip)
+	s.ip(vm.NS, "link set eth0 mtu %d\nroute add default via %s", testbed.TunnelMTU, twin(n.Address(1)))
+	_, err = vm.Plug(s.ctx, s.Node(worker), lab.BrInt)
+	s.must(err)
+	s.Create(s.ctx, "port", testbed.PortBody(name, n.ID, vm.mac, vm.ip.String(), "", "team"))
+	s.must(vm.Run(s.ctx, s.Node(worker)))
+	return vm
+}
+
+func (s *workloadSite) addServices() {
+	s.t.Helper()
+	floatingIP := func(floating, fixed netip.Addr) testbed.Object {
+		return testbed.Object{"id": floating, "routerName": "router", "networkName": testbed.External.ID, "floatingIp": floating, "fixedIp": fixed}
+	}
+	addBalancer := func(name string, vip, floating netip.Addr, member *workloadVM) {
+		var rules []testbed.Object
+		for _, protocol := range []string{"TCP", "UDP"} {
+			rules = append(rules, testbed.Object{"protocol": protocol, "portRangeMin": portBalanced, "portRangeMax": portBalanced})
+		}
+		s.Create(s.ctx, "loadbalancer", testbed.Object{
+			"name": name, "networkId": appNetwork.ID, "vip": vip, "vip6": "auto", "members": []netip.Addr{member.ip}, "rules": rules,
+		})
+		s.Create(s.ctx, "floating-ip", floatingIP(floating, vip))
+	}
+	addBalancer("web", webVIP, balancerFloatingIP, s.web)
+	addBalancer("idle", idleVIP, idleFloatingIP, s.consumer)
+	ofWeb := floatingIP(webFloatingIP, s.web.ip)
+	ofWeb["vmName"] = s.web.Name
+	s.Create(s.ctx, "floating-ip", ofWeb)
+}
+
+func (s *workloadSite) revoke() {
+	s.t.Helper()
+	s.Create(s.ctx, "firewall-policy", testbed.Object{
+		"name": "revoke", "priority": 100, "action": "Deny", "ports": []string{s.web.mac, s.appliance.mac},
+		"rules": []testbed.Object{portRule("ingress", "tcp", portRevoked), portRule("ingress", "udp", portRevoked)},
+	})
+	s.settle()
+}
+
+// settle waits until packets follow the last change. By the virtual clock, a pause lasts until all processes have done their work.
+func (s *workloadSite) settle() {
+	s.t.Helper()
+	time.Sleep(time.Second)
+	s.WaitInstalled(s.ctx)
+}

@@ -1,0 +1,190 @@
+package agent
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/workload"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/server"
+)
+
+// disturbance is what happens to a lab of its own, under the whole workload.
+type disturbance struct {
+	name    string
+	short   bool // it also runs with -short
+	nodes   lab.BareConfig
+	servers int // default: 1
+	// released starts the lab with the last release.
+	released bool
+	// prepare runs before the lab has VMs.
+	prepare func(*workloadSite)
+	// The workload is checked after each step. Without -short, six idle minutes are one more.
+	steps []step
+}
+
+type step struct {
+	name string
+	do   func(*workloadSite)
+	workload.Allowance
+}
+
+var (
+	oneGateway    = lab.BareConfig{Gateways: 1, Workers: 2}
+	twoGateways   = lab.BareConfig{Gateways: 2, Workers: 2}
+	combinedNodes = lab.BareConfig{Workers: 2, Combined: 2}
+)
+
+// The reason of an exemption quotes the manual.
+var (
+	subscriptionsThroughSNAT = workload.Exemption{Kind: workload.Subscription, Paths: []string{"SNAT", "LAN"}, Reason: "SNAT resumes when the VM sends"}
+
+	noLoss            = workload.Allowance{}
+	handover          = workload.Allowance{Gap: 400 * time.Millisecond}
+	failover          = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT}}
+	unnoticedFailover = workload.Allowance{Gap: 35 * time.Second, Exempt: failover.Exempt}
+)
+
+var disturbances = []disturbance{
+	{name: "nothing", nodes: oneGateway, steps: []step{{"a second", nothing, noLoss}}},
+
+	{name: "migration", short: true, nodes: oneGateway, steps: []step{{"the migrations", migrateInTurn, handover}}},
+	{name: "migration straight back", nodes: oneGateway, steps: []step{{"the return", migrateAndBack, handover}}},
+	{name: "migration aborted", nodes: oneGateway, steps: []step{
+		{"the start", beginMigrations, noLoss},
+		{"the abort", abortMigrations, noLoss},
+		{"another attempt", migrateTogether, handover},
+	}},
+	{name: "migration together", nodes: combinedNodes, steps: []step{
+		{"an exchange of workers", migrateTogether, handover},
+		{"a drain", migrateFromOneWorker, handover},
+	}},
+	{name: "migration while the leader dies", nodes: oneGateway, servers: 3, steps: []step{{"the election", migrateWhileTheLeaderDies, handover}}},
+
+	{name: "failover", nodes: twoGateways, steps: []step{
+		{"the gateway's death", unplugGateway, failover},
+		{"its return", plugGateway, noLoss},
+	}},
+	{name: "failover with lost broadcasts", short: true, nodes: twoGateways, steps: []step{{"the gateway's death", unplugGatewayUnnoticed, unnoticedFailover}}},
+	{name: "drained gateway", nodes: combinedNodes, steps: []step{{"the drain", drainGateway, failover}}},
+
+	{name: "restarts", nodes: oneGateway, steps: []step{
+		{"that of the server", restartServers, noLoss},
+		{"that of the agents", restartAgents, noLoss},
+		{"that of ovsdb-server", restartDatabases, noLoss},
+	}},
+	{name: "restart of a switch", nodes: lab.BareConfig{Workers: 2, Combined: 1}, prepare: useKvnetSwitch, steps: []step{
+		{"the restart", restartSwitch, workload.Allowance{Gap: time.Second}},
+	}},
+	{name: "upgrade", nodes: oneGateway, released: true, steps: []step{
+		{"the upgrade", upgrade, noLoss},
+		{"a migration", migrateTogether, handover},
+	}},
+	{name: "restore", nodes: oneGateway, steps: []step{
+		{"that of a current backup", restoreAfter(nothing), noLoss},
+		{"that of one from before a migration", restoreAfter(migrateTogether), handover},
+	}},
+
+	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLoss}}},
+	{name: "no leader for a while", nodes: oneGateway, steps: []step{
+		{"the server's death", killServers, noLoss},
+		{"six minutes without it", stayIdle, noLoss},
+		{"its return", startServers, noLoss},
+	}},
+}
+
+var knownFaults = flag.Bool("known-faults", false, "run the disturbances of the workload that are known to fail")
+
+func TestWorkloadSurvives(t *testing.T) {
+	if !ovs.InKernel() || !ovs.VirtualClock() {
+		t.Skip("only the kernel datapath copies connections, and the rates and idle minutes need the virtual clock: run make test-workload")
+	}
+	for _, d := range disturbances {
+		t.Run(d.name, func(t *testing.T) {
+			harness.LongUnless(t, d.short)
+			if !*knownFaults {
+				t.Skip("it fails on known faults of migrations and routers: use -known-faults")
+			}
+			if d.released && server.EarlierBinary() == "" {
+				t.Skip("no earlier version is given: run make test-workload")
+			}
+			if !testing.Short() {
+				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, noLoss})
+			}
+			s := newWorkloadSite(t, d)
+			for _, step := range d.steps {
+				step.do(s)
+				report := s.traffic.Check(step.Allowance)
+				t.Logf("after %s: %s", step.name, report)
+				if err := errors.Join(report.Err(), s.checkLog()); err != nil {
+					t.Fatalf("after %s:\n%v", step.name, err)
+				}
+			}
+		})
+	}
+}
+
+func (d disturbance) binary() (string, error) {
+	if d.released {
+		return server.EarlierBinary(), nil
+	}
+	return server.Binary()
+}
+
+// checkLog checks that the lines of the connection log are about denied and revoked flows, and about no others.
+func (s *workloadSite) checkLog() error {
+	var wrong []string
+	logged := map[uint16]bool{}
+	for _, node := range s.Workers {
+		text, err := os.ReadFile(s.agents[node].path("agent.log"))
+		s.must(err)
+		for line := range bytes.Lines(text) {
+			var l logLine
+			if json.Unmarshal(line, &l) != nil || l.Lost > 0 {
+				continue
+			}
+			logged[l.DestinationPort] = true
+			if l.Verdict != "deny" || l.Direction != "ingress" || l.DestinationPort != portDenied && l.DestinationPort != portRevoked {
+				wrong = append(wrong, node+": "+string(line))
+			}
+		}
+	}
+	if len(wrong) > 0 {
+		return fmt.Errorf("the connection log has %d false lines, such as:\n%s", len(wrong), strings.Join(wrong[:min(len(wrong), 5)], ""))
+	}
+	if !logged[portDenied] || !logged[portRevoked] {
+		return fmt.Errorf("the connection log lacks port %d or %d: it has %v", portDenied, portRevoked, logged)
+	}
+	return nil
+}
+
+func TestTheManualHasEachExemptionOfTheWorkload(t *testing.T) {
+	var manual []byte
+	for _, page := range []string{"connections.md", "limits.md"} {
+		text, err := os.ReadFile(filepath.Join("../../docs/reference", page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		manual = append(manual, text...)
+	}
+	for _, d := range disturbances {
+		for _, step := range d.steps {
+			for _, e := range step.Exempt {
+				if e.Reason == "" || !bytes.Contains(manual, []byte(e.Reason)) {
+					t.Errorf("%s exempts %s, but the manual does not say %q", d.name, e.Kind, e.Reason)
+				}
+			}
+		}
+	}
+}
