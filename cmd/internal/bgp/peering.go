@@ -117,8 +117,21 @@ func localAddressIn(prefix netip.Prefix) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("the host has no address in the source %s", prefix)
 }
 
-// announce runs one speaker. It returns nil when ctx ends or the credentials have changed.
-func (p *peering) announce(ctx context.Context, s *session) (err error) {
+// errSpeakerExpired says that the next connection needs a new speaker.
+var errSpeakerExpired = errors.New("the BGP speaker has expired")
+
+// announce runs one speaker after another. It returns nil when ctx ends or the credentials have changed.
+func (p *peering) announce(ctx context.Context, s *session) error {
+	feed := newRouteFeed(p.db, p.networks, p.config.restartTime)
+	defer feed.changes.Close()
+	for {
+		if err := p.runSpeaker(ctx, s, feed); !errors.Is(err, errSpeakerExpired) {
+			return err
+		}
+	}
+}
+
+func (p *peering) runSpeaker(ctx context.Context, s *session, feed *routeFeed) (err error) {
 	used, err := p.credentials()
 	if err != nil {
 		return err
@@ -128,17 +141,13 @@ func (p *peering) announce(ctx context.Context, s *session) (err error) {
 	if err != nil {
 		return err
 	}
-	changes, db := p.db.Subscribe()
-	defer changes.Close()
-	table, all := newRouteTable(db.View, p.networks)
-	if err := speaker.apply(all, db.Revision()); err != nil {
+	if err := speaker.apply(feed.all()); err != nil {
 		return err
 	}
-	p.publish(table.count)
+	p.publish(feed.table.count)
 	if err := speaker.connect(ctx, p.transport, used.source, used.password); err != nil {
 		return err
 	}
-	stale := newStaleRoutes(table, p.config.restartTime)
 	sent := false
 	inspect := time.NewTicker(inspectInterval)
 	defer inspect.Stop()
@@ -146,14 +155,13 @@ func (p *peering) announce(ctx context.Context, s *session) (err error) {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-changes.C():
-			db, changed := changes.Take()
-			if err := speaker.apply(stale.override(table.update(db.View, changed), time.Now()), db.Revision()); err != nil {
+		case <-feed.changes.C():
+			if err := speaker.apply(feed.take()); err != nil {
 				return err
 			}
-			p.publish(table.count)
+			p.publish(feed.table.count)
 		case <-inspect.C:
-			if err := speaker.apply(stale.expire(time.Now()), 0); err != nil {
+			if err := speaker.apply(feed.stale.expire(time.Now()), 0); err != nil {
 				return err
 			}
 			// GoBGP only queues the routes, so they get one more interval to arrive.
@@ -166,6 +174,9 @@ func (p *peering) announce(ctx context.Context, s *session) (err error) {
 			case !state.established(): // a session that works stays, so the password may change on either side first
 				if now, err := p.credentials(); err != nil || now != used {
 					return err
+				}
+				if speaker.expired(ctx) {
+					return errSpeakerExpired
 				}
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/osrg/gobgp/v4/api"
 	"github.com/osrg/gobgp/v4/pkg/apiutil"
@@ -226,6 +227,42 @@ func TestAPeerThatSendsTooManyRoutesIsDisconnected(t *testing.T) {
 	must(t, peer.DeletePath(apiutil.DeletePathRequest{DeleteAll: true}))
 	s.expectFindings()
 	peer.expectRoutes(s.routes("outside"))
+}
+
+// preservedFamilies counts the families for which kvnet's OPEN has the Forwarding State bit.
+func (p testPeer) preservedFamilies() (count int) {
+	const forwardingState = 0x80
+	must(p.t, p.ListPeer(p.t.Context(), &api.ListPeerRequest{}, func(kvnet *api.Peer) {
+		for _, c := range kvnet.GetState().GetRemoteCap() {
+			for _, family := range c.GetGracefulRestart().GetTuples() {
+				if family.GetFlags()&forwardingState != 0 {
+					count++
+				}
+			}
+		}
+	}))
+	return count
+}
+
+func TestASessionThatReturnsSaysThatForwardingHasContinued(t *testing.T) {
+	outages := []time.Duration{0}
+	if !testing.Short() {
+		outages = append(outages, (deferralSeconds+3)*time.Second)
+	}
+	kvnet := neighbour("127.0.0.1", model.IPv4, model.IPv6)
+	peer := startPeer(t, "127.0.0.2", peerASN, kvnet)
+	s := startService(t, PeerSettings{Address: "127.0.0.2", ASN: peerASN, Network: "outside"})
+	peer.expectRoutes(s.routes("outside"))
+	for i, outage := range outages {
+		must(t, peer.DeletePeer(t.Context(), &api.DeletePeerRequest{Address: "127.0.0.1"}))
+		s.put(newTenant(byte(2+i), "outside").objects()...)
+		time.Sleep(outage)
+		must(t, peer.AddPeer(t.Context(), &api.AddPeerRequest{Peer: kvnet}))
+		peer.expectRoutes(s.routes("outside"))
+		if n := peer.preservedFamilies(); n != 2 {
+			t.Errorf("after an outage of %s, %d families have the Forwarding State bit, want 2", outage, n)
+		}
+	}
 }
 
 func TestAnUnconfirmedStateIsNotAnnounced(t *testing.T) {

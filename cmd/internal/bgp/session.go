@@ -28,7 +28,7 @@ type sessionState struct {
 
 func (s sessionState) established() bool { return s.failure == failure{} }
 
-// session holds the state of one speaker's session, which that speaker's goroutines write, and logs its changes.
+// session holds the state of the session with a peer, which the speaker's goroutines write, and logs its changes.
 type session struct {
 	log *slog.Logger
 	// onEstablished is called for each new connection.

@@ -23,6 +23,8 @@ const (
 	// deferralSeconds bounds two waits after a start: for the first connection, which alone tells the peer that
 	// forwarding has gone on, and for the peer's End-of-RIB.
 	deferralSeconds = 30
+	// connectTimeout is when a speaker without a connection is replaced, shortly before the first of these waits ends.
+	connectTimeout = (deferralSeconds - 5) * time.Second
 	// maxReceivedRoutes bounds the memory for each family, because GoBGP keeps rejected routes too. A peer may
 	// send kvnet's own routes back.
 	maxReceivedRoutes = 100_000
@@ -37,11 +39,12 @@ type speaker struct {
 	log     *failureLog
 	serving sync.WaitGroup
 	unwatch context.CancelFunc
+	started time.Time
 }
 
 // startSpeaker returns a speaker without routes, which is not connected. Call stop even if it fails.
 func startSpeaker(ctx context.Context, c Config, serverName string, state *session) (*speaker, error) {
-	s := &speaker{config: c, log: &failureLog{session: state}}
+	s := &speaker{config: c, log: &failureLog{session: state}, started: time.Now()}
 	s.server = gobgp.NewBgpServer(gobgp.LoggerOption(slog.New(s.log), nil))
 	s.serving.Go(s.server.Serve)
 	ctx, s.unwatch = context.WithCancel(ctx)
@@ -183,6 +186,16 @@ func (s *speaker) hasSentRoutes(ctx context.Context) (sent bool) {
 		sent = p.GetState().GetSessionState() == api.PeerState_SESSION_STATE_ESTABLISHED && !p.GetGracefulRestart().GetLocalRestarting()
 	})
 	return err == nil && sent
+}
+
+// expired reports whether the speaker has no connection, and its next OPEN could lack the Forwarding State bit. The peer would then
+// drop the routes that it has kept (RFC 4724, 4.2). GoBGP sets the bit only during its first deferral, even for a peer that is added anew.
+func (s *speaker) expired(ctx context.Context) (expired bool) {
+	err := s.server.ListPeer(ctx, &api.ListPeerRequest{}, func(p *api.Peer) {
+		connected := p.GetState().GetSessionState() >= api.PeerState_SESSION_STATE_OPENSENT
+		expired = !connected && (!p.GetGracefulRestart().GetLocalRestarting() || time.Since(s.started) > connectTimeout)
+	})
+	return err == nil && expired
 }
 
 // stop closes the connection. The peer keeps the routes, unless withdraw sends it a notification.
