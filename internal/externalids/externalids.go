@@ -56,6 +56,7 @@ const (
 	AgentUDPPorts       = Agent + "-udp-ports"
 	AgentMTU            = Agent + "-mtu"
 	AgentDataInterface  = Agent + "-data-interface"
+	AgentTunnelSource   = Agent + "-tunnel-source"
 	AgentConntrack      = Agent + "-conntrack"
 	AgentUplinks        = Agent + "-uplinks"
 	AgentAddressed      = Agent + "-addressed"

@@ -27,6 +27,8 @@ type Bridge struct {
 	Metered bool
 	// NodeType is set on br-int, where the CNI plugin reads it.
 	NodeType model.NodeType
+	// DataIP is set on br-tun. Its tunnels get it as their source address if the host would choose another.
+	DataIP netip.Addr
 	// Ports are all ports but the local one, which every bridge has.
 	Ports []Port
 }

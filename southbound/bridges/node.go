@@ -47,6 +47,7 @@ func OfNode(n *model.Node, networks []*model.Network, s Settings) ([]Bridge, []P
 		return nil, nil, fmt.Errorf("integrationBridge and tunnelBridge of node %s are both %s", n.Hostname, n.IntegrationBridge)
 	}
 	b.integration.Metered, b.integration.NodeType = true, n.Type
+	b.tunnel.DataIP = n.DataIP
 	tunnels := tunnelNetworks(networks)
 	b.tunnelPorts(tunnels)
 	b.bfdPorts()

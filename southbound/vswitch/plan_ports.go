@@ -56,6 +56,9 @@ func (p *planner) port(b bridges.Bridge, port bridges.Port, s *step) any {
 	}
 	row, i := p.ports[port.Name], p.interfaces[port.Name]
 	udpPortSettings(want, port, i)
+	if port.IsTunnel() {
+		p.localIPSettings(want, b.DataIP, i)
+	}
 	if port.BFDPeer.IsValid() {
 		bfdSettings(want, port, p.interfaces[port.Type])
 	}

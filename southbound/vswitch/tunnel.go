@@ -2,8 +2,10 @@ package vswitch
 
 import (
 	"fmt"
+	"net/netip"
 	"strconv"
 
+	"kvnet/internal/externalids"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
@@ -21,6 +23,27 @@ func udpPortSettings(s settings, port bridges.Port, i *ovsdb.Record) {
 		s[optionUDPPort], s[id(keyUDPPort)] = ovsdb.Of(strconv.Itoa(int(port.UDPPort))), ovsdb.Of("true")
 	case i != nil && len(id(keyUDPPort).of(i)) > 0:
 		s[optionUDPPort], s[id(keyUDPPort)] = ovsdb.Set{}, ovsdb.Set{}
+	}
+}
+
+// keyLocalIP marks a tunnel interface whose options:local_ip kvnet has set. docs/tasks/downgrade.md names it.
+const keyLocalIP = "kvnet-local-ip"
+
+const optionLocalIP setting = "options:local_ip"
+
+// localIPSettings adds a tunnel's source address to the settings of its interface i, which is nil if it is new. It does
+// so only while the agent asks for it: such a port receives only at that address, which a node behind NAT does not have.
+func (v *view) localIPSettings(s settings, dataIP netip.Addr, i *ovsdb.Record) {
+	reported, _ := v.root.Key("external_ids", externalids.AgentTunnelSource)
+	marked := i != nil && len(id(keyLocalIP).of(i)) > 0
+	switch {
+	case !marked && i != nil && len(optionLocalIP.of(i)) > 0: // the administrator's
+	case reported == dataIP.String():
+		s[optionLocalIP] = ovsdb.Of(reported)
+		s[id(keyLocalIP)] = ovsdb.Of("true")
+	case marked:
+		s[optionLocalIP] = ovsdb.Set{}
+		s[id(keyLocalIP)] = ovsdb.Set{}
 	}
 }
 
