@@ -1,0 +1,182 @@
+package agent
+
+import (
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"kvnet/integration/lab"
+	"kvnet/integration/server"
+	"kvnet/internal/externalids"
+)
+
+var recordAgent = flag.String("record-agent", "", "write what the agent of KVNET_BINARY shows to this `file`")
+
+// busyHost is a node on which every duty has work.
+type busyHost struct {
+	*egressSite
+	agent  *agentProcess
+	cniDir string
+	// before is the egressState without an agent.
+	before string
+}
+
+func newBusyHost(t *testing.T) busyHost {
+	t.Helper()
+	s, before := newEgressSite(t)
+	h := busyHost{egressSite: s, agent: s.agents[w1], cniDir: s.agents[w1].path("cni"), before: before[w1]}
+	h.agent.kill()
+	h.agent.flags = append(h.agent.flags, "--capture", "--open-firewall", "--cni-bin-dir", h.cniDir)
+	h.agent.start()
+	s.requireSource(s.tenants[0], s.tenants[0].vm1)
+	s.addNames(s.tenants[0], internet)
+	s.waitAgentAnswers(s.tenants[0])
+	s.waitLog(h.agent.path("agent/names.json"), "vm1-2")
+	h.agent.waitPage("/readyz", "")
+	return h
+}
+
+// waitRound waits until each loop has written its report again.
+func (h busyHost) waitRound() {
+	h.t.Helper()
+	keys := []string{externalids.AgentMTU, externalids.AgentMACs, externalids.AgentLogs}
+	h.shell(w1, "ovs-vsctl remove open_vswitch . external_ids "+strings.Join(keys, " "))
+	for _, key := range keys {
+		h.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids", key+"=")
+	}
+}
+
+// made lists what the duties make. Inodes, indexes and UUIDs show an object that was replaced by an equal one.
+// It leaves out what follows the load or the servers.
+const made = `cd $OVS_RUNDIR; stat -c '%n %i %y' agent/*.pem agent/zones.json cni/*
+ovs-vsctl --columns=_uuid,target list manager; ovs-vsctl list ssl
+ovs-vsctl get open_vswitch . external_ids | tr , '\n' | grep kvnet-agent | grep -Ev 'conntrack|problems|egress-fault'
+ip -o link | cut -d: -f1,2; ip -o -4 address
+ovs-appctl dpctl/ct-get-limits | cut -d, -f1,2 | sort
+nft --stateless --terse list ruleset | sort`
+
+// tableHandles change when a table is written again, which only a new agent does.
+const tableHandles = `nft --handle list ruleset | grep ^table`
+
+func TestDutiesChangeNothingTwiceAndCleanupSaysWhatAReleaseSaid(t *testing.T) {
+	t.Parallel()
+	h := newBusyHost(t)
+	h.waitRound() // this one may have begun before the last change
+	h.waitRound()
+	want := h.shell(w1, made)
+	handles := h.shell(w1, tableHandles)
+	requireSame := func(after, script, want string) {
+		t.Helper()
+		if got := h.shell(w1, script); got != want {
+			t.Errorf("the host after %s:\n%s\nand before:\n%s", after, got, want)
+		}
+	}
+	h.waitRound()
+	requireSame("another round", made, want)
+	requireSame("another round", tableHandles, handles)
+
+	h.must(h.agent.cmd.Process.Signal(syscall.SIGTERM))
+	h.must(h.agent.cmd.Wait())
+	requireSame("the agent has stopped", made, want)
+	h.agent.start()
+	h.agent.waitPage("/readyz", "")
+	h.waitRound()
+	requireSame("a restart", made, want)
+
+	shown := h.describe()
+	shown = append(shown, h.cleanup()...)
+	requireSame("cleanup", egressState, h.before)
+	requireSame("cleanup", `cd $OVS_RUNDIR; ls cni; ls -d agent 2>/dev/null || true; ovs-vsctl list manager; ovs-vsctl list ssl
+ovs-vsctl get open_vswitch . external_ids | grep kvnet-agent || true`, "")
+	h.requireReleased(shown)
+}
+
+// describe returns the agent's report, metrics, readiness and files.
+func (h busyHost) describe() (lines []string) {
+	h.t.Helper()
+	ids := h.shell(w1, "ovs-vsctl get open_vswitch . external_ids")
+	for _, key := range regexp.MustCompile(`kvnet-agent[a-z-]*`).FindAllString(ids, -1) {
+		switch key {
+		case externalids.AgentPurges: // only some switches need it
+		case externalids.Agent, externalids.AgentCertExpiry, externalids.AgentKernelDatapath, externalids.AgentMACs,
+			externalids.AgentDataInterface, externalids.AgentMTU, externalids.AgentConntrack:
+			lines = append(lines, "report: "+key) // the value differs between labs
+		case externalids.AgentAddressed: // only the labs of the userspace datapath have such a bridge
+		default:
+			lines = append(lines, "report: "+key+"="+h.shell(w1, "ovs-vsctl get open_vswitch . external_ids:"+key))
+		}
+	}
+	metrics, err := h.agent.get("/metrics")
+	h.must(err)
+	lines = append(lines, regexp.MustCompile(`(?m)^(# \w+ kvnet_.*|kvnet_\w+\{(task|result|reason)=.*\})`).FindAllString(metrics, -1)...)
+	ready, err := h.agent.get("/readyz")
+	h.must(err)
+	lines = append(lines, fmt.Sprintf("readyz: %q", ready))
+	return append(lines, strings.Split(h.shell(w1, "cd $OVS_RUNDIR; stat -c 'file: %n %a' agent/* cni/*"), "\n")...)
+}
+
+// cleanup returns the output of kvnet agent cleanup.
+func (h busyHost) cleanup() []string {
+	h.t.Helper()
+	h.agent.kill()
+	h.shell(w1, `for port in $(ovs-vsctl --bare --columns=name find interface 'external_ids:iface-id!=""'); do ovs-vsctl del-port $port; done`)
+	out, err := h.agent.command("agent", "cleanup", "--cni-bin-dir", h.cniDir).CombinedOutput()
+	if err != nil {
+		h.t.Fatalf("cleanup: %v: %s", err, out)
+	}
+	general := strings.NewReplacer(h.agent.path("")+"/", "", "netdev@ovs-netdev", "DATAPATH", "system@ovs-system", "DATAPATH")
+	return strings.Split(strings.TrimSpace(general.Replace(string(out))), "\n")
+}
+
+// requireReleased requires the lines of a released agent, in their order. New duties may add others.
+func (h busyHost) requireReleased(lines []string) {
+	h.t.Helper()
+	text := strings.Join(lines, "\n") + "\n"
+	if *recordAgent != "" {
+		h.must(os.WriteFile(*recordAgent, []byte(text), 0o644))
+	}
+	released, err := os.ReadFile("testdata/agent-v0.7.0.txt")
+	h.must(err)
+	for want := range strings.Lines(string(released)) {
+		i := slices.Index(lines, strings.TrimSpace(want))
+		if i < 0 {
+			h.t.Fatalf("the line %q of v0.7.0 is missing or out of order in:\n%s", want, text)
+		}
+		lines = lines[i+1:]
+	}
+}
+
+func TestABlockedHostLoopDelaysNeitherDNSNorTheReportOfALostCarrier(t *testing.T) {
+	t.Parallel()
+	s := newHosts(t, lab.BareConfig{Workers: 2})
+	s.addLinuxBridge(w1, "br0", lab.IntfFlat)
+	nodes := s.NodeBody()
+	nodes.Nodes[0].PhysIntfs[0].Intf = "br0"
+	s.Must(s.ctx, http.MethodPost, server.NodePath, nodes)
+	cniDir := t.TempDir()
+	s.startAgents([]string{w1}, "--cni-bin-dir", cniDir)
+	s.startAgents([]string{w2})
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+
+	// The agent reads a plugin that has changed. A pipe holds it up as a hung disk would, until the writer closes it.
+	s.shell(w1, fmt.Sprintf("cd %s; mkfifo -m 755 pipe; mv pipe kvnet", cniDir))
+	var pipe *os.File
+	s.eventually("the agent opens the plugin", func() (err error) {
+		pipe, err = os.OpenFile(filepath.Join(cniDir, "kvnet"), os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		return err
+	})
+	defer pipe.Close()
+
+	s.addNames(red, internet)
+	s.waitAgentAnswers(red)
+	s.must(s.SetLink(s.ctx, w1, lab.IntfFlat, false))
+	s.waitReason(w1, "interface br0 to physical network flt is down")
+}

@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"os"
+	"testing"
+
+	"kvnet/integration/lab"
+	"kvnet/integration/server"
+)
+
+func TestReleasedAndNewAgentsAndServersWorkTogether(t *testing.T) {
+	earlier := server.EarlierBinary()
+	if earlier == "" {
+		t.Skip("no earlier version is given: run make test-agent")
+	}
+	current, err := server.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, ofServer := range map[string]string{"released server": earlier, "new server": current} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSiteWithBinary(t, func() (string, error) { return ofServer, nil }, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+			s.startAgents(s.nodes())
+			s.waitComplete(s.nodes()...)
+			a := s.agents[w1]
+			s.must(os.Remove(a.path("token"))) // each agent must use the state of the one before
+			for i, ofAgent := range []string{earlier, current, earlier} {
+				a.kill()
+				s.Binary = ofAgent // the server keeps running
+				a.start()
+				a.waitPage("/readyz", "")
+				added := s.addTenant(i + 1)
+				s.addNames(added, internet)
+				s.waitAgentAnswers(added)
+			}
+		})
+	}
+}
