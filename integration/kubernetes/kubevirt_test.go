@@ -210,6 +210,7 @@ spec: {physicalNetwork: flt, cidr: 198.51.100.0/24, namespaceSelector: {}}`)
 		{"permanent", interfacesKeepTheirMACs},
 		{"migration", aMigrationRefusesNoConnection}, {"conflicts", aMigrationLogsNoConflict}, {"stopped", aStoppedVMsFloatingIPIsNotReady},
 		{"source-first", aSourceThatEndsFirstRefusesNoConnection}, {"never-ready", aTargetThatNeverGetsReadyLeavesItsService},
+		{"no-domain", anUnreportedInterfaceRefusesNoConnection},
 		{"rename", aChangedNetworkNameAppliesOnAFormerNode}, {"handover", aSilentGuestIsFoundInAnotherNamespace}, {"mac", aReceiverIsInNoMACConflict},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(k.newTenant(ctx, t, c.name)) })
@@ -300,6 +301,17 @@ func aMigrationRefusesNoConnection(n tenant) {
 func aSourceThatEndsFirstRefusesNoConnection(n tenant) {
 	v, _ := n.start("web-1", "w1")
 	n.connectThroughout(v, v.MigrateEndingSourceFirst("w2"), kubevirt.SourceNotReady)
+}
+
+func anUnreportedInterfaceRefusesNoConnection(n tenant) {
+	v, _ := n.start("web-1", "w1")
+	n.condition("kfip/web-1", `"status":"True"`)
+	n.reachable("web")
+	migration := v.MigrateLosingDomain("w2")
+	through(n.ctx, n.t, migration, kubevirt.DomainUnreported)
+	n.settled(v, "unreported")
+	n.condition("kfip/web-1", `"status":"True"`)
+	n.connectThroughout(v, migration, kubevirt.NotReady)
 }
 
 // connectThroughout uses a Service after each step of its only member's migration. The leader changes after the step dip.

@@ -64,10 +64,62 @@ func TestOnlyAMigrationExcusesAVMThatIsNotReady(t *testing.T) {
 	}
 }
 
+// What an instance's status says about its interface.
+const (
+	inGuest   = "interfaces: [{name: net, infoSource: 'domain, multus-status', linkState: up}], "
+	onlyInPod = "interfaces: [{name: net, infoSource: multus-status}], "
+	linkDown  = "interfaces: [{name: net, infoSource: multus-status, linkState: down}], "
+)
+
+func TestAMigrationExcusesOnlyAnInterfaceThatTheGuestHad(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("blue", example(t, "team.yaml"))
+	ended := strings.Replace(migrationEnded, migrationTime, time.Now().UTC().Format(time.RFC3339), 1)
+	for name, c := range map[string]struct {
+		history []string
+		state   string // of the interface in the last spec
+		up      bool
+	}{
+		"at the arrival":     {[]string{inGuest, migrationArrived + onlyInPod}, "up", true},
+		"in several writes":  {[]string{inGuest, migrationArrived + inGuest, migrationArrived + onlyInPod, ended + onlyInPod}, "up", true},
+		"no migration":       {[]string{inGuest, onlyInPod}, "up", false},
+		"a failed migration": {[]string{inGuest, migrationArrived + onlyInPod, migrationFailed + onlyInPod}, "up", false},
+		"it awaits hotplug":  {[]string{onlyInPod, ended + onlyInPod}, "up", false},
+		"its link was down":  {[]string{linkDown, ended + onlyInPod}, "up", false},
+		"its link goes down": {[]string{inGuest, ended + linkDown}, "up", false},
+		"it is set down":     {[]string{inGuest, ended + onlyInPod}, "down", false},
+		"it is unplugged":    {[]string{inGuest, ended + onlyInPod}, "absent", false},
+	} {
+		l.delete(source.Instances, "blue/web-1")
+		for i, status := range c.history {
+			vm := webVM("uid: first, "+webLabel, "", status+isReady)
+			if i == len(c.history)-1 {
+				vm = strings.Replace(vm, "macAddress:", "state: "+c.state+", macAddress:", 1)
+			}
+			l.apply("blue", vm)
+		}
+		if member := len(l.balancer("web").Members) == 1; member != c.up {
+			t.Errorf("%s: member %t, want %t", name, member, c.up)
+		}
+	}
+
+	// A server that has not seen the migration excuses any interface, so that must not make it a member.
+	l.delete(source.Instances, "blue/web-1")
+	l.apply("blue", webVM("uid: first, "+webLabel, "", ended+onlyInPod+isReady))
+	if members := l.balancer("web").Members; len(members) > 0 {
+		t.Errorf("an interface that no guest has is a member: %s", members)
+	}
+}
+
 func TestTheGracePeriodEndsWithoutAnEvent(t *testing.T) {
+	t.Run("not ready", func(t *testing.T) { expectGracePeriodToEnd(t, isNotReady) })
+	t.Run("unplugged", func(t *testing.T) { expectGracePeriodToEnd(t, onlyInPod+isReady) })
+}
+
+func expectGracePeriodToEnd(t *testing.T, status string) {
 	l := newTeamLab(t)
 	l.apply("blue", example(t, "team.yaml"), webVM(webLabel, "", isReady))
-	o := manifestIn(t, "blue", webVM(webLabel, "", migrationArrived+isNotReady))[0]
+	o := manifestIn(t, "blue", webVM(webLabel, "", migrationArrived+status))[0]
 	o.VM.Grace.Period = 300 * time.Millisecond
 	l.set(o)
 	testenv.Eventually(t, "the member leaves", func() error {

@@ -46,6 +46,17 @@ func (v *VM) MigrateEndingSourceFirst(node string) *Sequence {
 	}, steps[i:])
 }
 
+// MigrateLosingDomain is Migrate as KubeVirt 1.9 sometimes reports it: the interfaces seem to be only in the pod from
+// DomainUnreported, which follows TargetReady, until DomainReported at the end.
+func (v *VM) MigrateLosingDomain(node string) *Sequence {
+	steps := v.migration(node)
+	i := slices.IndexFunc(steps, func(s step) bool { return s.name == NodeChanged })
+	unreported := func(ctx context.Context) error {
+		return v.write(ctx, nil, Object{"interfaces": interfaces(v.pod, nil)})
+	}
+	return v.sequence(steps[:i], []step{{DomainUnreported, unreported}}, steps[i:], []step{{DomainReported, v.running}})
+}
+
 // move returns the steps of a migration through Completed. Without reportsReady it has no step TargetReady, and that
 // timestamp comes with NodeChanged.
 func (v *VM) move(node string, reportsReady bool) []step {

@@ -43,6 +43,8 @@ const (
 	GuestMoved         Step = "guest runs on the target" // the API does not show it yet
 	TargetReady        Step = "targetNodeDomainReadyTimestamp"
 	SourceNotReady     Step = "not Ready for the source pod"
+	DomainUnreported   Step = "interfaces without their domain"
+	DomainReported     Step = "interfaces with their domain again"
 	NodeChanged        Step = "nodeName and endTimestamp"
 	MigrationEnded     Step = "endTimestamp"
 	Completed          Step = "completed"

@@ -56,6 +56,7 @@ func (c *Cache) PutList(k *Kind, objects []*Object) {
 
 // draft is the next snapshot, while the objects of one kind are edited.
 type draft struct {
+	cache   *Cache
 	kind    *Kind
 	tables  map[*Kind]table
 	changed []entry
@@ -64,7 +65,7 @@ type draft struct {
 func (c *Cache) edit(k *Kind, f func(*draft)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	d := draft{kind: k, tables: maps.Clone(c.Snapshot().tables)}
+	d := draft{cache: c, kind: k, tables: maps.Clone(c.Snapshot().tables)}
 	d.tables[k] = d.tables[k].clone()
 	d.tables[joinedVMs] = d.tables[joinedVMs].clone()
 	f(&d)
@@ -73,7 +74,13 @@ func (c *Cache) edit(k *Kind, f func(*draft)) {
 
 func (d *draft) put(o *Object) {
 	path := o.Path()
-	o.startGrace(d.tables[d.kind].at(path), time.Now())
+	previous := d.tables[d.kind].at(path)
+	now := time.Now()
+	o.startGrace(previous, now)
+	if o.excuseInterfaces(previous, now) {
+		c := d.cache // the timer must not keep the draft's tables
+		time.AfterFunc(o.VM.Grace.until.Sub(now), func() { c.endExcuses(o) })
+	}
 	d.set(path, o)
 }
 

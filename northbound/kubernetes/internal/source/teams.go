@@ -71,6 +71,8 @@ func teamVM(o *Object, now time.Time) team.VM {
 		out.Networks = append(out.Networks, i.Definition())
 		if i.Down {
 			out.Down = append(out.Down, i.Name)
+		} else if i.unreported {
+			out.Excused = append(out.Excused, i.Name)
 		}
 	}
 	return out

@@ -150,6 +150,8 @@ type Interface struct {
 	MultusDefault bool
 	// Down says that the guest cannot use the interface: its link is down, or it is not plugged in.
 	Down bool
+	// unreported says that the status does not show it in the guest, and that nothing else takes it down. A migration can excuse that.
+	unreported bool
 }
 
 // Definition returns namespace/name of the interface's NetworkAttachmentDefinition.
@@ -235,9 +237,9 @@ func (i vmInterfaceStatus) addresses() (out []netip.Addr) {
 	return out
 }
 
-// unusable reports whether the link is down, or only the pod has the interface.
-func (i vmInterfaceStatus) unusable() bool {
-	return i.LinkState == "down" || i.InfoSource != "" && !strings.Contains(i.InfoSource, "domain")
+// onlyInPod reports whether the guest lacks the interface.
+func (i vmInterfaceStatus) onlyInPod() bool {
+	return i.InfoSource != "" && !strings.Contains(i.InfoSource, "domain")
 }
 
 // readVM reads a VirtualMachine, whose template describes it, or an instance, which describes
@@ -351,7 +353,9 @@ func (v *VM) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 		x.MACRequested = i.MACAddress != ""
 		x.Reported = shown.addresses()
 		awaitsHotplug := !present && len(seen) > 0
-		x.Down = i.State == "down" || i.State == "absent" || shown.unusable() || awaitsHotplug
+		takenDown := i.State == "down" || i.State == "absent" || shown.LinkState == "down"
+		x.unreported = !takenDown && (shown.onlyInPod() || awaitsHotplug)
+		x.Down = takenDown || x.unreported
 		hashed := HashedInterfaceName(i.Name)
 		for _, pod := range pods {
 			// The status lacks the name before KubeVirt 1.5, and a migration may rename net1 to the hashed name.

@@ -97,7 +97,7 @@ func (o *Object) startGrace(previous *Object, now time.Time) {
 		return
 	}
 	var before MigrationGrace
-	watched := previous != nil && previous.VM != nil && previous.UID == o.UID
+	watched := o.isUpdateOf(previous)
 	if watched {
 		before = previous.VM.Grace
 	}
@@ -113,6 +113,10 @@ func (o *Object) startGrace(previous *Object, now time.Time) {
 	if end := start.Add(g.Period); end.After(g.until) {
 		g.until = end
 	}
+}
+
+func (o *Object) isUpdateOf(previous *Object) bool {
+	return previous != nil && previous.VM != nil && previous.UID == o.UID
 }
 
 // graceUntil returns team.VM.GraceUntil.

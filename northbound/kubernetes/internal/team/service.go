@@ -278,6 +278,9 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		if joined[b.VMName] || !b.vm.Ready && !stays || slices.Contains(b.vm.Down, b.Origin.Part) {
 			continue
 		}
+		if slices.Contains(b.vm.Excused, b.Origin.Part) && !hasMember(old, lb.NetworkID, b.IP) {
+			continue
+		}
 		lb.Members, joined[b.VMName], instances[b.IP] = append(lb.Members, b.IP), true, b.vm.Instance
 		if !b.vm.Ready && (r.Expires.IsZero() || b.vm.GraceUntil.Before(r.Expires)) {
 			r.Expires = b.vm.GraceUntil

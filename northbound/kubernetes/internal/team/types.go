@@ -79,6 +79,8 @@ type VM struct {
 	GraceUntil time.Time
 	// Down names the interfaces whose link is down, or that are not plugged in.
 	Down []string
+	// Excused names those that seem unplugged just after a migration. They stay in their Services, but join none.
+	Excused []string
 	// Networks has namespace/name of the NetworkAttachmentDefinition of each interface.
 	Networks []string
 	// Uncovered names the interfaces to which no SecurityGroup applies, unless the VM's owner has dealt with that.
