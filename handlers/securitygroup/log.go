@@ -93,6 +93,8 @@ type loggedPort struct {
 	bridges            []handlers.Switch
 	logs               verdicts
 	meter, rate        uint32
+	// isTarget says that the VM runs elsewhere. This worker sees only half of its packets, and may take replies for requests.
+	isTarget bool
 }
 
 var loggedOn = state.NewFact(func(db state.View, worker string) (ports []loggedPort) {
@@ -107,6 +109,7 @@ var loggedOn = state.NewFact(func(db state.View, worker string) (ports []loggedP
 		l.profile = profileOf(db, p)
 		for _, a := range attachmentsOn(db, p, worker) {
 			l.bridges = append(l.bridges, a.Switch)
+			l.isTarget = a.Target
 		}
 		if len(l.bridges) > 0 {
 			ports = append(ports, l)
@@ -214,7 +217,9 @@ func connectionLog(db state.View, n *model.Node, give handlers.Give) {
 	done := map[loggedObject]bool{}
 	for _, p := range loggedOn.Of(db, n.Hostname) {
 		for _, s := range p.bridges {
-			rules = handlers.AppendOn(rules, s.DPID, p.toAgent())
+			if !p.isTarget {
+				rules = handlers.AppendOn(rules, s.DPID, p.toAgent())
+			}
 			for _, d := range p.deciders(db, s.DPID, done) {
 				rules = handlers.AppendOn(rules, s.DPID, d.logging())
 			}
