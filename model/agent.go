@@ -30,6 +30,8 @@ type AgentReport struct {
 	AllowCapture string
 	// LogsConnections says that the agent writes the connection log, which older ones do not.
 	LogsConnections bool
+	// CopiesConnections says that the agent copies conntrack entries in a live migration, which older ones do not.
+	CopiesConnections bool
 }
 
 // TunnelDevice is a VXLAN or Geneve device of the kernel.

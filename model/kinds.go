@@ -48,6 +48,7 @@ var kinds = []kind{
 	{KindHost, Observed, func() Object { return &Host{} }},
 	{KindInterface, Observed, func() Object { return &Interface{} }},
 	{KindNextHop, Observed, func() Object { return &NextHop{} }},
+	{KindCopyFailure, Observed, func() Object { return &CopyFailure{} }},
 }
 
 // WantedKinds are the kinds that clients write, in the order in which a backup is

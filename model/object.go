@@ -29,6 +29,8 @@ const (
 	KindHost       Kind = "host"
 	KindInterface  Kind = "interface"
 	KindNextHop    Kind = "next-hop"
+
+	KindCopyFailure Kind = "copy-failure"
 )
 
 // Object is a stored or observed object. It must not be modified once it is shared: clone

@@ -69,6 +69,7 @@ const (
 	AgentCapturePort    = Agent + "-capture-port"
 	AgentAllowCapture   = Agent + "-allow-capture"
 	AgentLocks          = Agent + "-locks"
+	AgentCopies         = Agent + "-copies"
 	AgentLogs           = Agent + "-logs"
 )
 

@@ -486,6 +486,7 @@ func newTables(db *statedb.DB) *tables {
 		model.KindHost:               t.hosts,
 		model.KindInterface:          t.interfaces,
 		model.KindNextHop:            t.nextHops,
+		model.KindCopyFailure:        newTable[*model.CopyFailure](db, "copy-failures"),
 	}
 	return t
 }

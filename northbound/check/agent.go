@@ -98,6 +98,9 @@ func (c *checker) stoppedAgent(n *model.Node) {
 	if c.hasLoggedPorts(n) {
 		f.affects("the connection log")
 	}
+	if c.needsCopies(n) {
+		f.affects("the connections of migrating VMs")
+	}
 	if n.HasNodeEgress() {
 		f.affects("the node egress's limits and probes")
 	}

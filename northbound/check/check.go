@@ -73,6 +73,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	}
 	c.nodes()
 	c.contestedPorts()
+	c.connectionCopies()
 	c.gateways()
 	c.switches()
 	c.strays()

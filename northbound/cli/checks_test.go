@@ -120,6 +120,8 @@ func (l exampleLab) observe(check string) {
 		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
 	case "DeclinedAddress":
 		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Declined: port.IP})
+	case "ConnectionsNotCopied":
+		l.db.CopyFailureObserved(model.CopyFailure{MAC: port.MAC, PortCreated: port.Created, Target: "w1", Cause: "no agent of node w2 sent them"})
 	case "ClusterIngressInactive":
 		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Interface: "tap0"})
 	case diagnosis.MTUExceedsUnderlay:

@@ -99,6 +99,8 @@ func (l *teamLab) observe(need string) {
 		l.storeDecision(&model.Policy{SecurityGroups: model.SecurityGroupsOn})
 	case "a guest":
 		l.storeDecision(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: p.NetworkID, Interface: "tap0", Declined: p.IP})
+	case "an incomplete copy":
+		l.db.CopyFailureObserved(model.CopyFailure{MAC: p.MAC, PortCreated: p.Created, Target: "w1", Cause: "no agent of node w2 sent them"})
 	case "an underlay":
 		host(model.Host{Agent: model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1500}}}})
 	case "a userspace datapath":

@@ -26,6 +26,7 @@ func (v *view) agent() model.AgentReport {
 		NoKernelDatapath: key(externalids.AgentKernelDatapath) == "false", Problems: entries(key(externalids.AgentProblems), "\n"),
 		AllowTunnels: clip(key(externalids.AgentAllowTunnels)), SwitchVersion: clip(key(externalids.AgentSwitchVersion)),
 	}
+	r.CopiesConnections = key(externalids.AgentCopies) == "true"
 	r.LogsConnections = key(externalids.AgentLogs) == "true"
 	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
 	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))

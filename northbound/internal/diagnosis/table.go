@@ -185,6 +185,11 @@ var stateChecks = lint.Table{
 		Example: "port/web {vmName: www}",
 	},
 	{
+		Name: "ConnectionsNotCopied", Severity: lint.Degraded, Field: "deviceId", Run: lint.For(connectionsNotCopied),
+		Summary: "A live migration in the last hour has not copied all of the VM's connections.",
+		Example: "port/web {vmName: www}",
+	},
+	{
 		Name: "ReservedAddress", Severity: lint.Degraded, Field: "allowedAddresses", Run: lint.For(addressWarnings),
 		Summary:         "A port has an address of a router, its next hop or a load balancer.",
 		Example:         "port/web {allowedAddresses: [10.1.0.1/32]}",

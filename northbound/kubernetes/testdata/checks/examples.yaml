@@ -139,6 +139,10 @@ examples:
   says: 'DHCPDECLINE'
   needs: a guest
   objects: [*app, *vm]
+- check: ConnectionsNotCopied
+  says: 'migrated to node w1, because no agent of node w2 sent them'
+  needs: an incomplete copy
+  objects: [*app, *vm]
 - check: NeedsClusterIngress
   says: 'needs clusterIngress'
   objects: [*app, {<<: *group, spec: {vmSelector: {}, ingress: [{cluster: true}]}}, *vm]

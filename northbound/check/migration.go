@@ -1,0 +1,36 @@
+package check
+
+import (
+	"slices"
+
+	"kvnet/model"
+)
+
+// connectionCopies reports the workers to and from which a VM migrates without its conntrack entries.
+func (c *checker) connectionCopies() {
+	workers := slices.DeleteFunc(slices.Collect(c.DB.Workers()), func(n *model.Node) bool { return !c.needsCopies(n) })
+	if len(workers) < 2 {
+		return
+	}
+	for _, n := range workers {
+		h := c.DB.Host(n.Hostname)
+		if h == nil || !h.Managed || h.Agent.CopiesConnections {
+			continue
+		}
+		cause := "some workers have no agent"
+		remedy := "run kvnet agent there: docs/reference/agent.md#setup"
+		if h.Agent.Version != "" {
+			cause = "some agents are too old"
+			remedy = "upgrade them: docs/tasks/upgrading.md"
+		}
+		// Nodes with the same cause share the finding.
+		c.add(warning, "node", "live migration", cause+" to copy the connections of a migrating VM, so those can hang", remedy).affects("node " + n.Hostname)
+	}
+}
+
+// needsCopies leaves out the userspace datapath, where no agent would help.
+func (c *checker) needsCopies(n *model.Node) bool {
+	st := c.DB.NodeStatus(n.Hostname)
+	policy := c.DB.Policy()
+	return !n.IsDedicatedGateway() && st != nil && st.KernelDatapath && policy != nil && policy.SecurityGroups != model.SecurityGroupsOff
+}
