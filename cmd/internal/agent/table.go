@@ -13,6 +13,7 @@ import (
 	"kvnet/cmd/internal/agent/duties/inspect"
 	"kvnet/cmd/internal/agent/duties/listener"
 	"kvnet/cmd/internal/agent/duties/megaflows"
+	"kvnet/cmd/internal/agent/duties/migration"
 	"kvnet/cmd/internal/agent/duties/plugin"
 	"kvnet/cmd/internal/agent/duties/tunnelfilter"
 	"kvnet/cmd/internal/agent/duties/uplinks"
@@ -76,6 +77,7 @@ func newTable(c Config, env duty.Env, enrolment *feed.Enrolment, stream *feed.St
 		stream,
 		dns.New(env),
 		connections.New(env, enrolment.Client(), c.ConnectionLog),
+		migration.New(env, enrolment.Client(), guard),
 		capture.New(env, c.Capture, c.CapturePort),
 	)
 	return duty.Table{host, links, packets}

@@ -11,11 +11,14 @@ import (
 type Sections struct {
 	// Log has the sources of the connection log.
 	Log *connlog.Sources `json:"log,omitempty"`
+	// Moves has the live migrations to and from the node.
+	Moves *Moves `json:"moves,omitempty"`
 }
 
 // Merge takes in the sections of a later line.
 func (s *Sections) Merge(later Sections) {
 	s.Log = cmp.Or(later.Log, s.Log)
+	s.Moves = cmp.Or(later.Moves, s.Moves)
 }
 
 // Stored returns the sections that an agent keeps across a restart.

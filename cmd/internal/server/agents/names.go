@@ -9,7 +9,6 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/jsonl"
-	"kvnet/internal/pause"
 )
 
 // namesDelay combines a burst of changes into one line.
@@ -45,6 +44,8 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 	for {
 		line := agentapi.Names{Update: update, Bridges: bridges}
 		line.Log = changedSection(&sent.Log, s.names.LogOn(node))
+		moves, movesChanged := s.moves.On(node)
+		line.Moves = changedSection(&sent.Moves, moves)
 		// The server's timeouts are for whole requests.
 		deadline := time.Now().Add(3 * agentapi.NamesKeepalive)
 		err := errors.Join(stream.SetReadDeadline(deadline), stream.SetWriteDeadline(deadline))
@@ -52,6 +53,7 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 			return // the agent connects again
 		}
 		select {
+		case <-movesChanged:
 		case <-sub.Changed():
 		case <-keepalive.C:
 			if s.checkCurrent(r.Context()) != nil {
@@ -59,7 +61,10 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 			}
 		case <-r.Context().Done():
 		}
-		if !pause.For(r.Context(), namesDelay) {
+		select {
+		case <-movesChanged: // connections wait for the last snapshot
+		case <-time.After(namesDelay):
+		case <-r.Context().Done():
 			return
 		}
 		if time.Since(verified) > time.Minute {

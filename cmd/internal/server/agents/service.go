@@ -22,6 +22,7 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/cmd/internal/server/agents/moves"
 	"kvnet/handlers/dns"
 	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
@@ -73,6 +74,7 @@ type Service struct {
 	names     *dns.Feed
 	tenants   tenantBridges
 	failures  failures
+	moves     *moves.Tracker
 }
 
 // New returns a Service with a new server certificate.
@@ -82,7 +84,7 @@ func New(c Config) (*Service, error) {
 		return nil, fmt.Errorf("issue the server's certificate: %w", err)
 	}
 	s := &Service{
-		c: c, certificate: certificate, names: dns.NewFeed(c.DB).WithLog(), refusalLog: rate.NewLimiter(1, 20),
+		c: c, certificate: certificate, names: dns.NewFeed(c.DB).WithLog(), moves: moves.New(c.DB), refusalLog: rate.NewLimiter(1, 20),
 		zones: newTracker(conntrackUsersOn),
 		requests: promauto.With(c.Registry).NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
@@ -103,6 +105,10 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 	mux.HandleFunc("GET "+agentapi.NamesPath, s.serveNames)
 	mux.HandleFunc("PUT "+agentapi.FailurePath, s.serveFailure)
 	mux.HandleFunc("POST "+agentapi.ConnectionsPath, s.serveConnections)
+	const move = agentapi.MovesPath + "{id}"
+	mux.HandleFunc("PUT "+move, s.forReporter(s.moves.PutSnapshot))
+	mux.HandleFunc("GET "+move, s.forReporter(s.moves.GetSnapshot))
+	mux.HandleFunc("PUT "+move+agentapi.CopyResultSuffix, s.forReporter(s.moves.PutResult))
 	server := &http.Server{
 		Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 2 * agentapi.MaxWait, WriteTimeout: 2 * agentapi.MaxWait,
@@ -124,6 +130,10 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 		return server.Close()
 	})
 	g.Go(func() error { return s.names.Run(ctx) })
+	g.Go(func() error {
+		s.moves.Run(ctx)
+		return nil
+	})
 	if s.c.Kubernetes != nil {
 		g.Go(func() error {
 			s.publishCA(ctx)
@@ -194,6 +204,18 @@ func (s *Service) verifyReporter(r *http.Request) (pki.Identity, *statusError) {
 		return id, refusal
 	}
 	return id, checkNodeObject(s.c.DB.Snapshot(), id)
+}
+
+// forReporter gives a handler the node that verifyReporter has accepted.
+func (s *Service) forReporter(serve func(w http.ResponseWriter, r *http.Request, node string)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		id, refusal := s.verifyReporter(r)
+		if refusal != nil {
+			refusal.write(w)
+			return
+		}
+		serve(w, r, id.Node)
+	}
 }
 
 // checkNodeObject refuses a certificate from a join token after its node was deleted.

@@ -1,0 +1,12 @@
+package securitygroup
+
+import (
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+// Tracks reports whether a port's packets pass conntrack in the zone of its network.
+func Tracks(db state.View, p *model.Port) bool {
+	settings, on := policyOf(db)
+	return on && (settings.closed || len(p.SecurityGroups) > 0 || !profileOf(db, p).isEmpty())
+}

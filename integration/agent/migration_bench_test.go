@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"testing"
+	"time"
+
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/server"
+	"kvnet/model"
+)
+
+// cpuTime returns what the agent's process has used so far.
+func (a *agentProcess) cpuTime() time.Duration {
+	a.s.t.Helper()
+	const tick = 10 * time.Millisecond
+	ticks, err := strconv.Atoi(a.s.shell(a.node, fmt.Sprintf("set -- $(cat /proc/%d/stat); echo $((${14} + ${15}))", a.cmd.Process.Pid)))
+	a.s.must(err)
+	return time.Duration(ticks) * tick
+}
+
+func newCopyBench(t *testing.T) (s *migrationSite, vm, peer *card) {
+	t.Helper()
+	if !*costs {
+		t.Skip("a benchmark: make bench-migration")
+	}
+	s = newMigrationSite(t, nil)
+	s.startAgents(s.nodes())
+	n := s.addNetwork(1, "10.10.0.0/24")
+	vm = s.addVM(n, 11, w1)
+	peer = s.addVM(n, 12, bystander)
+	s.settle()
+	return s, vm, peer
+}
+
+func TestCopyOfIdleConnections(t *testing.T) {
+	s, vm, peer := newCopyBench(t)
+	sessions := make([]session, 10_000)
+	for i := range sessions {
+		sessions[i] = s.openTCP(model.Families[i%2], vm, clientPort+i, peer, servicePort)
+	}
+	s.migrate(w1, w2, func() {}, vm)
+	s.serversSpeakFirst(sessions)
+	t.Logf("all %d connections have survived", len(sessions))
+}
+
+func TestCopyOfALargeZone(t *testing.T) {
+	const entries, goal = 100_000, 1.0 / 3
+	s, vm, peer := newCopyBench(t)
+	s.shell(w1, keepUDP)
+	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", peer.name), testbed.GroupBody(peer.name)) // it logs nothing
+	for s.sysctl(w1, "nf_conntrack_count") < entries {
+		s.openUDP(vm.ns, peer.ip, 1024, entries/10)
+	}
+	measure := func(what string) {
+		before := map[string]time.Duration{}
+		for node, a := range s.agents {
+			before[node] = a.cpuTime()
+		}
+		time.Sleep(time.Minute)
+		for _, node := range []string{w1, w2, bystander} {
+			cores := (s.agents[node].cpuTime() - before[node]).Minutes()
+			memory := s.shell(node, fmt.Sprintf("grep VmHWM /proc/%d/status", s.agents[node].cmd.Process.Pid))
+			t.Logf("%s, the agent of %s: %.3f cores, %d entries, %s", what, node, cores, s.sysctl(node, "nf_conntrack_count"), memory)
+			if cores > goal {
+				t.Error("the goal is missed")
+			}
+		}
+	}
+	measure("before")
+	s.plug(w2, vm)
+	measure("while copying")
+	began := time.Now()
+	s.handOver(w2, vm)
+	s.waitLog(s.agents[w2].path("agent.log"), "missing=0")
+	t.Logf("the last copy is complete %v after the handover", time.Since(began))
+}
