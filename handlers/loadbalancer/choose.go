@@ -155,14 +155,18 @@ func (c choice) selecting() flow.Group {
 	return g
 }
 
-// evenly weights buckets so that their shares differ by less than a tenth. Open vSwitch deals them a power of
+// evenly weights buckets so that their shares differ little. Open vSwitch deals them a power of
 // two of hash values: at least 16, and enough for the lightest bucket to get one. So ten equal buckets get one
 // or two. Splitting a twelfth off one bucket gives each twelve values or more. Beyond 256 values Open vSwitch
-// hashes each connection by itself, which is even too.
+// hashes each connection by itself, which is even too, but takes an upcall. So up to 64 members make do with fewer values.
 func evenly(buckets []flow.Bucket) []flow.Bucket {
-	const weight = 12
+	const maxHashValues, maxInDatapath = 256, 64
 	if bits.OnesCount(uint(len(buckets))) <= 1 {
 		return buckets
+	}
+	weight := uint16(12)
+	if len(buckets) <= maxInDatapath {
+		weight = min(weight, uint16(maxHashValues/len(buckets)))
 	}
 	for i := range buckets {
 		buckets[i].Weight = weight

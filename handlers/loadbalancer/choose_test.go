@@ -73,7 +73,7 @@ func dealt(buckets []flow.Bucket) []int {
 	return got
 }
 
-func TestEveryMemberGetsItsShareWithinATenth(t *testing.T) {
+func TestEveryMemberGetsItsShare(t *testing.T) {
 	for n := 1; n <= 256; n++ {
 		var buckets []flow.Bucket
 		for i := range n {
@@ -85,7 +85,14 @@ func TestEveryMemberGetsItsShareWithinATenth(t *testing.T) {
 			shares[buckets[i].Actions[0].(flow.Load).Value] += values
 			total += values
 		}
-		if 10*n*slices.Max(shares) > 11*total || 10*n*slices.Min(shares) < 9*total {
+		if n <= 64 && total == 0 {
+			t.Errorf("%d members need an upcall for each connection", n)
+		}
+		if n > 21 && n <= 64 {
+			if total < 4*n && n != 32 && n != 64 || slices.Max(shares) > slices.Min(shares)+1 {
+				t.Errorf("%d members get %v hash values, want four or more, and a difference of one at most", n, shares)
+			}
+		} else if 10*n*slices.Max(shares) > 11*total || 10*n*slices.Min(shares) < 9*total {
 			t.Errorf("%d members get %v hash values", n, shares)
 		}
 	}

@@ -1,13 +1,16 @@
 package tenants
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
 	"strconv"
+	"testing"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 )
 
 var (
@@ -72,5 +75,46 @@ func evenShares(s *site, l layoutPair) {
 	}
 	if 10*most > 11*least {
 		s.t.Errorf("the members' shares of %d hash values differ by more than 10%%: %v", total, values)
+	}
+}
+
+// Releases weight 24 members differently, so after an upgrade most connections hash to another one.
+func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
+	if server.EarlierBinary() == "" {
+		t.Skip("no earlier version is given: run make test-connections")
+	}
+	s := newRouterSite(t)
+	restartWith := func(binary string) {
+		s.must(s.Stop())
+		s.Binary = binary
+		s.must(s.Start(s.ctx))
+		s.WaitComplete(s.ctx)
+		s.WaitSettled(s.ctx, func(flows []server.Flow) error {
+			if len(flows) == 0 {
+				return errors.New("the server does not lead yet")
+			}
+			return nil
+		})
+	}
+	current := s.Binary
+	restartWith(server.EarlierBinary())
+	red := s.addTenant("red", vxlanOnBrInt)
+	client := s.addVM("client", red.first, w1, 11)
+	var members hosts
+	for i := range 24 {
+		members = append(members, s.addVM("member", red.second, w2, 21+i))
+	}
+	vip := s.balancerOf(red.second, members...)
+	public, _ := s.addFloatingIP("fip", red.router, "", vip)
+	s.settle()
+	var open []*probe.Connection
+	for range 20 {
+		open = append(open, s.openFrom(client, 0, vip), s.openFrom(s.ext, 0, public))
+	}
+
+	restartWith(current)
+	s.settle()
+	for _, c := range open {
+		s.must(c.Echo("still there", timeout))
 	}
 }
