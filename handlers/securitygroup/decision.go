@@ -12,7 +12,7 @@ import (
 func DecisionOf(db state.View, r flow.Rule) (d connlog.Decision, ok bool) {
 	switch id := r.Match.ConjID; {
 	case id == 0:
-	case r.Table == flow.TableFirewallRules:
+	case r.Table == flow.TableFirewallRules, r.Table == flow.TableFirewallRules6:
 		for _, p := range firewallPolicies.Of(db, struct{}{}) {
 			if slices.ContainsFunc(p.lists, func(l firewallList) bool { return l.id == id }) {
 				return p.decision(), true

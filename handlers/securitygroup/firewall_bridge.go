@@ -116,14 +116,14 @@ func firewall(db state.View, n *model.Node, give handlers.Give) {
 func (s selected) policyRules(family model.Family) []flow.Rule {
 	// No policy can tell what these errors are about; see errorsAboutReplies.
 	errors := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, Registers: ingress, CTState: errorAboutReply}
-	rules := []flow.Rule{toGroups(priorityAbovePolicies, errors)}
-	parts := clauses{table: flow.TableFirewallRules}
+	rules := []flow.Rule{toGroups(family, priorityAbovePolicies, errors)}
+	parts := clauses{table: firewallTable(family)}
 	done := map[uint32]bool{}
 	for _, id := range slices.SortedFunc(maps.Keys(s.profiles), netip.Addr.Compare) {
 		ports := flow.Match{EthType: flow.EthTypeIPv4, Address: id}
-		rules = append(rules, toGroups(priorityUndecided, ports))
+		rules = append(rules, toGroups(family, priorityUndecided, ports))
 		if s.profiles[id].denies() {
-			rules = append(rules, simultaneousOpen(ports)...)
+			rules = append(rules, simultaneousOpen(family, ports)...)
 		}
 		for _, p := range s.profiles[id].policies {
 			for _, l := range p.listsIn(family) {
@@ -142,17 +142,17 @@ func (s selected) policyRules(family model.Family) []flow.Rule {
 	return append(rules, parts.rules...)
 }
 
-func toGroups(priority uint16, m flow.Match) flow.Rule {
-	return flow.Rule{Table: flow.TableFirewallRules, Priority: priority, Match: m, Goto: flow.TableGroupRules}
+func toGroups(family model.Family, priority uint16, m flow.Match) flow.Rule {
+	return flow.Rule{Table: firewallTable(family), Priority: priority, Match: m, Goto: flow.TableGroupRules}
 }
 
 // simultaneousOpen drops a SYN that conntrack takes for a reply. Otherwise one packet with the server's address and port as
 // its source, which allowedAddresses permit, would put a denied connection under the rules of the other direction.
-func simultaneousOpen(m flow.Match) []flow.Rule {
+func simultaneousOpen(family model.Family, m flow.Match) []flow.Rule {
 	m.IPProto = flow.ProtoTCP
 	m.TCPFlags = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
 	m.CTState = reply
-	out := flow.Rule{Table: flow.TableFirewallRules, Priority: priorityAbovePolicies, Match: m}
+	out := flow.Rule{Table: firewallTable(family), Priority: priorityAbovePolicies, Match: m}
 	in := out
 	out.Match.Registers = egress
 	in.Match.Registers = ingress
@@ -163,11 +163,11 @@ func simultaneousOpen(m flow.Match) []flow.Rule {
 func (s selected) networkRules(db state.View) (rules []flow.Rule) {
 	for _, network := range slices.Sorted(maps.Keys(s.floods)) {
 		for _, m := range linkMessagesOf(db, network) {
-			rules = append(rules, toGroups(priorityAbovePolicies, m))
+			rules = append(rules, toGroups(db.Family(), priorityAbovePolicies, m))
 		}
 		if f, zone := s.floods[network], handlers.ZoneOf(db, network); !f.isEmpty() {
 			floods := unboundPorts(zone, ipv4)
-			rules = append(rules, f.enter(floods)...)
+			rules = append(rules, f.enter(db.Family(), floods)...)
 			rules = append(rules, flow.Rule{Table: flow.TableIngress, Priority: priorityFirewall, Match: floods, Actions: []flow.Action{toFirewall}})
 		}
 	}

@@ -63,7 +63,15 @@ func (l *firewallList) clause(dimension uint8) flow.Action {
 	return flow.Conjunction{ID: l.id, Dimension: dimension, Of: firewallPeers}
 }
 
-// Priorities in flow.TableFirewallRules, from low to high. A split bundle installs the highest first, so no rule passes
+// firewallTable returns the table with the policies' rules of a family.
+func firewallTable(f model.Family) uint8 {
+	if f == model.IPv6 {
+		return flow.TableFirewallRules6
+	}
+	return flow.TableFirewallRules
+}
+
+// Priorities in a firewallTable, from low to high. A split bundle installs the highest first, so no rule passes
 // a packet before the Deny above it is complete.
 const (
 	priorityUndecided     = flow.PriorityGeneral
@@ -292,7 +300,7 @@ func (p *firewallPolicy) listsIn(f model.Family) (lists []*firewallList) {
 
 // verdicts returns the rules for the packets that one of the policy's lists matches. The first is that for a VM's unicast.
 func (p *firewallPolicy) verdicts(l *firewallList) []flow.Rule {
-	usual := flow.Rule{Table: flow.TableFirewallRules, Priority: l.priority, Match: flow.Match{ConjID: l.id}}
+	usual := flow.Rule{Table: firewallTable(l.family), Priority: l.priority, Match: flow.Match{ConjID: l.id}}
 	other := usual
 	if p.denies {
 		other.Match.Registers = flow.Register(handlers.RegMulticast, 1) // the later receivers of a flood need RegDirection

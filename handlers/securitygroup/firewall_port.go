@@ -97,11 +97,15 @@ func withCluster(mac model.MAC, m flow.Match) flow.Match {
 }
 
 // enter gives the profile to the packets of a match. That follows the recirculation, so a change loses no packet in flight.
-func (f profile) enter(m flow.Match) []flow.Rule {
+func (f profile) enter(family model.Family, m flow.Match) []flow.Rule {
 	r := flow.Rule{Table: flow.TableFirewallPort, Priority: flow.PrioritySpecific, Match: m}
 	if len(f.missing) == 0 {
 		r.Actions = []flow.Action{flow.SetIP{Field: flow.FieldAddress, IP: f.id()}}
-		r.Goto = flow.TableFirewallRules
+		if family == model.IPv4 {
+			r.Goto = flow.TableFirewallRules
+		} else { // a goto cannot reach a lower table
+			r.Actions = append(r.Actions, flow.Resubmit{Table: flow.TableFirewallRules6})
+		}
 		return []flow.Rule{r}
 	}
 	in := r
@@ -115,7 +119,7 @@ func (v *vm) firewall() []flow.Rule {
 	if v.profile.isEmpty() {
 		return nil
 	}
-	parts := clauses{table: flow.TableFirewallRules}
+	parts := clauses{table: firewallTable(v.db.Family())}
 	for _, p := range v.profile.policies {
 		for _, l := range p.listsIn(v.db.Family()) {
 			if l.coversHelper() {
@@ -123,5 +127,5 @@ func (v *vm) firewall() []flow.Rule {
 			}
 		}
 	}
-	return slices.Concat(parts.rules, v.profile.enter(withCluster(v.MAC, ipv4)), []flow.Rule{divert(v.MAC, ipv4)})
+	return slices.Concat(parts.rules, v.profile.enter(v.db.Family(), withCluster(v.MAC, ipv4)), []flow.Rule{divert(v.MAC, ipv4)})
 }

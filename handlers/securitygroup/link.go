@@ -50,12 +50,17 @@ func linkMessagesOf(db state.View, network string) []flow.Match {
 	return all
 }
 
+// noConnection is the state of neighbour discovery and MLD. The table of the groups tracks only the prefixes of
+// connections, so a match on a packet's own destination would cost a megaflow for each peer. But the switch compares the state first.
+var noConnection = flow.Masked32{Mask: flow.CTNew | flow.CTEst | flow.CTRel}
+
 var linkMulticast = netip.MustParsePrefix("ff02::/16")
 
 // linkMessages matches what IPv6 needs to work on a link. Hop limit and destination keep all of it on that link.
 func linkMessages(db state.View, n *model.Network) (all []flow.Match) {
 	discovery := func(icmpType uint8, direction flow.Registers, destinations ...netip.Prefix) {
 		m := handlers.ICMPv6(icmpType)
+		m.CTState = noConnection
 		m.IPTTL, m.Registers = flow.Uint8(packet.NDHopLimit), direction
 		for _, m.IPDst = range destinations {
 			all = append(all, m)
@@ -65,6 +70,7 @@ func linkMessages(db state.View, n *model.Network) (all []flow.Match) {
 	discovery(flow.NeighbourAdvertisement, flow.Registers{}, linkMulticast, model.LinkLocal, n.Prefix())
 	for _, icmpType := range handlers.MulticastListenerTypes {
 		m := handlers.ICMPv6(icmpType)
+		m.CTState = noConnection
 		m.IPTTL, m.IPDst = flow.Uint8(1), netip.MustParsePrefix("ff00::/8")
 		all = append(all, m)
 	}
@@ -74,10 +80,21 @@ func linkMessages(db state.View, n *model.Network) (all []flow.Match) {
 		discovery(flow.RouterAdvertisement, arriving, linkMulticast, model.LinkLocal)
 	}
 	if !n.ServesDHCP() {
-		request, response := handlers.DHCPv6Request, handlers.DHCPv6Response
-		request.Registers, request.IPDst = egress, linkMulticast
+		response := handlers.DHCPv6Response
 		response.Registers, response.IPDst = arriving, model.LinkLocal
-		all = append(all, request, response)
+		all = append(all, forwardedDHCPv6(), response)
 	}
 	return all
+}
+
+// forwardedDHCPv6 matches a port's requests by their connection, for the reason given at noConnection.
+func forwardedDHCPv6() flow.Match {
+	m := handlers.DHCPv6Request
+	m.Registers = egress
+	m.IPDst = linkMulticast
+	m.Connection = true
+	m.CTState = original
+	m.CTState.Mask |= flow.CTRel // so the connection's addresses and ports are the packet's own
+	m.Fragment = flow.FragmentNo
+	return m
 }

@@ -61,6 +61,7 @@ type shared struct {
 
 	services    []*probe.Service // those at tcpPort of all hosts
 	sourcePorts int              // see newSourcePort
+	peers       int              // see connectAnew
 }
 
 // markerPath is a client and an echo service on different nodes.

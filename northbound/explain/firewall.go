@@ -36,10 +36,14 @@ func (f *fabric) decides(s trace.Step) string {
 	}
 }
 
+func isFirewallTable(table uint8) bool {
+	return table == flow.TableFirewallPort || table == flow.TableFirewallRules || table == flow.TableFirewallRules6
+}
+
 // whyDenied says why firewall policies drop a packet; empty: they do not.
 func (f *fabric) whyDenied(l leg) string {
 	last := l.path.Last()
-	if last.Table != flow.TableFirewallPort && last.Table != flow.TableFirewallRules {
+	if !isFirewallTable(last.Table) {
 		return ""
 	}
 	p := l.path.Packet

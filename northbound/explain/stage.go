@@ -57,7 +57,7 @@ func (f *fabric) fromRouters(s trace.Step) bool {
 // stageLabel is stageOf for the reader, to whom firewall policies are no part of the groups.
 func (f *fabric) stageLabel(steps []trace.Step) string {
 	stage := f.stageOf(steps)
-	if table := steps[len(steps)-1].Table; table == flow.TableFirewallPort || table == flow.TableFirewallRules {
+	if isFirewallTable(steps[len(steps)-1].Table) {
 		return strings.Replace(stage, "groups", "policies", 1)
 	}
 	return stage

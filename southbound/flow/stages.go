@@ -38,6 +38,8 @@ const (
 const (
 	TableFirewallPort  uint8 = 68 // which policies does the port have?
 	TableFirewallRules uint8 = 69 // their rules, for both directions
+	// TableFirewallRules6 has those for IPv6, because a table tracks the prefixes of only four fields.
+	TableFirewallRules6 uint8 = 59
 )
 
 // Tables that answer neighbour solicitations, on the bridges of VMs and on gateways.

@@ -27,8 +27,9 @@ type Replica struct {
 // Tables is what a replica held at one moment. It never changes.
 type Tables struct {
 	// rows holds a rowsByTable. With its type here, every importer would compile the radix tree again.
-	rows any
-	size int
+	rows   any
+	size   int
+	schema schema
 }
 
 type rowsByTable = map[string]part.Tree[*Record]
@@ -42,7 +43,7 @@ func rowsOf(t *Tables) rowsByTable {
 // schema doesn't have are left out: an older Open vSwitch has fewer.
 func (s *Session) Monitor(ctx context.Context, columns map[string][]string) (*Replica, error) {
 	r := &Replica{changed: make(chan struct{}, 1), types: map[string]map[string]columnType{}, max: s.cfg.MaxReplica}
-	empty := &Tables{rows: rowsByTable{}}
+	empty := &Tables{rows: rowsByTable{}, schema: s.schema}
 	r.tables.Store(empty)
 	type monitor struct {
 		Columns []string `json:"columns"`
@@ -113,7 +114,7 @@ func (r *Replica) apply(b json.RawMessage) error {
 		return fmt.Errorf("its update: %w", err)
 	}
 	old := r.tables.Load()
-	next := &Tables{rows: make(rowsByTable, len(rowsOf(old))), size: old.size}
+	next := &Tables{rows: make(rowsByTable, len(rowsOf(old))), size: old.size, schema: old.schema}
 	for table, tree := range rowsOf(old) {
 		rows, ok := updates[table]
 		if !ok {
@@ -205,3 +206,6 @@ func (t *Tables) Get(table string, id UUID) *Record {
 	r, _ := tree.Get([]byte(id))
 	return r
 }
+
+// MaxElements returns how many elements the server allows in a column, or 0 if its schema has no number.
+func (t *Tables) MaxElements(table, column string) int { return t.schema[table][column].maxElements }

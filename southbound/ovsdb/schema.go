@@ -21,8 +21,9 @@ const (
 
 // columnType is the type of a column.
 type columnType struct {
-	key, value kind // value is empty if the column is not a map
-	several    bool // more than one element is allowed
+	key, value  kind // value is empty if the column is not a map
+	several     bool // more than one element is allowed
+	maxElements int  // 0 if the schema has no number
 }
 
 // schema holds the types of the columns of each table.
@@ -88,6 +89,7 @@ func (t *columnType) UnmarshalJSON(b []byte) error {
 		return fmt.Errorf("%s is not a type of a column", quote(b))
 	}
 	*t = columnType{key: kind(raw.Key), value: kind(raw.Value), several: len(raw.Max) > 0 && string(raw.Max) != "1"}
+	t.maxElements, _ = strconv.Atoi(string(raw.Max)) // it may be absent, or "unlimited"
 	return nil
 }
 

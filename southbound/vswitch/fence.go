@@ -64,7 +64,7 @@ func (f fence) adopt(root *ovsdb.Record) []ovsdb.Operation {
 	owner, _ := root.Key("external_ids", keyCluster)
 	ops := f.take(root)
 	mark := []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(keyCluster)}, insertIDs(map[string]string{keyCluster: f.cluster})}
-	for _, table := range []string{tableBridge, tablePort, tableInterface, tableController} {
+	for _, table := range []string{tableBridge, tablePort, tableInterface, tableController, tableFlowTable} {
 		ops = append(ops, ovsdb.Mutate(table, mark, includes(map[string]string{keyCluster: owner})))
 	}
 	return ops

@@ -118,10 +118,12 @@ func (p *planner) bridge(b bridges.Bridge) {
 	s := step{bridge: b.Name}
 	ports := p.portsOf(b, row, &s)
 	controllers := p.controllersOf(b, row, &s)
+	flowTables := p.flowTablesOf(b, row, &s)
 	if row == nil {
 		columns := p.new(p.bridgeSettings(b, nil)).row()
 		columns["name"], columns["datapath_type"] = ovsdb.Of(b.Name), ovsdb.Of(b.DatapathType)
 		columns["ports"], columns["controller"] = ports.come, controllers.come
+		columns["flow_tables"] = flowTables.added
 		id := p.name(&s)
 		s.operations = append(s.operations, ovsdb.Insert(tableBridge, string(id), columns),
 			ovsdb.Mutate(tableRoot, []ovsdb.Mutation{{Column: "bridges", Mutator: "insert", Value: ovsdb.Of(id)}}))
@@ -135,6 +137,7 @@ func (p *planner) bridge(b bridges.Bridge) {
 		c.refer("ports", "insert", ports.come)
 		c.refer("controller", "delete", controllers.gone)
 		c.refer("controller", "insert", controllers.come)
+		flowTables.addTo(c)
 		s.operations = append(s.operations, c.operations()...)
 		p.flushed(&s, row, controllers)
 	}
@@ -167,6 +170,7 @@ func (p *planner) unwanted(row *ovsdb.Record) {
 	c := p.release(tableBridge, row)
 	c.refer("ports", "delete", ports.gone)
 	c.refer("controller", "delete", controllers.gone)
+	p.flowTablesOf(none, row, &s).addTo(c)
 	s.operations = append(s.operations, c.operations()...)
 	p.flushed(&s, row, controllers)
 	if first := restoreProtocols(c); s.last != nil && first != nil {

@@ -93,10 +93,12 @@ func TestADenyHoldsWhileRulesAreMissing(t *testing.T) {
 			check(r.Owner, slices.DeleteFunc(slices.Clone(all), func(o trace.Rule) bool { return o.Owner == r.Owner }))
 		}
 	}
-	end := slices.IndexFunc(all, func(r trace.Rule) bool { return r.Table > flow.TableFirewallRules })
-	for i := slices.IndexFunc(all, func(r trace.Rule) bool { return r.Table == flow.TableFirewallPort }); i < end; i++ {
-		if all[i].Priority != all[i-1].Priority {
-			check("the policies' rules from "+all[i].String(), slices.Concat(all[:i], all[end:]))
+	for first, last := range map[uint8]uint8{flow.TableFirewallPort: flow.TableFirewallRules, flow.TableFirewallRules6: flow.TableFirewallRules6} {
+		end := slices.IndexFunc(all, func(r trace.Rule) bool { return r.Table > last })
+		for i := slices.IndexFunc(all, func(r trace.Rule) bool { return r.Table == first }); i < end; i++ {
+			if all[i].Priority != all[i-1].Priority {
+				check("the policies' rules from "+all[i].String(), slices.Concat(all[:i], all[end:]))
+			}
 		}
 	}
 }

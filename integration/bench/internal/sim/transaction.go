@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -49,7 +50,7 @@ func (db database) set(id ovsdb.UUID, column string, d datum) {
 
 func (db database) references(id ovsdb.UUID, column string) (ids []ovsdb.UUID) {
 	for _, e := range db.get(id, column) {
-		if to, ok := e.key.(ovsdb.UUID); ok && db[to] != nil {
+		if to, ok := cmp.Or(e.value, e.key).(ovsdb.UUID); ok && db[to] != nil {
 			ids = append(ids, to)
 		}
 	}

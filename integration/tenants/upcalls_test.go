@@ -1,0 +1,249 @@
+package tenants
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/peers"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+)
+
+func needShippedStack(t *testing.T) {
+	if !ovs.InKernel() || !ovs.VirtualClock() {
+		t.Skip("it needs the kernel's counters, and a clock on which no megaflow expires early: run make test-shipped")
+	}
+}
+
+func TestNewPeersAndSourcePortsCostNoUpcalls(t *testing.T) {
+	needShippedStack(t)
+	t.Parallel()
+	s := newRouterSite(t)
+	run := func(family string) {
+		for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, geneveBrInt}} {
+			s.run(family+", "+l.String(), i == 0, func(s *site) { newPeers(s, l) })
+		}
+	}
+	run("IPv4")
+	s.overIPv6()
+	run("IPv6")
+}
+
+func TestNewPeersCostACombinedNodeNoUpcalls(t *testing.T) {
+	harness.Long(t)
+	needShippedStack(t)
+	t.Parallel()
+	newPeers(newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}), layoutPair{vxlanOnBrInt, vxlanOnBrInt})
+}
+
+// peerPath is a kind of connection. Each one has a new source port, and a new peer if one end is outside.
+type peerPath struct {
+	name     string
+	from     *host
+	protocol string
+	to       netip.Addr // invalid: a peer
+	port     uint16
+	denied   bool
+	// choices is the number of megaflows by which a load balancer chooses: one for each hash value, or two for each slot.
+	choices int
+}
+
+func (s *site) peerPrefix() netip.Prefix {
+	if s.ipv6 {
+		return peers.Prefix6
+	}
+	return peers.Prefix4
+}
+
+// otherPrefixes are a host and a network that rules can name. No peer is in them.
+func (s *site) otherPrefixes() (single, subnet string) {
+	if s.ipv6 {
+		return "2001:db8:ffff::25/128", "2001:db8:fffe::/64"
+	}
+	return "203.0.113.25/32", "198.18.7.0/24"
+}
+
+// addBusyGroup adds a logged group that names a prefix in every way.
+func (s *site) addBusyGroup() string {
+	id := s.newName("group")
+	single, subnet := s.otherPrefixes()
+	rules := []object{
+		portRule("ingress", "tcp", tcpPort), portRule("ingress", "udp", udpPort), {"direction": "egress"},
+		{"direction": "ingress", "protocol": "icmp", "portRangeMin": 8},
+		{"direction": "ingress", "remoteGroupId": id},
+		{"direction": "ingress", "remoteIpPrefix": subnet},
+		{"direction": "egress", "remoteIpPrefix": single},
+	}
+	for _, r := range rules {
+		r["etherType"] = etherType(s.ext.ip)
+	}
+	body := testbed.GroupBody(id, rules...)
+	body["log"] = "All"
+	s.create("security-group", id, body)
+	return id
+}
+
+func (s *site) addBusyPolicies(vms hosts) {
+	single, subnet := s.otherPrefixes()
+	rules := []object{portRule("egress", "tcp", smtpPort), portRule("ingress", "tcp", smtpPort), portRule("egress", "udp", 123)}
+	for _, r := range rules {
+		r["except"] = []string{single}
+	}
+	s.addPolicy("Deny", 10, vms, rules...)
+	s.addPolicy("Deny", 20, vms, object{"direction": "ingress", "remoteIpPrefix": subnet}, object{"direction": "egress", "remoteIpPrefix": subnet})
+	s.addPolicy("Allow", 5, vms, object{"direction": "ingress", "remoteIpPrefix": single})
+}
+
+func newPeers(s *site, l layoutPair) {
+	s.must(peers.Host(s.ctx, s.ext.NS, s.peerPrefix()))
+	single, subnet := s.otherPrefixes()
+	limit := object{"bandwidth": object{ingressKbps: 1e6, egressKbps: 1e6}}
+	first := s.addNetwork("red", l.first, firstSubnet, limit, object{"dhcp": false})
+	second := s.addNetwork("red", l.second, secondSubnet, limit, object{"dnsDomain": "internal"})
+	red := &tenant{s.addRouter("red", s.newMAC(), first, second), first, second}
+	group := inGroups(s.addBusyGroup())
+	client := s.addVM("client", first, w1, 11, group)
+	public := s.addVM("public", first, w2, 12, group, allowed(pairPrefix(first.address(100))))
+	vms := hosts{client, public}
+	size := 24 // too many for twelve hash values each
+	if s.ipv6 && testing.Short() {
+		size = 2
+	}
+	for i := range size {
+		vms = append(vms, s.addVM("member", second, lab.Worker(1+i%2), 21+i, group))
+	}
+	for _, vm := range vms {
+		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+	}
+	members := vms[2:]
+	s.addBusyPolicies(vms)
+
+	b := &balancer{body: second.vipFields(200)}
+	s.writeBalancer(b, object{
+		"name": s.newName("lb"), "networkId": second.id, "members": []netip.Addr{members[0].ip, members[1].ip},
+		"rules":        []object{{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort}, {"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort}},
+		"sourceRanges": []string{single, subnet, first.prefix(), "192.0.2.0/24", s.peerPrefix().String()},
+		"healthCheck":  object{"type": "TCP", "port": tcpPort, "interval": 60},
+	})
+	vip := second.address(200)
+	publicIP := public.ip
+	publicVIP := vip
+	if s.ipv6 {
+		s.routeExternal6(red)
+	} else {
+		publicIP = s.floatingIPOf(red, public)
+		publicVIP, _ = s.addFloatingIP("fip", red.router, "", vip)
+	}
+	limit["routes"] = []object{{"destination": subnet, "nexthop": public.ip}}
+	s.updateRouter(red, limit)
+	s.settle()
+	time.Sleep(3 * time.Second) // of the virtual clock: new guests repeat their MLD reports, which would count
+
+	s.expectNoUpcalls(
+		peerPath{name: "neighbour", from: client, protocol: "tcp", to: public.ip, port: tcpPort},
+		peerPath{name: "routed", from: client, protocol: "tcp", to: members[1].ip, port: tcpPort},
+		peerPath{name: "outbound", from: client, protocol: "tcp", port: tcpPort},
+		peerPath{name: "outbound from a public address", from: public, protocol: "tcp", port: tcpPort},
+		peerPath{name: "outbound against a Deny", from: client, protocol: "tcp", port: smtpPort, denied: true},
+		peerPath{name: "inbound", from: s.ext, protocol: "tcp", to: publicIP, port: tcpPort},
+		peerPath{name: "inbound UDP", from: s.ext, protocol: "udp", to: publicIP, port: udpPort},
+		peerPath{name: "inbound to a closed port", from: s.ext, protocol: "tcp", to: publicIP, port: closedPort, denied: true},
+		peerPath{name: "inbound against a Deny", from: s.ext, protocol: "tcp", to: publicIP, port: smtpPort, denied: true},
+		peerPath{name: "balancer", from: client, protocol: "tcp", to: vip, port: tcpPort, choices: 16},
+		peerPath{name: "balancer, UDP", from: client, protocol: "udp", to: vip, port: udpPort, choices: 8},
+		peerPath{name: "public balancer", from: s.ext, protocol: "tcp", to: publicVIP, port: tcpPort, choices: 16},
+		peerPath{name: "public balancer, UDP", from: s.ext, protocol: "udp", to: publicVIP, port: udpPort, choices: 128},
+	)
+	if !s.ipv6 {
+		s.expectNoUpcalls(peerPath{name: "inbound to the SNAT address", from: s.ext, protocol: "tcp", to: red.snat, port: tcpPort, denied: true})
+	}
+	if size > 2 {
+		s.setMembers(b, members...)
+		s.expectNoUpcalls(peerPath{name: "24 members", from: s.ext, protocol: "tcp", to: publicVIP, port: tcpPort, choices: 256})
+	}
+}
+
+// expectNoUpcalls warms the caches for each path, and then counts what further connections cost. The limit leaves room
+// for rare hash values and for probes. A megaflow that depends on the peer or port costs one for each connection.
+func (s *site) expectNoUpcalls(paths ...peerPath) {
+	const connections, limit = 100, 50
+	cost := func() (c peers.Cost) {
+		ovs.WaitForUpcalls()
+		for _, node := range s.Nodes() {
+			s.must(c.Add(s.ctx, s.Node(node).Instance))
+		}
+		return c
+	}
+	for _, p := range paths {
+		s.run(p.name, true, func(s *site) {
+			for _, node := range s.Nodes() {
+				s.must(s.Node(node).PurgeMegaflows(s.ctx))
+			}
+			for range 20 + 3*p.choices {
+				s.must(s.connectAnew(p))
+			}
+			before := cost()
+			for range connections {
+				s.must(s.connectAnew(p))
+			}
+			after := cost()
+			upcalls := after.Upcalls - before.Upcalls
+			added := len(after.Megaflows) - len(before.Megaflows)
+			s.t.Logf("%d connections cost %d upcalls, and add %d megaflows to %d", connections, upcalls, added, len(before.Megaflows))
+			if upcalls > limit || added > limit || len(before.Megaflows) == 0 {
+				var sample strings.Builder
+				for i := 0; i < len(after.Megaflows); i += 1 + len(after.Megaflows)/10 {
+					sample.WriteString(after.Megaflows[i])
+				}
+				s.t.Errorf("want at most %d of each. Some of the megaflows:\n%s", limit, &sample)
+			}
+		})
+	}
+}
+
+// connectAnew makes the next connection of a path, and checks its verdict.
+func (s *site) connectAnew(p peerPath) error {
+	s.peers++
+	const step, ports = 283, 28229 // these vary the low and the high bits, and repeat no port
+	peer := peers.Address(s.peerPrefix(), s.peers)
+	local := netip.AddrPortFrom(p.from.ip, uint16(32768+s.peers*step%ports))
+	if p.from == s.ext {
+		local = netip.AddrPortFrom(peer, local.Port())
+	}
+	if !p.to.IsValid() {
+		p.to = peer
+	}
+	dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(local), Timeout: timeout}
+	if p.protocol == "udp" {
+		dialer.LocalAddr = net.UDPAddrFromAddrPort(local)
+	}
+	if p.denied {
+		dialer.Timeout = 2 * time.Millisecond
+	}
+	err := p.from.Do(func() error {
+		conn, err := dialer.DialContext(s.ctx, p.protocol, netip.AddrPortFrom(p.to, p.port).String())
+		if err != nil {
+			return err
+		}
+		if err = conn.SetDeadline(time.Now().Add(timeout)); err == nil && p.protocol == "udp" {
+			_, err = conn.Write([]byte("request"))
+		}
+		if err == nil {
+			_, err = conn.Read(make([]byte, 100)) // the echo, or the greeting of TCP
+		}
+		return errors.Join(err, conn.Close())
+	})
+	if !p.denied {
+		return err
+	}
+	if failure, ok := errors.AsType[net.Error](err); !ok || !failure.Timeout() {
+		return errors.Join(errors.New("a denied connection got a response"), err)
+	}
+	return nil
+}
