@@ -384,7 +384,7 @@ PACKET_CASES := SurvivesAnUpgrade
 test-connections: root deps build ## Hold TCP connections through failovers (CONNECTIONS=200)
 	@earlier=$$(GO='$(GO)' .ci/earlier '$(BEFORE)') && KVNET_EARLIER_BINARY=$$earlier \
 		$(GOTEST) -timeout 2h -v ./integration/connections -connections $(CONNECTIONS) -crowd 1000 $(DATAPATH_FLAGS) $(TESTFLAGS) && \
-		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -v ./integration/packets -run '$(PACKET_CASES)' $(DATAPATH_FLAGS)
+		KVNET_EARLIER_BINARY=$$earlier $(GOTEST) -v ./integration/packets ./integration/tenants -run '$(PACKET_CASES)' $(DATAPATH_FLAGS)
 
 .PHONY: test-guest
 test-guest: root deps guest build ## Migrate a QEMU guest that is a client and a member of load balancers
@@ -396,7 +396,8 @@ test-ipv6: root deps build ## Run all cases of IPv6
 
 .PHONY: test-agent
 test-agent: root deps build ## Test the agent: tunnel filter, conntrack limits, uplinks, node egress, switch restarts, cleanup
-	$(GOTEST) -timeout 60m -v ./integration/agent $(DATAPATH_FLAGS) $(TESTFLAGS)
+	earlier=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && KVNET_EARLIER_BINARY=$$earlier \
+		$(GOTEST) -timeout 60m -v ./integration/agent $(DATAPATH_FLAGS) $(TESTFLAGS)
 
 .PHONY: test-firewalls
 test-firewalls: root deps build ## Test the node egress beside firewalld, ufw, nftables and both kinds of iptables
@@ -435,7 +436,7 @@ test-agent: export KERNEL_SETUP = sysctl -w net.netfilter.nf_conntrack_max=2000
 test-lan: CASES = -skip Samba
 test-firewalls: CASES = -run '^TestBesideAFirewall$$/ufw'
 test-filter: export KERNEL_SETUP = modprobe -a br_netfilter ip_vs ip_vs_rr
-bench-ovn: BENCHOVN = -exec $(IN_MACHINE) ./integration/cmd/benchovn -only paths
+bench-ovn: BENCHOVN = -exec $(IN_MACHINE) ./integration/cmd/benchovn -only paths,peers
 bench-ovn: shipped
 
 ifeq ($(filter qemu,$(MACHINE))$(KERNEL_SUITE),)

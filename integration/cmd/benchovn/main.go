@@ -55,7 +55,7 @@ func main() {
 	flag.IntVar(&c.Samples, "samples", 5, "samples of each change and transfer; three times as many where there is a goal")
 	flag.IntVar(&c.Megabytes, "mb", 10, "size of a transfer in MB")
 	flag.StringVar(&c.DumpDir, "dump", "", "a directory for the megaflows of each path")
-	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure; there are also ipv6 and earlier, which need no OVN")
+	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure; there are also peers, for the kernel datapath, and ipv6 and earlier, which need no OVN")
 	timeout := flag.Duration("timeout", time.Hour, "give up after this time")
 	flag.Parse()
 	c.Parts = strings.Split(*only, ",")

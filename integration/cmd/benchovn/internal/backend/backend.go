@@ -41,6 +41,8 @@ type Backend interface {
 	Create(ctx context.Context, o Objects) error
 	// SetMembers replaces the members of the load balancer.
 	SetMembers(ctx context.Context, members []Port) error
+	// Publish gives the load balancer PublicVIP, and denies a port's egress to one prefix. kvnet also checks the members.
+	Publish(ctx context.Context, members []Port, restricted Port) error
 }
 
 // Objects is a batch of new objects. A tenant is created with its first network.
@@ -56,10 +58,14 @@ type Objects struct {
 // Addresses of the first tenant.
 var (
 	FloatingIP = netip.MustParseAddr("172.16.0.250")
+	PublicVIP  = netip.MustParseAddr("172.16.0.251")
 	VIP        = vipNetwork.address(5)
 )
 
-const vipNetwork Network = 1
+const (
+	vipNetwork   Network = 1
+	deniedPrefix         = "203.0.113.0/24"
+)
 
 // Network is the index of a GENEVE network.
 type Network int

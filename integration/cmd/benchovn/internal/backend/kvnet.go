@@ -129,6 +129,20 @@ func (k *kvnet) SetMembers(ctx context.Context, members []Port) error {
 	return k.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "web"), k.balancerBody(members))
 }
 
+func (k *kvnet) Publish(ctx context.Context, members []Port, restricted Port) error {
+	balancer := k.balancerBody(members)
+	balancer["healthCheck"] = object{"type": "TCP", "port": ServicePort}
+	return errors.Join(
+		k.server.Write(ctx, http.MethodPut, server.ObjectPath("loadbalancer", "web"), balancer),
+		k.post(ctx, "firewall-policy", object{
+			"name": "deny", "action": "Deny", "priority": 100, "ports": []string{restricted.MAC()},
+			"rules": []object{{"direction": "egress", "remoteIpPrefix": deniedPrefix}},
+		}),
+		k.post(ctx, "floating-ip", object{
+			"id": "web", "routerName": vipNetwork.tenant().router(), "networkName": "external", "floatingIp": PublicVIP, "fixedIp": VIP,
+		}))
+}
+
 func (k *kvnet) groupBody(id string) object {
 	rules := []object{
 		{"direction": "egress"},

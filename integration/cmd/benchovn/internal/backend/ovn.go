@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"strconv"
 	"strings"
 
@@ -65,7 +66,17 @@ func (o *ovn) Create(ctx context.Context, objects Objects) error {
 
 func (o *ovn) SetMembers(ctx context.Context, members []Port) error {
 	var t transaction
-	t.update(balancers, where("name", "web"), object{"vips": vips(members)})
+	t.update(balancers, where("name", "web"), object{"vips": vips(VIP, members)})
+	return o.north.commit(ctx, t)
+}
+
+func (o *ovn) Publish(ctx context.Context, members []Port, restricted Port) error {
+	var t transaction
+	match := fmt.Sprintf("inport == %q && ip4.dst == %s", restricted.Name(), deniedPrefix)
+	t.add(portGroups, restricted.Network.tenant().group(), "acls",
+		t.insert("ACL", match, object{"direction": "from-lport", "priority": 2000, "action": "drop", "match": match}))
+	t.add(routers, vipNetwork.tenant().router(), "load_balancer",
+		t.insert(balancers, "public", object{"name": "public", "protocol": "tcp", "vips": vips(PublicVIP, members)}))
 	return o.north.commit(ctx, t)
 }
 
@@ -135,15 +146,15 @@ func (t *transaction) addPort(p Port) {
 
 // addBalancer attaches the load balancer to the router, and to the network of its clients.
 func (t *transaction) addBalancer(members []Port) {
-	balancer := t.insert(balancers, "web", object{"name": "web", "protocol": "tcp", "vips": vips(members)})
+	balancer := t.insert(balancers, "web", object{"name": "web", "protocol": "tcp", "vips": vips(VIP, members)})
 	t.add(routers, vipNetwork.tenant().router(), "load_balancer", balancer)
 	t.add(switches, Network(0).name(), "load_balancer", balancer)
 }
 
-func vips(members []Port) []any {
+func vips(vip netip.Addr, members []Port) []any {
 	var backends []string
 	for _, m := range members {
 		backends = append(backends, fmt.Sprintf("%s:%d", m.IP(), ServicePort))
 	}
-	return stringMap(fmt.Sprintf("%s:%d", VIP, ServicePort), strings.Join(backends, ","))
+	return stringMap(fmt.Sprintf("%s:%d", vip, ServicePort), strings.Join(backends, ","))
 }

@@ -56,8 +56,11 @@ func (c Config) Validate() error {
 	if c.Samples < 1 || c.Samples > 20 || c.Megabytes < 1 {
 		return errors.New("-samples must be from 1 to 20, and -mb at least 1")
 	}
-	if ovs.InKernel() && !slices.Equal(c.Parts, []string{"paths"}) {
-		return errors.New("the kernel datapath needs -only paths: the other parts measure the CPU time of ovs-vswitchd, which does not forward there")
+	if !ovs.InKernel() && slices.Contains(c.Parts, "peers") {
+		return errors.New(`the part "peers" needs the kernel datapath: run make bench-ovn DATAPATH=kernel`)
+	}
+	if ovs.InKernel() && slices.ContainsFunc(c.Parts, func(name string) bool { return name != "paths" && name != "peers" }) {
+		return errors.New("the kernel datapath needs -only with paths or peers: the other parts measure the CPU time of ovs-vswitchd, which does not forward there")
 	}
 	// The samples at one size add networks and ports, which count towards the next size.
 	return errors.Join(
@@ -89,6 +92,7 @@ func (c Config) parts() map[string]part {
 	withOVN := [2]side{kvnet, {name: "OVN"}}
 	return map[string]part{
 		"paths":    {withOVN, 1, (*comparison).paths},
+		"peers":    {withOVN, 1, (*comparison).newPeers},
 		"small":    {withOVN, 1, (*comparison).smallSites},
 		"networks": {withOVN, 1, (*comparison).networks},
 		"ports":    {withOVN, 1, (*comparison).ports},
@@ -130,7 +134,7 @@ func (c Config) describeSetup(ctx context.Context) (text string, err error) {
 	if slices.Contains(c.Parts, "earlier") {
 		add(" and the earlier ", c.Earlier, "version", "--client")
 	}
-	if slices.ContainsFunc(c.Parts, func(name string) bool { return slices.Contains(Parts, name) }) {
+	if slices.ContainsFunc(c.Parts, func(name string) bool { return c.parts()[name].sides[1].binary == "" }) {
 		add(" and OVN ", "ovn-northd", "--version")
 	}
 	add(", on Open vSwitch ", "ovs-vswitchd", "--version")

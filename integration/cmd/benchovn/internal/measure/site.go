@@ -71,6 +71,7 @@ type site struct {
 	switches    map[string]process // by node
 	controllers []process
 	member      backend.Port // of the load balancer, beside its twin
+	peers       int          // how many have been used
 	background  sync.WaitGroup
 }
 

@@ -86,8 +86,9 @@ func (s *site) request(ctx context.Context, from backend.Port, to netip.Addr, se
 // exchange is request from any namespace.
 func exchange(ctx context.Context, from *netns.NS, dialer *net.Dialer, to netip.AddrPort, server string, write payload) error {
 	var conn *net.TCPConn
+	source, _ := dialer.LocalAddr.(*net.TCPAddr) // DialTCP ignores that field
 	if err := from.Do(func() (err error) {
-		conn, err = dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, to)
+		conn, err = dialer.DialTCP(ctx, "tcp", source.AddrPort(), to)
 		return err
 	}); err != nil {
 		return err
@@ -109,9 +110,14 @@ func exchange(ctx context.Context, from *netns.NS, dialer *net.Dialer, to netip.
 
 // waitServer connects repeatedly until the expected server responds.
 func (s *site) waitServer(ctx context.Context, from backend.Port, to netip.Addr, server string) error {
+	return retry(ctx, func(attempt context.Context) error { return s.request(attempt, from, to, server, bulk(1)) })
+}
+
+// retry repeats a short request until it succeeds.
+func retry(ctx context.Context, request func(context.Context) error) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
-		err := s.request(attempt, from, to, server, bulk(1))
+		err := request(attempt)
 		cancel()
 		if err == nil {
 			return nil
