@@ -88,7 +88,6 @@ func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
 		s.must(s.Stop())
 		s.Binary = binary
 		s.must(s.Start(s.ctx))
-		s.WaitComplete(s.ctx)
 		s.WaitSettled(s.ctx, func(flows []server.Flow) error {
 			if len(flows) == 0 {
 				return errors.New("the server does not lead yet")
