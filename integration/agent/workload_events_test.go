@@ -137,15 +137,20 @@ func plugGateway(s *workloadSite) {
 	s.waitManaged()
 }
 
-// unplugGatewayUnnoticed keeps the broadcasts of five seconds from the upstream router.
+// unplugGatewayUnnoticed keeps the broadcasts of five seconds from the upstream router. No traffic helps it to
+// relearn the addresses, which may take 30 s.
 func unplugGatewayUnnoticed(s *workloadSite) {
 	fabric, _ := s.SegmentPort(gw1, lab.SegmentExternal)
 	const flood = "link set %s type bridge_slave bcast_flood %s"
 	port := s.Lab.Host(lab.External).Tap
+	s.traffic.Pause()
+	time.Sleep(500 * time.Millisecond) // for the last acknowledgments
 	s.ip(fabric, flood, port, "off")
 	unplugGateway(s)
 	time.Sleep(5 * time.Second)
 	s.ip(fabric, flood, port, "on")
+	time.Sleep(27 * time.Second)
+	s.traffic.Resume()
 }
 
 func drainGateway(s *workloadSite) {
@@ -239,4 +244,8 @@ func restoreAfter(event func(*workloadSite)) func(*workloadSite) {
 func nothing(*workloadSite) { time.Sleep(time.Second) }
 
 // stayIdle outlasts the five minutes for which routers keep a neighbour, and conntrack a connection with unacknowledged data.
-func stayIdle(s *workloadSite) { s.traffic.Idle(6 * time.Minute) }
+func stayIdle(s *workloadSite) {
+	s.traffic.Pause()
+	time.Sleep(6 * time.Minute)
+	s.traffic.Resume()
+}

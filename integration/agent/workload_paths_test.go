@@ -18,21 +18,18 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 
 	// IPv6 is routed, so its clients use the address behind a floating IP.
 	fixed := map[netip.Addr]netip.Addr{webFloatingIP: s.web.ip, balancerFloatingIP: webVIP, idleFloatingIP: idleVIP}
-	add := func(name string, client, server *netns.NS, to netip.Addr, port uint16, kinds ...workload.Kind) {
+	newPath := func(name string, client, server *netns.NS, to netip.Addr, port uint16, kinds ...workload.Kind) workload.Path {
 		// A shorter interval would exceed the rate of the connection log, and so could hide a false line.
 		p := workload.Path{Name: name, Client: client, To: netip.AddrPortFrom(to, port), Kinds: kinds, Interval: 200 * time.Millisecond}
 		if server != nil {
 			p.Servers = []*netns.NS{server}
 		}
-		if kinds[0] == workload.Opening {
-			p.Interval = 50 * time.Millisecond
-		}
-		paths = append(paths, p)
-		if kinds[0] != workload.FullSize { // no router fragments IPv6
-			p.Name += ", IPv6"
-			p.To = netip.AddrPortFrom(twin(cmp.Or(fixed[to], to)), port)
-			paths = append(paths, p)
-		}
+		return p
+	}
+	add := func(name string, client, server *netns.NS, to netip.Addr, port uint16, kinds ...workload.Kind) {
+		paths = append(paths,
+			newPath(name, client, server, to, port, kinds...),
+			newPath(name+", IPv6", client, server, twin(cmp.Or(fixed[to], to)), port, kinds...))
 	}
 	consumer, web, database, appliance := s.consumer.NS, s.web.NS, s.database.NS, s.appliance.NS
 
@@ -46,8 +43,14 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 	add("balancer from another network", database, web, webVIP, portBalanced, usual...)
 	add("provider network", appliance, s.providerHost, providerHostIP, portAllowed, usual...)
 
-	add("neighbour", consumer, web, s.web.ip, portAllowed, workload.Opening)
-	add("SNAT", consumer, s.upstream, internet, portAllowed, workload.Opening)
+	// New connections cost the most CPU time, so each family has one path of them.
+	for _, p := range []workload.Path{
+		newPath("SNAT", consumer, s.upstream, internet, portAllowed, workload.Opening),
+		newPath("neighbour, IPv6", consumer, web, twin(s.web.ip), portAllowed, workload.Opening),
+	} {
+		p.Interval = 50 * time.Millisecond
+		paths = append(paths, p)
+	}
 
 	add("floating IP", s.upstream, web, webFloatingIP, portDenied, denied...)
 	add("neighbour", web, consumer, s.consumer.ip, portDenied, denied...)
@@ -55,10 +58,10 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 	add("provider network", s.providerHost, appliance, s.appliance.ip, portRevoked, revoked...)
 
 	add("LAN", consumer, s.lanHost, deadHostIP, portAllowed, workload.SilentHosts)
-	add("floating IP", s.upstream, web, webFloatingIP, portAllowed, workload.FullSize)
 	add("floating IP", s.narrowClient, web, webFloatingIP, portAllowed, workload.PathMTU)
 	add("idle floating IP", s.upstream, consumer, idleFloatingIP, portBalanced, workload.Connect)
 	add("tunnel network", consumer, nil, s.consumer.ip, 0, workload.DHCP)
 	add("provider network", appliance, nil, s.appliance.ip, 0, workload.DHCP)
-	return paths
+	// No router fragments IPv6.
+	return append(paths, newPath("floating IP", s.upstream, web, webFloatingIP, portAllowed, workload.FullSize))
 }

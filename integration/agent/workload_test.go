@@ -50,10 +50,9 @@ var (
 var (
 	subscriptionsThroughSNAT = workload.Exemption{Kind: workload.Subscription, Paths: []string{"SNAT", "LAN"}, Reason: "SNAT resumes when the VM sends"}
 
-	noLoss            = workload.Allowance{}
-	handover          = workload.Allowance{Gap: 400 * time.Millisecond}
-	failover          = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT}}
-	unnoticedFailover = workload.Allowance{Gap: 35 * time.Second, Exempt: failover.Exempt}
+	noLoss   = workload.Allowance{}
+	handover = workload.Allowance{Gap: 400 * time.Millisecond}
+	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT}}
 )
 
 var disturbances = []disturbance{
@@ -76,7 +75,7 @@ var disturbances = []disturbance{
 		{"the gateway's death", unplugGateway, failover},
 		{"its return", plugGateway, noLoss},
 	}},
-	{name: "failover with lost broadcasts", short: true, nodes: twoGateways, steps: []step{{"the gateway's death", unplugGatewayUnnoticed, unnoticedFailover}}},
+	{name: "failover with lost broadcasts", short: true, nodes: twoGateways, steps: []step{{"the gateway's death", unplugGatewayUnnoticed, noLoss}}},
 	{name: "drained gateway", nodes: combinedNodes, steps: []step{{"the drain", drainGateway, failover}}},
 
 	{name: "restarts", nodes: oneGateway, steps: []step{

@@ -60,7 +60,7 @@ type checker interface {
 // sender is a checker that also sends between checks, until ctx ends.
 type sender interface{ run(ctx context.Context) }
 
-// expirer is a checker whose conntrack entry does not outlast Idle.
+// expirer is a checker whose conntrack entry does not outlast a pause.
 type expirer interface{ expired(ctx context.Context) }
 
 // Start returns when everything flows. The caller must call Stop, unless there is an error.
@@ -144,10 +144,11 @@ func (w *Workload) Check(a Allowance) Report {
 	return a.apply(report)
 }
 
-// Idle sends nothing for a while, so that caches and conntrack entries with short timeouts expire.
-func (w *Workload) Idle(d time.Duration) {
-	w.pause()
-	sleep(w.ctx, d)
+// Pause stops sending, so that caches and conntrack entries with short timeouts can expire.
+func (w *Workload) Pause() { w.pause() }
+
+// Resume ends a pause.
+func (w *Workload) Resume() {
 	for _, f := range w.flows {
 		if e, ok := f.checker.(expirer); ok {
 			w.renew(e)

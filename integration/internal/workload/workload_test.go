@@ -60,7 +60,8 @@ func TestAnIntactPathPassesAlsoAfterAPause(t *testing.T) {
 	t.Parallel()
 	c := newCable(t, delivered...)
 	c.must(c.Check(Allowance{}).Err())
-	c.Idle(time.Millisecond)
+	c.Pause()
+	c.Resume()
 	c.must(c.Check(Allowance{}).Err())
 }
 
