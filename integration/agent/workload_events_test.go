@@ -137,17 +137,18 @@ func plugGateway(s *workloadSite) {
 	s.waitManaged()
 }
 
-// unplugGatewayUnnoticed keeps the broadcasts of five seconds from the upstream router. No traffic helps it to
-// relearn the addresses, which may take 30 s.
-func unplugGatewayUnnoticed(s *workloadSite) {
+// drainGatewayUnnoticed keeps the broadcasts of five seconds from the upstream router. No traffic helps it to
+// relearn the addresses, which may take 30 s. An unplugged gateway would hide a stale ARP entry, because switches flood
+// the frames for its MAC.
+func drainGatewayUnnoticed(s *workloadSite) {
 	fabric, _ := s.SegmentPort(gw1, lab.SegmentExternal)
 	const flood = "link set %s type bridge_slave bcast_flood %s"
 	port := s.Lab.Host(lab.External).Tap
 	s.traffic.Pause()
 	time.Sleep(500 * time.Millisecond) // for the last acknowledgments
 	s.ip(fabric, flood, port, "off")
-	unplugGateway(s)
-	time.Sleep(5 * time.Second)
+	drainGateway(s)
+	time.Sleep(4 * time.Second)
 	s.ip(fabric, flood, port, "on")
 	time.Sleep(27 * time.Second)
 	s.traffic.Resume()

@@ -49,10 +49,15 @@ var (
 // The reason of an exemption quotes the manual.
 var (
 	subscriptionsThroughSNAT = workload.Exemption{Kind: workload.Subscription, Paths: []string{"SNAT", "LAN"}, Reason: "SNAT resumes when the VM sends"}
+	balancedSubscriptions    = workload.Exemption{
+		Kind:   workload.Subscription,
+		Paths:  []string{"balancer from outside", "balancer from outside, IPv6", "balancer from its network", "balancer from its network, IPv6"},
+		Reason: "a load balancer when its client sends",
+	}
 
 	noLoss   = workload.Allowance{}
 	handover = workload.Allowance{Gap: 400 * time.Millisecond}
-	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT}}
+	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT, balancedSubscriptions}}
 )
 
 var disturbances = []disturbance{
@@ -75,7 +80,7 @@ var disturbances = []disturbance{
 		{"the gateway's death", unplugGateway, failover},
 		{"its return", plugGateway, noLoss},
 	}},
-	{name: "failover with lost broadcasts", short: true, nodes: twoGateways, steps: []step{{"the gateway's death", unplugGatewayUnnoticed, noLoss}}},
+	{name: "failover with lost broadcasts", short: true, nodes: combinedNodes, steps: []step{{"the router's move", drainGatewayUnnoticed, noLoss}}},
 	{name: "drained gateway", nodes: combinedNodes, steps: []step{{"the drain", drainGateway, failover}}},
 
 	{name: "restarts", nodes: oneGateway, steps: []step{
