@@ -61,3 +61,9 @@ func (w worker) remoteReplies(p *model.Port) flow.Rule {
 	m := flow.Match{Registers: w.segment.Exactly().And(handlers.RegOrigin, 0, allBits), IPProto: flow.ProtoTCP, IPSrc: flow.Host(p.IP)}
 	return then(w.rule(flow.TableRouteMember, flow.PrioritySpecific, m, flow.CT{Zone: w.zones.arrival}), flow.TableRoute)
 }
+
+// MemberZones returns the conntrack zones in which the workers of a load balancer's members track their connections, if they do.
+func MemberZones(db state.View, name string) (nat, arrival uint16, ok bool) {
+	w := workers.Of(db, name)
+	return w.zones.nat, w.zones.arrival, w.routed || w.balanced
+}

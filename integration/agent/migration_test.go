@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -109,7 +110,9 @@ func TestMigratedConnectionsKeepTheirTenantAndDirection(t *testing.T) {
 	s.settle()
 	s.expectEnded(slices.Concat(outbound, local), second)
 	s.waitOutput(w2, "grep '^{.*destinationPort' "+s.agents[w2].path("agent.log")+" || true", `"policy":"no-egress"`)
-	time.Sleep(copyTimeout)
+	if !testing.Short() {
+		time.Sleep(copyTimeout)
+	}
 	s.waitFindings(notCopied, 0)
 }
 
@@ -151,7 +154,8 @@ func (e sctpEnd) send(to sctpEnd, chunk byte) error {
 	return errors.Join(writeErr, deadlineErr, readErr)
 }
 
-func TestMigratedFTPAndSCTPContinue(t *testing.T) {
+func TestMigratedFTPAndSCTPAndAddresslessPortsContinue(t *testing.T) {
+	harness.Long(t)
 	t.Parallel()
 	s := newMigrationSite(t, nil)
 	s.startAgents(s.nodes())
@@ -159,6 +163,13 @@ func TestMigratedFTPAndSCTPContinue(t *testing.T) {
 	vm := s.addVM(n, 11, w1)
 	peer := s.addVM(n, 12, bystander)
 	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", peer.name), peer.group(testbed.Object{"direction": "ingress"}))
+	lan := s.addNetwork(2, "10.20.0.0/24")
+	addressless := s.addCard(vm.ns, lan, 11, w1)
+	lanPeer := s.addCard(peer.ns, lan, 12, bystander)
+	port := testbed.PortBody(addressless.name, lan.ID, addressless.mac, "", "", addressless.name)
+	delete(port, "ipAddress")
+	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("port", addressless.mac), nil)
+	s.Create(s.ctx, "port", port)
 	s.settle()
 
 	control := s.openTCP(model.IPv4, vm, clientPort, peer, 21)
@@ -172,7 +183,10 @@ func TestMigratedFTPAndSCTPContinue(t *testing.T) {
 	service := s.openSCTP(peer, vm, servicePort)
 	s.must(errors.Join(client.send(service, sctpInit), service.send(client, sctpInitAck), client.send(service, sctpCookieEcho), service.send(client, sctpCookieAck)))
 
-	s.migrate(w1, w2, func() {}, vm)
+	idle := s.openTCP(model.IPv4, addressless, clientPort, lanPeer, servicePort)
+
+	s.migrate(w1, w2, func() {}, vm, addressless)
+	s.serversSpeakFirst([]session{idle})
 	s.clientsSpeakFirst([]session{download, transfer(clientPort + 2)})
 	s.must(errors.Join(service.send(client, sctpData), client.send(service, sctpData)))
 }
@@ -195,7 +209,7 @@ func TestMigratedBesideARelease(t *testing.T) {
 			s.Binary = binaries["agent"]
 			s.startAgents([]string{w2})
 			s.Binary = built
-			s.startAgents([]string{gw1, w1, bystander})
+			s.startAgents([]string{w1, bystander})
 			n := s.addNetwork(1, "10.10.0.0/24")
 			vm := s.addVM(n, 11, w1)
 			peer := s.addVM(n, 12, bystander)

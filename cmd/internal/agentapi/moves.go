@@ -61,6 +61,18 @@ type Move struct {
 	Settled []netip.Prefix `json:"settled,omitempty"`
 	// Attached are the Addresses of all the zone's ports on this node. No cleanup deletes their entries.
 	Attached []netip.Prefix `json:"attached,omitempty"`
+	// Balancing is nil unless workers track connections for a load balancer of the port's network.
+	Balancing *Balancing `json:"balancing,omitempty"`
+}
+
+// Balancing says where a worker tracks the connections to a port as a load balancer's member.
+type Balancing struct {
+	// NATZone translates from the VIPs, and ArrivalZone records by which path a connection arrives.
+	NATZone     uint16       `json:"natZone"`
+	ArrivalZone uint16       `json:"arrivalZone"`
+	VIPs        []netip.Addr `json:"vips"`
+	// Members are the addresses that only the port has.
+	Members []netip.Prefix `json:"members"`
 }
 
 // CopyResult counts the entries of a move's last snapshot that the target lacks.

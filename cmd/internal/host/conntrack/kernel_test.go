@@ -91,6 +91,7 @@ func TestOnlyTimeWaitAndCloseAreClosed(t *testing.T) {
 func FuzzParseEntry(f *testing.F) {
 	f.Add(tcpEntry(tcpTimeWait))
 	f.Fuzz(func(t *testing.T, message []byte) {
+		parseRecord(message)
 		flowOf(parseEntry(message), netip.MustParsePrefix("169.254.192.1/18"))
 		if e := parseEntry(message); !bytes.Contains(message, e.tuple) || !bytes.Contains(message, e.id) {
 			t.Errorf("%+v is not from the message", e)

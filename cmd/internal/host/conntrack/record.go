@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Tuple identifies a connection in a zone without NAT. It has no pointers, because maps hold hundreds of thousands.
+// Tuple identifies a connection in a zone. It has no pointers, because maps hold hundreds of thousands.
 type Tuple struct {
 	Source, Destination Endpoint
 	Protocol            uint8
@@ -66,6 +66,17 @@ type Record struct {
 	Mark   uint32
 	// Tags are SCTP's verification tags, of requests and of replies.
 	Tags [2]uint32
+	// Translated says that DNAT has replaced VIP with the destination of Tuple.
+	Translated bool
+	VIP        Endpoint
+}
+
+// Original returns the tuple of the requests before DNAT.
+func (r Record) Original() Tuple {
+	if r.Translated {
+		r.Destination = r.VIP
+	}
+	return r.Tuple
 }
 
 // Status is the progress of a connection.
@@ -96,16 +107,22 @@ const (
 
 // Constants of ctnetlink that the library lacks.
 const (
-	ctaHelp          = 5
-	ctaHelpName      = 1
-	ctaTupleMaster   = 14
-	ctaProtoinfoSCTP = 3
-	ctaSCTPState     = 1
-	ctaSCTPTag       = 2
-	ctaSCTPReplyTag  = 3
+	ctaHelp           = 5
+	ctaHelpName       = 1
+	ctaNATDestination = 13
+	ctaNATIPv4        = 1
+	ctaNATPorts       = 3
+	ctaNATIPv6        = 4
+	ctaNATFirstPort   = 1
+	ctaTupleMaster    = 14
+	ctaProtoinfoSCTP  = 3
+	ctaSCTPState      = 1
+	ctaSCTPTag        = 2
+	ctaSCTPReplyTag   = 3
 
 	statusExpected  = 1 << 0
 	statusConfirmed = 1 << 3
+	statusDNAT      = 1 << 5
 
 	tcpWindowScale    = 0x01
 	tcpLiberal        = 0x08
@@ -130,9 +147,9 @@ func EachRecord(zone uint16, f func(Record)) error {
 	return nil
 }
 
-// DeleteInZone deletes the matching entries of one zone.
+// DeleteInZone deletes the entries of one zone whose tuple after NAT matches.
 func DeleteInZone(zone uint16, match func(Tuple) bool) error {
-	return deleteIf(func(e entry) bool { return e.zone == zone && match(tupleOf(e.family, e.tuple)) })
+	return deleteIf(func(e entry) bool { return e.zone == zone && match(tupleOf(e.family, e.reply).Reversed()) })
 }
 
 // EstablishedTimeout returns the seconds for which the kernel keeps an idle TCP connection.
@@ -154,12 +171,15 @@ func parseRecord(message []byte) (r Record, zone uint16) {
 		return r, 0
 	}
 	family := message[0]
+	var reply []byte
 	for kind, value := range attributes(message[nl.SizeofNfgenmsg:]) {
 		switch kind {
 		case nl.CTA_ZONE:
 			zone = uint16(bigEndian(value))
 		case nl.CTA_TUPLE_ORIG:
 			r.Tuple = tupleOf(family, value)
+		case nl.CTA_TUPLE_REPLY:
+			reply = value
 		case ctaTupleMaster:
 			r.Master = tupleOf(family, value)
 			r.Expected = true
@@ -168,6 +188,7 @@ func parseRecord(message []byte) (r Record, zone uint16) {
 		case nl.CTA_STATUS:
 			r.Replied = bigEndian(value)&statusSeenReply != 0
 			r.Assured = bigEndian(value)&statusAssured != 0
+			r.Translated = bigEndian(value)&statusDNAT != 0
 		case nl.CTA_MARK:
 			r.Mark = bigEndian(value)
 		case nl.CTA_TIMEOUT:
@@ -175,6 +196,10 @@ func parseRecord(message []byte) (r Record, zone uint16) {
 		case nl.CTA_PROTOINFO:
 			r.parseProtocolInfo(value)
 		}
+	}
+	if r.Translated {
+		r.VIP = r.Destination
+		r.Destination = tupleOf(family, reply).Source
 	}
 	return r, zone
 }

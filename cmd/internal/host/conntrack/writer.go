@@ -13,6 +13,8 @@ const maxWindowScale = 14
 
 // Writer changes the entries of one zone. Its errors are the kernel's unix.Errno. The library's own writer lacks
 // masters, helpers and TCP's flags.
+//
+// It finds an entry by the tuple of its replies, because that is the same with and without DNAT.
 type Writer struct {
 	socket int
 	zone   uint16
@@ -35,19 +37,19 @@ func (w *Writer) Create(r Record) error { return w.send(w.creation(r)) }
 
 // Replace deletes the entry of either direction and creates r. It is one system call, so a packet rarely comes in between.
 func (w *Writer) Replace(r Record) error {
-	return w.send(w.request(nl.IPCTNL_MSG_CT_DELETE, 0, r.Tuple), w.creation(r))
+	return w.send(w.request(nl.IPCTNL_MSG_CT_DELETE, 0, r.Reversed()), w.creation(r))
 }
 
 // Update writes the status and tags. It fails with ENOENT without an entry, and with EBUSY if that would clear a status bit.
 func (w *Writer) Update(r Record) error {
-	update := w.request(nl.IPCTNL_MSG_CT_NEW, 0, r.Tuple)
+	update := w.request(nl.IPCTNL_MSG_CT_NEW, 0, r.Reversed())
 	addStatus(update, r)
 	return w.send(update)
 }
 
 // Delete removes the entry of either direction, if there is one.
 func (w *Writer) Delete(t Tuple) error {
-	if err := w.send(w.request(nl.IPCTNL_MSG_CT_DELETE, 0, t)); !errors.Is(err, unix.ENOENT) {
+	if err := w.send(w.request(nl.IPCTNL_MSG_CT_DELETE, 0, t.Reversed())); !errors.Is(err, unix.ENOENT) {
 		return err
 	}
 	return nil
@@ -65,8 +67,11 @@ func (w *Writer) request(command, flags int, t Tuple) *nl.NetlinkRequest {
 }
 
 func (w *Writer) creation(r Record) *nl.NetlinkRequest {
-	create := w.request(nl.IPCTNL_MSG_CT_NEW, unix.NLM_F_CREATE|unix.NLM_F_EXCL, r.Tuple)
-	create.AddData(tupleAttribute(nl.CTA_TUPLE_REPLY, r.Reversed()))
+	create := w.request(nl.IPCTNL_MSG_CT_NEW, unix.NLM_F_CREATE|unix.NLM_F_EXCL, r.Original())
+	create.AddData(tupleAttribute(nl.CTA_TUPLE_REPLY, r.Original().Reversed()))
+	if r.Translated {
+		create.AddData(natAttribute(r.Tuple))
+	}
 	create.AddData(nl.NewRtAttr(nl.CTA_MARK, nl.BEUint32Attr(r.Mark)))
 	if r.HasHelper {
 		help := nl.NewRtAttr(ctaHelp|unix.NLA_F_NESTED, nil)
@@ -134,6 +139,18 @@ func tupleAttribute(kind int, t Tuple) *nl.RtAttr {
 	protocol.AddRtAttr(nl.CTA_PROTO_SRC_PORT, nl.BEUint16Attr(t.Source.Port))
 	protocol.AddRtAttr(nl.CTA_PROTO_DST_PORT, nl.BEUint16Attr(t.Destination.Port))
 	return tuple
+}
+
+// natAttribute translates to the destination of a tuple.
+func natAttribute(t Tuple) *nl.RtAttr {
+	address := ctaNATIPv4
+	if t.IPv6 {
+		address = ctaNATIPv6
+	}
+	nat := nl.NewRtAttr(ctaNATDestination|unix.NLA_F_NESTED, nil)
+	nat.AddRtAttr(address, t.Destination.IP[:t.AddressSize()])
+	nat.AddRtAttr(ctaNATPorts|unix.NLA_F_NESTED, nil).AddRtAttr(ctaNATFirstPort, nl.BEUint16Attr(t.Destination.Port))
+	return nat
 }
 
 // send returns the error of the last request. The kernel has executed them when the write returns, and responds only to those that fail.

@@ -43,7 +43,7 @@ type comparison struct {
 // diff yields the writes that bring the target up to date. They are safe before and after the handover. It consumes c.local.
 func (c comparison) diff() iter.Seq2[operation, conntrack.Record] {
 	return func(yield func(operation, conntrack.Record) bool) {
-		for r := range c.current.records() {
+		for r := range c.current.records(c.scope.role) {
 			if !c.scope.accepts(r) {
 				continue
 			}
@@ -56,7 +56,7 @@ func (c comparison) diff() iter.Seq2[operation, conntrack.Record] {
 				return
 			}
 		}
-		for r := range c.previous.records() {
+		for r := range c.previous.records(c.scope.role) {
 			_, remains := c.local[r.Tuple]
 			if remains && r.Protocol == unix.IPPROTO_TCP && r.Timeout > maxPreviousAge && !yield(remove, r) {
 				return

@@ -59,7 +59,7 @@ func TestWhatATargetWrites(t *testing.T) {
 		}
 		var got, want []write
 		in := comparison{
-			scope: scopeOf(testMove), current: snapshotOf(t, c.sent), previous: snapshotOf(t, c.previous), establishedTimeout: full,
+			scope: scopesOf(testMove)[0], current: snapshotOf(t, c.sent), previous: snapshotOf(t, c.previous), establishedTimeout: full,
 			local: map[conntrack.Tuple]conntrack.Status{c.local.Tuple: c.local.Status},
 		}
 		for op, r := range in.diff() {

@@ -15,21 +15,44 @@ const writeAttempts = 4
 
 // takeSnapshot encodes the entries of a move's port in at most limit bytes.
 func takeSnapshot(m agentapi.Move, limit int) ([]byte, error) {
-	s := scopeOf(m)
 	e := encoder{limit: limit}
-	err := conntrack.EachRecord(m.Zone, func(r conntrack.Record) {
-		if s.sends(r) {
-			e.add(r)
+	for _, s := range scopesOf(m) {
+		err := conntrack.EachRecord(s.zone, func(r conntrack.Record) {
+			if s.sends(r) {
+				e.add(s.role, r)
+			}
+		})
+		if err != nil {
+			return nil, err
 		}
-	})
-	return e.finish(m.Phase == agentapi.MoveArrived), err
+	}
+	return e.finish(m.Phase == agentapi.MoveArrived), nil
 }
 
-// applySnapshot writes what the zone lacks, up to its share; 0 is no limit. The result is also valid with an error.
-func applySnapshot(m agentapi.Move, current, previous snapshot, share uint32) (agentapi.CopyResult, error) {
-	c := comparison{scope: scopeOf(m), current: current, previous: previous, local: make(map[conntrack.Tuple]conntrack.Status, current.count)}
+// deleteLeftBehind deletes the entries of a port that has left this node.
+func deleteLeftBehind(m agentapi.Move) (err error) {
+	for _, s := range scopesOf(m) {
+		err = errors.Join(err, conntrack.DeleteInZone(s.zone, s.isLeftBehind))
+	}
+	return err
+}
+
+// applySnapshot writes what the target lacks, up to each zone's share; 0 is no limit. The result is also valid with an error.
+func applySnapshot(m agentapi.Move, current, previous snapshot, share uint32) (result agentapi.CopyResult, err error) {
+	result.Omitted = current.omitted
+	for _, s := range scopesOf(m) {
+		err = errors.Join(err, applyToZone(comparison{scope: s, current: current, previous: previous}, share, &result))
+	}
+	if err != nil && result.Failed == 0 { // it has failed before the first write
+		result.Failed = current.count
+	}
+	return result, err
+}
+
+func applyToZone(c comparison, share uint32, result *agentapi.CopyResult) (failure error) {
+	c.local = map[conntrack.Tuple]conntrack.Status{}
 	var inZone uint32
-	readErr := conntrack.EachRecord(m.Zone, func(r conntrack.Record) {
+	readErr := conntrack.EachRecord(c.scope.zone, func(r conntrack.Record) {
 		inZone++
 		if c.scope.mayChange(r.Tuple) {
 			c.local[r.Tuple] = r.Status
@@ -38,20 +61,18 @@ func applySnapshot(m agentapi.Move, current, previous snapshot, share uint32) (a
 	timeout, timeoutErr := conntrack.EstablishedTimeout()
 	room, roomErr := conntrack.TableRoom()
 	if err := errors.Join(readErr, timeoutErr, roomErr); err != nil {
-		return agentapi.CopyResult{Failed: current.count}, err
+		return err
 	}
 	c.establishedTimeout = timeout
 	if share > 0 {
 		room = min(room, share-min(inZone, share))
 	}
-	w, err := conntrack.NewWriter(m.Zone)
+	w, err := conntrack.NewWriter(c.scope.zone)
 	if err != nil {
-		return agentapi.CopyResult{Failed: current.count}, err
+		return err
 	}
 	defer w.Close()
 
-	result := agentapi.CopyResult{Omitted: current.omitted}
-	var failure error
 	for op, r := range c.diff() {
 		if op == create {
 			if room == 0 {
@@ -62,10 +83,10 @@ func applySnapshot(m agentapi.Move, current, previous snapshot, share uint32) (a
 		}
 		if err := write(w, op, r); err != nil {
 			result.Failed++
-			failure = fmt.Errorf("write to conntrack zone %d: %w", m.Zone, err)
+			failure = fmt.Errorf("write to conntrack zone %d: %w", c.scope.zone, err)
 		}
 	}
-	return result, failure
+	return failure
 }
 
 func write(w *conntrack.Writer, op operation, r conntrack.Record) (err error) {
@@ -82,6 +103,8 @@ func write(w *conntrack.Writer, op operation, r conntrack.Record) (err error) {
 		}
 		switch {
 		case errors.Is(err, unix.EEXIST) && !provesDirection(r):
+			return nil
+		case errors.Is(err, unix.EEXIST) && r.Translated: // it may be another member's
 			return nil
 		case errors.Is(err, unix.EEXIST):
 			op = replace

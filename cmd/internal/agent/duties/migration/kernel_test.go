@@ -3,6 +3,8 @@ package migration
 import (
 	"log/slog"
 	"maps"
+	"net/netip"
+	"os"
 	"testing"
 	"time"
 
@@ -26,10 +28,10 @@ func emptyZone(t *testing.T) *conntrack.Writer {
 }
 
 // expectZone compares everything but timeouts.
-func expectZone(t *testing.T, records ...record) {
+func expectZone(t *testing.T, zone uint16, records ...record) {
 	t.Helper()
 	got := map[record]bool{}
-	must(t, conntrack.EachRecord(testMove.Zone, func(r record) { got[with(r, lasting(0))] = true }))
+	must(t, conntrack.EachRecord(zone, func(r record) { got[with(r, lasting(0))] = true }))
 	want := map[record]bool{}
 	for _, r := range records {
 		want[with(r, lasting(0))] = true
@@ -47,7 +49,7 @@ func TestACopyStaysWithinTheZonesShare(t *testing.T) {
 	if result != (agentapi.CopyResult{NoRoom: 1}) {
 		t.Errorf("the result is %+v", result)
 	}
-	expectZone(t, neighbours, web, sample[1])
+	expectZone(t, testMove.Zone, neighbours, web, sample[1])
 }
 
 func TestAWriteAllowsForChangesSinceTheDump(t *testing.T) {
@@ -70,7 +72,7 @@ func TestAWriteAllowsForChangesSinceTheDump(t *testing.T) {
 				must(t, w.Create(r))
 			}
 			must(t, write(w, c.op, c.written))
-			expectZone(t, c.want)
+			expectZone(t, testMove.Zone, c.want)
 		})
 	}
 }
@@ -94,7 +96,7 @@ func TestOnlyACompleteSnapshotDeletesWhatItLacks(t *testing.T) {
 			x.inbox.put(&download{snapshot: snapshot{last: true, omitted: c.omitted}, number: 1, release: func() {}})
 			w := worker{guard: &conntrack.Guard{}, log: slog.New(slog.DiscardHandler)}
 			must(t, w.apply(x))
-			expectZone(t, c.want...)
+			expectZone(t, testMove.Zone, c.want...)
 		})
 	}
 }
@@ -110,9 +112,44 @@ func TestALastSnapshotWaitsForNoPauseAndPrecedesTheCleanup(t *testing.T) {
 	for j, ok := w.nextJob(time.Now()); ok && time.Until(j.due) <= 0; j, ok = w.nextJob(time.Now()) {
 		w.run(j)
 	}
-	expectZone(t)
+	expectZone(t, testMove.Zone)
 	request, _ := forth.outbox.get()
 	if s, err := parseSnapshot(request.Body); err != nil || !s.last || s.count != 1 {
 		t.Errorf("the source has sent %+v: %v", s, err)
 	}
+}
+
+func TestOnlyThePortsConnectionsThroughAVIPAreTranslated(t *testing.T) {
+	emptyZone(t)
+	m := testMove
+	m.Balancing = &agentapi.Balancing{
+		NATZone: 2, ArrivalZone: 3, Members: m.Addresses, VIPs: []netip.Addr{netip.MustParseAddr("10.0.0.9"), netip.MustParseAddr("fd00::9")},
+	}
+	through := func(vip string, r record) record {
+		r.Translated = true
+		r.VIP = endpoint(vip)
+		return r
+	}
+	connection := established("10.1.0.1:1", "10.0.0.1:8080")
+	flow := with(established("[fd01::1]:1", "[fd00::1]:53"), udp)
+	// The sample also translates from another VIP, to another member, and in the other two zones.
+	stored, err := os.ReadFile("testdata/format-1-balanced.snapshot")
+	must(t, err)
+	s, err := parseSnapshot(stored)
+	must(t, err)
+	apply := func(current, previous snapshot) {
+		t.Helper()
+		if result, err := applySnapshot(m, current, previous, 0); err != nil || result != (agentapi.CopyResult{}) {
+			t.Errorf("the result is %+v: %v", result, err)
+		}
+	}
+	apply(s, snapshot{})
+	expectZone(t, m.Zone)
+	expectZone(t, m.Balancing.NATZone, through("10.0.0.9:80", connection), through("[fd00::9]:53", flow))
+	expectZone(t, m.Balancing.ArrivalZone, connection)
+
+	apply(snapshot{}, s)
+	expectZone(t, m.Balancing.NATZone, through("[fd00::9]:53", flow))
+	must(t, deleteLeftBehind(m))
+	expectZone(t, m.Balancing.NATZone)
 }

@@ -2,6 +2,7 @@ package migration
 
 import (
 	"net/netip"
+	"slices"
 
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
@@ -10,11 +11,33 @@ import (
 	"kvnet/cmd/internal/host/conntrack"
 )
 
-// scope says which entries of a zone a move concerns. Its sets are those of agentapi.Move.
-type scope struct{ addresses, settled, attached *netipx.IPSet }
+// zoneRole names a zone in a snapshot. The target takes its number from the server.
+type zoneRole uint8
 
-func scopeOf(m agentapi.Move) scope {
-	return scope{setOf(m.Addresses), setOf(m.Settled), setOf(m.Attached)}
+// A load balancer's zones have the connections to a member, before and after its worker has replaced the VIP.
+const (
+	networkZone zoneRole = iota
+	natZone
+	arrivalZone
+)
+
+// scope says which entries of one zone a move concerns. Its sets are those of agentapi.Move.
+type scope struct {
+	role                         zoneRole
+	zone                         uint16
+	addresses, settled, attached *netipx.IPSet
+	vips                         []netip.Addr
+}
+
+// scopesOf returns the network's zone first, and last the arrival zone, whose marks send replies to the NAT zone.
+func scopesOf(m agentapi.Move) []scope {
+	scopes := []scope{{role: networkZone, zone: m.Zone, addresses: setOf(m.Addresses), settled: setOf(m.Settled), attached: setOf(m.Attached)}}
+	if b := m.Balancing; b != nil {
+		scopes = append(scopes,
+			scope{role: natZone, zone: b.NATZone, addresses: setOf(b.Members), vips: b.VIPs},
+			scope{role: arrivalZone, zone: b.ArrivalZone, addresses: setOf(b.Members)})
+	}
+	return scopes
 }
 
 func setOf(prefixes []netip.Prefix) *netipx.IPSet {
@@ -31,24 +54,36 @@ func hasEndIn(set *netipx.IPSet, t conntrack.Tuple) bool {
 	return set.Contains(source) || set.Contains(destination)
 }
 
+// isOwn reports whether an entry is the port's, and has no end in others. An entry of a load balancer's zone belongs only to its
+// member. Those of a member to itself are left out: they take the gateway after a migration, as all its outbound ones do.
+func (s scope) isOwn(t conntrack.Tuple, others *netipx.IPSet) bool {
+	if s.role == networkZone {
+		return hasEndIn(s.addresses, t) && !hasEndIn(others, t)
+	}
+	client, member := t.Addresses()
+	return s.addresses.Contains(member) && !s.addresses.Contains(client)
+}
+
 // sends reports whether an entry belongs into a snapshot.
 func (s scope) sends(r conntrack.Record) bool {
-	return isCopyable(r) && hasEndIn(s.addresses, r.Tuple)
+	return isCopyable(r) && s.isOwn(r.Tuple, &netipx.IPSet{})
 }
 
 // mayChange reports whether a snapshot may change a connection's entry. This node knows those of its settled ports better.
-func (s scope) mayChange(t conntrack.Tuple) bool {
-	return hasEndIn(s.addresses, t) && !hasEndIn(s.settled, t)
-}
+func (s scope) mayChange(t conntrack.Tuple) bool { return s.isOwn(t, s.settled) }
+
+// isLeftBehind reports whether no port on this node needs an entry of the departed one.
+func (s scope) isLeftBehind(t conntrack.Tuple) bool { return s.isOwn(t, s.attached) }
 
 // accepts reports whether a target may write a record.
 func (s scope) accepts(r conntrack.Record) bool {
+	if r.Translated != (s.role == natZone) {
+		return false
+	}
+	if _, vip := r.Original().Addresses(); r.Translated && !slices.Contains(s.vips, vip) {
+		return false
+	}
 	return isCopyable(r) && s.mayChange(r.Tuple) && (!r.Expected || s.mayChange(r.Master))
-}
-
-// isLeftBehind reports whether no port on this node needs an entry of the departed one.
-func (s scope) isLeftBehind(t conntrack.Tuple) bool {
-	return hasEndIn(s.addresses, t) && !hasEndIn(s.attached, t)
 }
 
 func isCopyable(r conntrack.Record) bool {

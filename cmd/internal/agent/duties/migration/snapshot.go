@@ -16,8 +16,10 @@ import (
 // Agents of different releases exchange this format. Sizes are in bytes, and numbers are big-endian.
 //
 //	snapshot: version (1), whether it is the last (1), omitted records (4), records
-//	record:   flags (1), state (1), mark (4), timeout (4), tuple, the master's tuple if expected, two tags (4) if SCTP
-//	tuple:    protocol (1), and for source and destination an address (4 or 16) and a port (2)
+//	record:   flags (1), state (1), mark (4), timeout (4), tuple, master's tuple if expected, VIP if translated, two tags (4) if SCTP
+//	tuple:    protocol (1), source, destination
+//
+// A source, destination or VIP is an address (4 or 16) and a port (2).
 const (
 	formatVersion = 1
 	headerSize    = 6
@@ -29,6 +31,9 @@ const (
 	flagAssured
 	flagHelper
 	flagExpected
+	flagTranslated
+	// The remaining bits have the zoneRole.
+	roleShift = iota
 )
 
 // snapshot has the conntrack entries of one port. They stay encoded, which takes a quarter of the memory.
@@ -57,10 +62,10 @@ func parseSnapshot(data []byte) (snapshot, error) {
 	return s, nil
 }
 
-func (s snapshot) records() iter.Seq[conntrack.Record] {
+func (s snapshot) records(of zoneRole) iter.Seq[conntrack.Record] {
 	return func(yield func(conntrack.Record) bool) {
 		for d := (decoder{rest: s.encoded}); len(d.rest) > 0; {
-			if !yield(d.record()) {
+			if role, r := d.record(); role == of && !yield(r) {
 				return
 			}
 		}
@@ -83,12 +88,13 @@ func (d *decoder) take(size int) []byte {
 	return taken
 }
 
-func (d *decoder) record() (r conntrack.Record) {
+func (d *decoder) record() (role zoneRole, r conntrack.Record) {
 	flags := d.take(1)[0]
 	r.Replied = flags&flagReplied != 0
 	r.Assured = flags&flagAssured != 0
 	r.HasHelper = flags&flagHelper != 0
 	r.Expected = flags&flagExpected != 0
+	r.Translated = flags&flagTranslated != 0
 	r.State = conntrack.State(d.take(1)[0])
 	r.Mark = binary.BigEndian.Uint32(d.take(4))
 	r.Timeout = binary.BigEndian.Uint32(d.take(4))
@@ -96,20 +102,27 @@ func (d *decoder) record() (r conntrack.Record) {
 	if r.Expected {
 		r.Master = d.tuple(r.IPv6)
 	}
+	if r.Translated {
+		r.VIP = d.endpoint(r.AddressSize())
+	}
 	if r.Protocol == unix.IPPROTO_SCTP {
 		r.Tags[0] = binary.BigEndian.Uint32(d.take(4))
 		r.Tags[1] = binary.BigEndian.Uint32(d.take(4))
 	}
-	return r
+	return zoneRole(flags >> roleShift), r
 }
 
 func (d *decoder) tuple(ipv6 bool) conntrack.Tuple {
 	t := conntrack.Tuple{Protocol: d.take(1)[0], IPv6: ipv6}
-	for _, end := range []*conntrack.Endpoint{&t.Source, &t.Destination} {
-		copy(end.IP[:], d.take(t.AddressSize()))
-		end.Port = binary.BigEndian.Uint16(d.take(2))
-	}
+	t.Source = d.endpoint(t.AddressSize())
+	t.Destination = d.endpoint(t.AddressSize())
 	return t
+}
+
+func (d *decoder) endpoint(addressSize int) (e conntrack.Endpoint) {
+	copy(e.IP[:], d.take(addressSize))
+	e.Port = binary.BigEndian.Uint16(d.take(2))
+	return e
 }
 
 // encoder builds a snapshot of at most limit bytes. It orders the records as a target must create them: masters before
@@ -120,7 +133,7 @@ type encoder struct {
 	assured, expected, unproven []byte
 }
 
-func (e *encoder) add(r conntrack.Record) {
+func (e *encoder) add(role zoneRole, r conntrack.Record) {
 	e.added++
 	part := &e.unproven
 	if r.Expected {
@@ -129,7 +142,7 @@ func (e *encoder) add(r conntrack.Record) {
 		part = &e.assured
 	}
 	if len(*part) < e.limit {
-		*part = appendRecord(*part, r)
+		*part = appendRecord(*part, role, r)
 	}
 }
 
@@ -156,15 +169,18 @@ func flagIf(set bool, flag byte) byte {
 	return 0
 }
 
-func appendRecord(b []byte, r conntrack.Record) []byte {
+func appendRecord(b []byte, role zoneRole, r conntrack.Record) []byte {
 	flags := flagIf(r.IPv6, flagIPv6) | flagIf(r.Replied, flagReplied) | flagIf(r.Assured, flagAssured) |
-		flagIf(r.HasHelper, flagHelper) | flagIf(r.Expected, flagExpected)
-	b = append(b, flags, byte(r.State))
+		flagIf(r.HasHelper, flagHelper) | flagIf(r.Expected, flagExpected) | flagIf(r.Translated, flagTranslated)
+	b = append(b, flags|byte(role)<<roleShift, byte(r.State))
 	b = binary.BigEndian.AppendUint32(b, r.Mark)
 	b = binary.BigEndian.AppendUint32(b, r.Timeout)
 	b = appendTuple(b, r.Tuple)
 	if r.Expected {
 		b = appendTuple(b, r.Master)
+	}
+	if r.Translated {
+		b = appendEndpoint(b, r.VIP, r.AddressSize())
 	}
 	if r.Protocol == unix.IPPROTO_SCTP {
 		b = binary.BigEndian.AppendUint32(b, r.Tags[0])
@@ -175,9 +191,10 @@ func appendRecord(b []byte, r conntrack.Record) []byte {
 
 func appendTuple(b []byte, t conntrack.Tuple) []byte {
 	b = append(b, t.Protocol)
-	for _, end := range []conntrack.Endpoint{t.Source, t.Destination} {
-		b = append(b, end.IP[:t.AddressSize()]...)
-		b = binary.BigEndian.AppendUint16(b, end.Port)
-	}
-	return b
+	b = appendEndpoint(b, t.Source, t.AddressSize())
+	return appendEndpoint(b, t.Destination, t.AddressSize())
+}
+
+func appendEndpoint(b []byte, e conntrack.Endpoint, addressSize int) []byte {
+	return binary.BigEndian.AppendUint16(append(b, e.IP[:addressSize]...), e.Port)
 }

@@ -101,7 +101,7 @@ func must(t testing.TB, err error) {
 func encode(limit int, records ...record) []byte {
 	e := encoder{limit: limit}
 	for _, r := range records {
-		e.add(r)
+		e.add(networkZone, r)
 	}
 	return e.finish(true)
 }
@@ -118,7 +118,7 @@ func TestTheFirstFormatIsReadAndWritten(t *testing.T) {
 	must(t, err)
 	s, err := parseSnapshot(stored)
 	must(t, err)
-	if got := slices.Collect(s.records()); !s.last || !slices.Equal(got, sample) {
+	if got := slices.Collect(s.records(networkZone)); !s.last || !slices.Equal(got, sample) {
 		t.Errorf("it has %+v", got)
 	}
 	if written := encode(agentapi.MaxSnapshot, sample...); !bytes.Equal(written, stored) {
@@ -128,7 +128,7 @@ func TestTheFirstFormatIsReadAndWritten(t *testing.T) {
 		"empty":         nil,
 		"truncated":     stored[:len(stored)-1],
 		"later version": append([]byte{formatVersion + 1}, stored[1:]...),
-		"too large":     append(stored, bytes.Repeat(appendRecord(nil, web), agentapi.MaxSnapshot/20)...),
+		"too large":     append(stored, bytes.Repeat(appendRecord(nil, networkZone, web), agentapi.MaxSnapshot/20)...),
 	} {
 		if _, err := parseSnapshot(invalid); err == nil {
 			t.Errorf("%s: no error", name)
@@ -141,7 +141,7 @@ func TestAFullSnapshotOmitsAFloodFirst(t *testing.T) {
 	limit := len(encode(agentapi.MaxSnapshot, want...)) + 1
 	s, err := parseSnapshot(encode(limit, append(slices.Repeat([]record{syslog}, 100), want[1], want[0])...))
 	must(t, err)
-	if got := slices.Collect(s.records()); !slices.Equal(got, want) || s.omitted != 99 {
+	if got := slices.Collect(s.records(networkZone)); !slices.Equal(got, want) || s.omitted != 99 {
 		t.Errorf("it omits %d, and has %+v", s.omitted, got)
 	}
 }
@@ -153,15 +153,17 @@ func FuzzSnapshot(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for r := range s.records() {
-			if d := (decoder{rest: appendRecord(nil, r)}); d.record() != r {
+		for r := range s.records(networkZone) {
+			d := decoder{rest: appendRecord(nil, arrivalZone, r)}
+			if role, again := d.record(); again != r || role != arrivalZone {
 				t.Errorf("%+v changes when it is encoded again", r)
 			}
 		}
-		for _, r := range (comparison{scope: scopeOf(testMove), current: s, establishedTimeout: 2000}).diff() {
+		for _, r := range (comparison{scope: scopesOf(testMove)[0], current: s, establishedTimeout: 2000}).diff() {
 			source, destination := r.Addresses()
 			isEnd := func(p netip.Prefix) bool { return p.Contains(source) || p.Contains(destination) }
-			if !slices.ContainsFunc(testMove.Addresses, isEnd) || slices.ContainsFunc(testMove.Settled, isEnd) || r.State > conntrack.MaxState || r.Timeout > 2000 {
+			if !slices.ContainsFunc(testMove.Addresses, isEnd) || slices.ContainsFunc(testMove.Settled, isEnd) ||
+				r.Translated || r.State > conntrack.MaxState || r.Timeout > 2000 {
 				t.Errorf("%+v is written", r)
 			}
 		}

@@ -159,7 +159,7 @@ func (w *worker) run(j job) {
 	case applyLast, applyNext:
 		t.err = w.apply(t)
 	case purge:
-		t.err = conntrack.DeleteInZone(t.move.Zone, scopeOf(t.move).isLeftBehind)
+		t.err = deleteLeftBehind(t.move)
 		t.purged = t.err == nil
 	}
 	if t.err != nil {

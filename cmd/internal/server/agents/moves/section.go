@@ -7,6 +7,7 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/handlers"
+	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/securitygroup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -34,11 +35,11 @@ func sectionOf(db state.View, node string, moves map[string]*move) *agentapi.Mov
 			local = neighboursOn(db, db.Node(node), p.NetworkID, arriving)
 			byNetwork[p.NetworkID] = local
 		}
-		_, addresses := addressesOf(db, p.MAC)
+		held, addresses := addressesOf(db, p.MAC)
 		list = append(list, agentapi.Move{
 			ID: id, Phase: m.phase, IsSource: m.source == node, Zone: m.zone,
 			OnSource: isOn(db, p, db.Node(m.source)), OnTarget: isOn(db, p, db.Node(m.target)),
-			Addresses: addresses, Settled: local.settled, Attached: local.attached,
+			Addresses: addresses, Settled: local.settled, Attached: local.attached, Balancing: balancingOf(db, p.NetworkID, held),
 		})
 	}
 	if len(list) == 0 {
@@ -113,4 +114,22 @@ func addressesOf(db state.View, mac model.MAC) (held, usable []netip.Prefix) {
 		usable = append(usable, handlers.AllowedPrefixesIn(f, p)...)
 	}
 	return held, append(usable, held...)
+}
+
+// balancingOf does not ask whether the port is a member, because a removed one keeps its connections.
+func balancingOf(db state.View, network string, held []netip.Prefix) *agentapi.Balancing {
+	b := &agentapi.Balancing{Members: held}
+	for _, f := range model.Families {
+		for lb := range db.In(f).LoadBalancersByNetwork(network) {
+			if nat, arrival, ok := loadbalancer.MemberZones(db.In(f), lb.Name); ok {
+				b.NATZone = nat
+				b.ArrivalZone = arrival
+				b.VIPs = append(b.VIPs, lb.VIP)
+			}
+		}
+	}
+	if len(b.VIPs) == 0 {
+		return nil
+	}
+	return b
 }
