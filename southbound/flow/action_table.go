@@ -20,14 +20,19 @@ func actionTable() []*actionInfo {
 			code:  standard(ofwire.ActionOutput), encode: appendOutput, decode: decodeOutput,
 		}.info(),
 		actionRow[ToControllerID]{
-			syntax: syntax{"controller(id=*)": numeric(func(id uint16) Action { return ToControllerID{id} })},
+			syntax: syntax{"controller(id=*)": parseController},
 			check:  actionCheck.controllerID,
 			code:   nicira(ofwire.NiciraController), encode: appendControllerID, decode: decodeControllerID,
+		}.info(),
+		actionRow[ToControllerWithData]{
+			syntax: syntax{"controller(id=*)": parseController},
+			check:  actionCheck.controllerWithData,
+			code:   nicira(ofwire.NiciraController2), encode: appendControllerWithData, decode: decodeController2,
 		}.info(),
 		actionRow[CopyToController]{
 			syntax: syntax{copyPrefix + "*)": parseCopy},
 			check:  actionCheck.copyToController,
-			code:   nicira(ofwire.NiciraController2), encode: appendCopy, decode: decodeCopy,
+			code:   nicira(ofwire.NiciraController2), encode: appendCopy, decode: decodeController2,
 		}.info(),
 		actionRow[ToGroup]{
 			syntax: syntax{"group:*": numeric(func(id uint32) Action { return ToGroup{id} })},
@@ -146,11 +151,7 @@ func actionTable() []*actionInfo {
 			decode: decodeLimitedLearn,
 		}.info(),
 		actionRow[LearnNeighbour]{
-			syntax: syntax{
-				"learn(*," + LearnNeighbour{}.specs() + ")":              LearnNeighbour{}.parse,
-				"learn(*," + LearnNeighbour{FromARP: true}.specs() + ")": LearnNeighbour{FromARP: true}.parse,
-				"learn(*," + LearnNeighbour{IPv6: true}.specs() + ")":    LearnNeighbour{IPv6: true}.parse,
-			},
+			syntax: learnNeighbourSyntax(),
 			check:  actionCheck.learnNeighbour,
 			code:   nicira(ofwire.NiciraLearn2),
 			encode: func(b []byte, a LearnNeighbour) ([]byte, error) { return appendLearnNeighbour(b, a), nil },

@@ -17,6 +17,7 @@ type learnHeader struct {
 	idle    bool // the timeout counts from the last packet that matched
 	cookie  uint64
 	limit   uint32 // of the rules with the cookie; 0: learnLimit
+	weak    bool   // the rules have priority 0 instead of learnPriority
 }
 
 const (
@@ -26,6 +27,13 @@ const (
 
 func (h learnHeader) maxRules() uint32 { return cmp.Or(h.limit, learnLimit) }
 
+func (h learnHeader) priority() uint16 {
+	if h.weak {
+		return 0
+	}
+	return learnPriority
+}
+
 // text writes the whole action.
 func (h learnHeader) text(specs string) string {
 	timeout := ""
@@ -33,7 +41,7 @@ func (h learnHeader) text(specs string) string {
 		timeout = fmt.Sprintf("%s=%d,", h.timeoutName(), h.timeout)
 	}
 	return fmt.Sprintf("learn(table=%d,%spriority=%d,delete_learned,cookie=%s,limit=%d,%s)",
-		h.table, timeout, learnPriority, hex(h.cookie), h.maxRules(), specs)
+		h.table, timeout, h.priority(), hex(h.cookie), h.maxRules(), specs)
 }
 
 func (h learnHeader) timeoutName() string {
@@ -43,12 +51,12 @@ func (h learnHeader) timeoutName() string {
 	return "hard_timeout"
 }
 
-// parse reads a header with the same limit and kind of timeout as h.
+// parse reads a header with the same priority, limit and kind of timeout as h.
 func (h learnHeader) parse(in string) (_ learnHeader, err error) {
 	fixed := map[string]bool{}
 	for word := range strings.SplitSeq(in, ",") {
 		switch name, value, _ := strings.Cut(word, "="); {
-		case word == "delete_learned", word == fmt.Sprint("priority=", learnPriority), word == fmt.Sprint("limit=", h.maxRules()):
+		case word == "delete_learned", word == fmt.Sprint("priority=", h.priority()), word == fmt.Sprint("limit=", h.maxRules()):
 			fixed[name] = true
 		case name == "table":
 			h.table, err = number[uint8](value)
@@ -64,7 +72,7 @@ func (h learnHeader) parse(in string) (_ learnHeader, err error) {
 		}
 	}
 	if len(fixed) != 3 {
-		return h, fmt.Errorf("learning needs priority=%d, delete_learned and limit=%d", learnPriority, h.maxRules())
+		return h, fmt.Errorf("learning needs priority=%d, delete_learned and limit=%d", h.priority(), h.maxRules())
 	}
 	return h, nil
 }
@@ -86,7 +94,7 @@ func (h learnHeader) append(b []byte) []byte {
 	if h.idle {
 		idle, hard = hard, idle
 	}
-	b = be.AppendUint16(be.AppendUint16(be.AppendUint16(b, idle), hard), learnPriority)
+	b = be.AppendUint16(be.AppendUint16(be.AppendUint16(b, idle), hard), h.priority())
 	b = be.AppendUint16(be.AppendUint64(b, h.cookie), ofwire.LearnDelete)
 	b = append(b, h.table, 0, 0, 0, 0, 0)                       // no FIN timeouts
 	return append(be.AppendUint32(b, h.maxRules()), 0, 0, 0, 0) // no result field
@@ -97,7 +105,7 @@ func decodeLimitedLearn(body *ofwire.Reader) Action {
 	all := body.Data
 	var h learnHeader
 	h.timeout = max(body.U16(), body.U16()) // idle and hard
-	body.Skip(2)
+	h.weak = body.U16() == 0
 	h.cookie = body.U64()
 	body.Skip(2)
 	h.table = body.U8()
@@ -111,7 +119,7 @@ func decodeLimitedLearn(body *ofwire.Reader) Action {
 			return a
 		}
 	}
-	for _, variant := range [...]LearnNeighbour{{}, {FromARP: true}, {IPv6: true}} {
+	for _, variant := range learnNeighbourVariants {
 		if a := variant.with(h); equals(appendLearnNeighbour(nil, a)) {
 			return a
 		}

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"errors"
+	"strings"
 
 	"kvnet/southbound/internal/ofwire"
 )
@@ -18,16 +19,31 @@ type LearnNeighbour struct {
 	FromARP bool
 	// IPv6 takes it from the address register, and the rule matches that instead of reg7.
 	IPv6 bool
+	// SenderMAC takes the MAC from arp_sha instead of the source MAC. It needs FromARP.
+	SenderMAC bool
+	// Weak gives the rule a lower priority, so that it neither replaces nor hides one that was learned without.
+	Weak bool
+}
+
+// learnNeighbourVariants differ in their specs.
+var learnNeighbourVariants = [...]LearnNeighbour{{}, {FromARP: true}, {FromARP: true, SenderMAC: true}, {IPv6: true}}
+
+func learnNeighbourSyntax() syntax {
+	forms := syntax{}
+	for _, a := range learnNeighbourVariants {
+		forms["learn(*,"+a.specs()+")"] = a.parse
+	}
+	return forms
 }
 
 func (LearnNeighbour) action() {}
 
 func (a LearnNeighbour) header() learnHeader {
-	return learnHeader{table: a.Table, timeout: a.HardTimeout, cookie: a.Cookie}
+	return learnHeader{table: a.Table, timeout: a.HardTimeout, cookie: a.Cookie, weak: a.Weak}
 }
 
 func (a LearnNeighbour) with(h learnHeader) LearnNeighbour {
-	return LearnNeighbour{h.table, h.timeout, h.cookie, a.FromARP, a.IPv6}
+	return LearnNeighbour{h.table, h.timeout, h.cookie, a.FromARP, a.IPv6, a.SenderMAC, h.weak}
 }
 
 // fields returns the field with the address to learn, and the one in which the rule matches it.
@@ -49,7 +65,11 @@ func (a LearnNeighbour) specs() string {
 	} else if a.FromARP {
 		address = "NXM_NX_REG7[]=NXM_OF_ARP_SPA[]"
 	}
-	return "NXM_NX_REG6[]," + address + ",load:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],load:0x1->NXM_NX_REG3[]"
+	mac := "NXM_OF_ETH_SRC[]"
+	if a.SenderMAC {
+		mac = "NXM_NX_ARP_SHA[]"
+	}
+	return "NXM_NX_REG6[]," + address + ",load:" + mac + "->NXM_OF_ETH_DST[],load:0x1->NXM_NX_REG3[]"
 }
 
 // String implements Action.
@@ -57,6 +77,7 @@ func (a LearnNeighbour) String() string { return a.header().text(a.specs()) }
 
 // parse reads the arguments of learn that precede the specs into a.
 func (a LearnNeighbour) parse(in string) (Action, error) {
+	a.Weak = strings.Contains(in, "priority=0")
 	h, err := a.header().parse(in)
 	return a.with(h), err
 }
@@ -68,6 +89,9 @@ func (c actionCheck) learnNeighbour(a LearnNeighbour) error {
 	if a.FromARP && a.IPv6 {
 		return errors.New("ARP has no IPv6 address")
 	}
+	if a.SenderMAC && !a.FromARP {
+		return errors.New("only ARP has a sender MAC")
+	}
 	sender, _ := a.fields()
 	return c.present(sender)
 }
@@ -76,6 +100,9 @@ func appendLearnNeighbour(b []byte, a LearnNeighbour) []byte {
 	sender, key := a.fields()
 	scope, address, found := FieldReg6.info().nxm, key.nxm, FieldReg3.info().nxm
 	src, dst := FieldEthSrc.info().nxm, FieldEthDst.info().nxm
+	if a.SenderMAC {
+		src = FieldARPSHA.info().nxm
+	}
 	b = a.header().append(b)
 	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, scope), scope), scope)
 	b = appendLearnField(appendLearnField(appendLearnHead(b, 0, address), sender.nxm), address)

@@ -2,8 +2,19 @@ package flow
 
 import "kvnet/southbound/internal/ofwire"
 
-// Lease is a rule that tells the pipeline that its holder is alive. It writes a register in all packets of a table, and
-// expires unless the holder renews it. No handler emits it, so its cookie is not one of kvnet's.
+// TemporaryRule is a rule that expires. No handler emits it, so its cookie is not one of kvnet's.
+type TemporaryRule struct {
+	Rule    Rule
+	Timeout uint16 // in seconds
+}
+
+// Cookie is the same for all rules of a table and priority.
+func (r TemporaryRule) Cookie() uint64 {
+	return 0x6c<<56 | uint64(r.Rule.Table)<<16 | uint64(r.Rule.Priority)
+}
+
+// Lease is a TemporaryRule that tells the pipeline that its holder is alive. It writes a register in all packets of a table, and
+// expires unless the holder renews it.
 type Lease struct {
 	Table    uint8
 	Priority uint16
@@ -12,7 +23,7 @@ type Lease struct {
 }
 
 // Cookie identifies the lease on its switch.
-func (l Lease) Cookie() uint64 { return 0x6c<<56 | uint64(l.Table)<<16 | uint64(l.Priority) }
+func (l Lease) Cookie() uint64 { return TemporaryRule{Rule: l.Rule()}.Cookie() }
 
 // Rule returns the rule without its timeout.
 func (l Lease) Rule() Rule {

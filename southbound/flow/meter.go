@@ -10,6 +10,20 @@ const (
 	MeterIDFragments = MeterIDMin + 4<<14
 )
 
+// The meters for the oversized packets that go to an agent: the first id of those of routers, to which the same
+// number is added, and the id of the one for a whole gateway.
+const (
+	MeterIDAgentFragments   = MeterIDMin + 5<<14
+	MeterIDGatewayFragments = MeterIDMin + 6<<14
+)
+
+// Their packets a second, and at once. Each costs the main thread of ovs-vswitchd over 100 µs.
+const (
+	routerFragmentRate  = 4000
+	gatewayFragmentRate = 6000
+	fragmentBurst       = 1000
+)
+
 // The first ids of the meters that limit bandwidth, and the last id that is kvnet's. Each router and each
 // port has two: one for ingress, then one for egress.
 const (
@@ -43,6 +57,9 @@ func BurstOf(meter uint32) uint32 {
 	if limitsDNS(meter) {
 		return dnsBurst
 	}
+	if meter >= MeterIDAgentFragments && meter <= MeterIDGatewayFragments {
+		return fragmentBurst
+	}
 	return 0
 }
 
@@ -63,10 +80,14 @@ const portMeterRate uint32 = 100
 
 // RateOf returns how many packets a second a meter lets pass.
 func RateOf(meter uint32) uint32 {
-	if meter >= MeterIDPorts && meter < MeterIDFragments {
+	switch {
+	case meter >= MeterIDPorts && meter < MeterIDFragments:
 		return portMeterRate
-	}
-	if limitsDNS(meter) {
+	case meter >= MeterIDAgentFragments && meter < MeterIDGatewayFragments:
+		return routerFragmentRate
+	case meter == MeterIDGatewayFragments:
+		return gatewayFragmentRate
+	case limitsDNS(meter):
 		return DNSRate
 	}
 	return MeterRate

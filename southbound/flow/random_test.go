@@ -231,7 +231,8 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 	}
 	if m != nil && (m.EthType == EthTypeIPv4 || m.EthType == EthTypeARP) {
 		choices = append(choices, LearnNeighbour{rapid.Uint8Max(254).Draw(t, "neighbour table"), rapid.Uint16().Draw(t, "neighbour timeout"),
-			rapid.Uint64Range(1, 1<<48-1).Draw(t, "neighbour cookie"), m.EthType == EthTypeARP, false})
+			rapid.Uint64Range(1, 1<<48-1).Draw(t, "neighbour cookie"), m.EthType == EthTypeARP, false,
+			m.EthType == EthTypeARP && rapid.Bool().Draw(t, "sender MAC"), rapid.Bool().Draw(t, "weak")})
 	}
 	switch {
 	case m == nil:

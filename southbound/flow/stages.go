@@ -84,6 +84,10 @@ const (
 	TableGwReenter   uint8 = 93 // the next hop is on this gateway
 	TableGwExternal  uint8 = 94 // to the external uplink
 	TableGwLearned   uint8 = 95 // the switch learns the hosts of external networks here
+	TableGwLearn     uint8 = 96 // which IPv4 and ARP packets it learns from
+
+	// TableGwFragmentLimit limits what the agent fragments for all routers together. It is last for the reason given at TableGwMetered.
+	TableGwFragmentLimit uint8 = 253
 
 	// TableGwEmptyZones has a rule for each conntrack zone of a router that a gateway has flushed and not
 	// used since. No packet comes here.
@@ -105,6 +109,9 @@ const (
 	TableDNSDispatch uint8 = 19  // to that holder, or on to the security groups
 	TableDNSMeter    uint8 = 253 // the limit of each port; it is last for the reason given at TableGwMetered
 )
+
+// TableAgentLease says whether the node's agent responds in place of the leader, on the bridges of VMs and of routers. Only the agent writes it.
+const TableAgentLease uint8 = 21
 
 // TableLog copies packets to the agent, for the connection log. Rules resubmit to it, so a missing rule costs only lines.
 const TableLog uint8 = 247

@@ -40,10 +40,17 @@ func (k *leases) message(l flow.Lease) (Message, error) {
 		const ethernetHeader = 14
 		return packetOut(flow.Controller.Number, l.AppendRenewal(nil), make([]byte, ethernetHeader))
 	}
-	e, err := EncodeRule(l.Rule())
+	return addTemporary(flow.TemporaryRule{Rule: l.Rule(), Timeout: l.Timeout}, flowSendRemoved)
+}
+
+// AddTemporary adds a rule that expires.
+func AddTemporary(r flow.TemporaryRule) (Message, error) { return addTemporary(r, 0) }
+
+func addTemporary(r flow.TemporaryRule, flags uint16) (Message, error) {
+	e, err := EncodeRule(r.Rule)
 	return Message{appendFlowMod(nil, flowMod{
-		command: flowAdd, table: e.Table, priority: e.Priority, cookie: l.Cookie(), hardTimeout: l.Timeout,
-		flags: flowSendRemoved, match: e.Match, instructions: e.Instructions,
+		command: flowAdd, table: e.Table, priority: e.Priority, cookie: r.Cookie(), hardTimeout: r.Timeout,
+		flags: flags, match: e.Match, instructions: e.Instructions,
 	})}, err
 }
 

@@ -32,7 +32,7 @@ func DialLocal(ctx context.Context, socket string, id uint16) (*Local, error) {
 		return nil, err
 	}
 	l := &Local{conn: conn, reader: wire.NewReader(conn)}
-	for _, m := range [][]byte{hello(0), setControllerID(id), setLocalAsync(), setConfig(0)} {
+	for _, m := range [][]byte{hello(0), setControllerID(id), setPacketInFormat(), setLocalAsync(), setConfig(0)} {
 		if err := l.Send(Message{m}); err != nil {
 			l.Close()
 			return nil, err
@@ -45,6 +45,16 @@ func setControllerID(id uint16) []byte {
 	const subtype = 20 // NXT_SET_CONTROLLER_ID
 	b := be.AppendUint32(be.AppendUint32(nil, ofwire.ExperimenterNicira), subtype)
 	return newMessage(wire.TypeExperimenter, 0, be.AppendUint16(append(b, 0, 0, 0, 0, 0, 0), id))
+}
+
+// setPacketInFormat asks for the only format that has the data of flow.ToControllerWithData.
+func setPacketInFormat() []byte {
+	const (
+		subtype   = 16 // NXT_SET_PACKET_IN_FORMAT
+		packetIn2 = 2
+	)
+	b := be.AppendUint32(be.AppendUint32(nil, ofwire.ExperimenterNicira), subtype)
+	return newMessage(wire.TypeExperimenter, 0, be.AppendUint32(b, packetIn2))
 }
 
 // setLocalAsync asks for packets, and for the end of rules. It has a mask for masters and one for slaves for each kind of message.
@@ -102,8 +112,8 @@ func (l *Local) Next() (PacketIn, error) {
 			return PacketIn{}, err
 		}
 		switch h.Type {
-		case wire.TypePacketIn:
-			return wire.DecodePacketIn(msg)
+		case wire.TypeExperimenter:
+			return wire.DecodePacketIn2(msg)
 		case wire.TypeFlowRemoved:
 			if f, err := wire.DecodeFlowRemoved(msg); err == nil { // a lease has nothing that could not be decoded
 				l.leases.removed(f.Cookie)

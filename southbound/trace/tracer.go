@@ -130,7 +130,7 @@ func (t *Tracer) apply(c *cursor, actions []flow.Action) bool {
 			c.ct = tracking{}
 		case flow.ToGroup:
 			t.group(c, c.bridge.Groups[a.ID])
-		case flow.ToControllerID:
+		case flow.ToControllerID, flow.ToControllerWithData:
 			t.output(c, flow.Controller)
 		case flow.Output:
 			t.output(c, a.Port)

@@ -107,7 +107,7 @@ func (r *Reader) Next() (Header, []byte, error) {
 		longBuffers.Put(r.long)
 		r.long = nil
 	}
-	if _, err := io.ReadFull(r.r, r.buf[:HeaderLen]); err != nil {
+	if err := r.readHeader(); err != nil {
 		return Header{}, nil, err
 	}
 	h, err := ParseHeader(r.buf)

@@ -88,6 +88,12 @@ func (p *PacketIn) readMetadata(r *reader) {
 	}
 	fields := r.Sub(n - 4)
 	r.Skip(ofwire.Pad8(n))
+	if p.readFields(fields); fields.Err != nil {
+		r.Fail("match: %w", fields.Err)
+	}
+}
+
+func (p *PacketIn) readFields(fields *reader) {
 	first := flow.FieldReg8.OXM()
 	reg0 := flow.FieldReg0.OXM()
 	metadata := flow.FieldMetadata.OXM()
@@ -109,9 +115,6 @@ func (p *PacketIn) readMetadata(r *reader) {
 		case class == state.Class && num>>1 == state.Number && len(v) >= int(state.Len): // a mask may follow
 			p.CTState = uint32(ofwire.Uint(v[:state.Len]))
 		}
-	}
-	if fields.Err != nil {
-		r.Fail("match: %w", fields.Err)
 	}
 }
 

@@ -78,6 +78,8 @@ type PacketIn struct {
 	Metadata  uint64
 	Registers [8]uint32
 	CTState   uint32
+	// Userdata is the data of flow.ToControllerWithData.
+	Userdata []byte
 }
 
 // FlowRemoved says that a rule is gone.
