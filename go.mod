@@ -9,6 +9,7 @@ require (
 	github.com/cilium/statedb v0.9.5
 	github.com/containernetworking/cni v1.3.1
 	github.com/contiv/libOpenflow v0.0.0-20210609050114-d967b14cc688
+	github.com/fxamacker/cbor/v2 v2.9.1
 	github.com/gin-gonic/gin v1.12.0
 	github.com/go-logr/logr v1.4.4
 	github.com/go-openapi/spec v1.0.1
@@ -88,7 +89,6 @@ require (
 	github.com/eapache/queue v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/fsnotify/fsnotify v1.9.0 // indirect
-	github.com/fxamacker/cbor/v2 v2.9.1 // indirect
 	github.com/gabriel-vasile/mimetype v1.4.16 // indirect
 	github.com/gaissmai/bart v0.26.1 // indirect
 	github.com/gin-contrib/sse v1.1.0 // indirect

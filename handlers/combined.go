@@ -92,3 +92,9 @@ func (s Site) EchoRules(ip netip.Addr) []flow.Rule {
 	responder.Table, responder.Actions[last] = flow.TableGwTracked, recirculate
 	return []flow.Rule{request, responder, reply}
 }
+
+// AsController returns the actions of a packet-out on br-gw, which enters by flow.Local and is the controller's only for the
+// rules. Open vSwitch drops a packet from the controller that crosses a patch port and then recirculates, as one to a local VM does.
+func AsController(actions []flow.Action) []flow.Action {
+	return append([]flow.Action{flow.Load{Field: flow.FieldInPort, Value: uint64(flow.Controller.Number & 0xffff)}}, actions...)
+}

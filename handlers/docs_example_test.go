@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+	"time"
 
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
@@ -110,7 +111,7 @@ func pageRule(protocol string, min, max int32) model.LoadBalancerRule {
 func guardedPageState(t *testing.T) *handlertest.Lab {
 	l := pageState(t)
 	withRouting(l)
-	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, LeaseTimes: model.LeaseTimes{Lease: 30 * 24 * time.Hour, Renew: time.Hour}})
 	snap, virtual := l.DB.Snapshot(), netip.MustParseAddr("192.168.10.100")
 	for i, id := range []string{"flat1", "flat2", "vlan1", "vlan2", "vx1", "vx2", "vx3"} {
 		l.Put(&model.NetworkStatus{ID: id, Life: snap.Network(id).Created, Zone: model.ZoneNetworks + uint16(i)})

@@ -60,6 +60,7 @@ func drawPortStatus(t *rapid.T, mac model.MAC, n *model.Network) *model.PortStat
 		st.VirtualMACs = []model.VirtualMAC{{IP: st.VirtualIPs[0], MAC: pick(t, "nested MAC", nestedMACs)}}
 	}
 	st.HeldMACs = drawAllowedMACs(t, mac)
+	st.Declined = usually(t, "declined", netip.Addr{}, addresses[1:3]...)
 	return st
 }
 
@@ -203,7 +204,7 @@ func TestRandomStatesReachEveryTable(t *testing.T) {
 	}
 	for name, table := range tablesOf(t, "stages.go") {
 		// The switch, the reconciler and the holders of leases fill these.
-		if !slices.Contains([]string{"TableRunning", "TableGwLearned", "TableGwEmptyZones", "TableDNSLease"}, name) && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
+		if !slices.Contains([]string{"TableRunning", "TableGwLearned", "TableGwEmptyZones", "TableDNSLease", "TableAgentLease"}, name) && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
 			t.Errorf("no random state has a rule in %s", name)
 		}
 	}

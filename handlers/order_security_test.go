@@ -24,6 +24,7 @@ func drawPolicy(t *rapid.T) *model.Policy {
 		Guard:          usually(t, "port security", true, false),
 		Inherited:      usually(t, "inherited", false, true),
 		NoHelpers:      usually(t, "no helpers", false, true),
+		LeaseTimes:     usually(t, "lease times", model.LeaseTimes{Lease: time.Hour, Renew: time.Minute}, model.LeaseTimes{}),
 
 		FloatingIPsByAge: rapid.Bool().Draw(t, "floating IPs by age"),
 	}

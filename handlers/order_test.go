@@ -112,6 +112,10 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		PhysicalNetwork: pick(t, "physical network", []string{"", "", "ext", "net-1", "absent"}),
 		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
 		DNSDomain: pick(t, "DNS domain", []string{"", "internal"}), ClusterIngress: rapid.Bool().Draw(t, "cluster ingress"),
+		ExternalIPv4: usually(t, "external IPv4", false, true), NoDefaultDNS: usually(t, "no default DNS", false, true),
+		DHCPOptions: usually(t, "DHCP options", model.DHCPOptions{}, model.DHCPOptions{
+			HostName: true, DomainName: "red.test", SearchDomains: []string{"test"}, NTPServers: addresses[1:2], BootServer: addresses[2], BootFile: "boot",
+		}),
 		Bandwidth: drawBandwidth(t), GrantedMACs: pick(t, "granted MACs", [][]model.MACRange{nil, {{Start: nestedMACs[0], End: nestedMACs[0]}}}),
 		MTU:          usually(t, "mtu", pick(t, "mtu", []int32{1500, 1450, 9000}), 0, 20, 70000),
 		DefaultRoute: rapid.Bool().Draw(t, "default route"), DNSes: usually(t, "DNS servers", nil, addresses[1:2], addresses[3:]),
@@ -218,10 +222,10 @@ func drawHoldDown(t *rapid.T) *model.HoldDown {
 // drawOrigin draws who has written an object: REST, one of ONOS's kinds, or a team.
 func drawOrigin(t *rapid.T, kind model.Kind) model.Origin {
 	if kind == model.KindPort {
-		return pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1", Namespace: "a"}})
+		return pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1", Namespace: "a", Name: "vm"}})
 	}
 	const teams = "Network.kvnet.io"
-	return usually(t, "origin", model.Origin{}, model.Origin{Kind: teams, Namespace: "a"}, model.Origin{Kind: teams, Namespace: "b"}, model.Origin{Kind: "VirtualRouter"})
+	return usually(t, "origin", model.Origin{}, model.Origin{Kind: teams, Namespace: "a", Name: "x"}, model.Origin{Kind: teams, Namespace: "b"}, model.Origin{Kind: "VirtualRouter"})
 }
 
 func drawObject(t *rapid.T) model.Object {

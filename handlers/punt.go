@@ -83,11 +83,16 @@ func (p Punt) Actions() []flow.Action {
 		flag = FlagPuntBulk
 	}
 	a := p.Argument
-	return []flow.Action{
+	actions := []flow.Action{
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: p.Router},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{puntMarker, byte(p.Reason), a[0], a[1], a[2], a[3]}},
 		Load(RegRouterFlags, flag),
 	}
+	switch p.Reason {
+	case PuntTooLargeInside, PuntTooLargeOutside, PuntErrorInbound, PuntErrorOutbound, PuntUnresolved: // these need no state
+		return append(actions, flow.Resubmit{Table: flow.TableAgentLease})
+	}
+	return actions
 }
 
 // AddressBits returns the number that stands for an address in a register: an IPv4 address itself, or a hash of an

@@ -55,10 +55,14 @@ const (
 	RegNeighbourKey = 7 // from flow.TableGwLeave on: the list of blocked destinations, and then the IPv4 next hop
 )
 
+// RegAgent says in flow.TableMetered whether the node's agent holds its lease, on the bridges of VMs and on gateways.
+const RegAgent = 2
+
 // RegScratch holds a value between two actions of a neighbour advertisement, after which the packet leaves the bridge.
 //
 // The address register, flow.FieldAddress, holds an IPv6 next hop or an address for the controller. An IPv4 address
-// for the controller is in flow.FieldReg11, and its port in flow.FieldReg10. In flow.TableFirewallRules it stands for the port's policies.
+// for the controller is in flow.FieldReg11, and its port in flow.FieldReg10. An IPv4 packet for the agent has its source MAC
+// in the first six bytes. In flow.TableFirewallRules it stands for the port's policies.
 const RegScratch = 7
 
 // Values of RegOrigin and RegDirection.

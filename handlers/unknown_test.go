@@ -78,6 +78,7 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 		}
 		set.Rules = slices.DeleteFunc(set.Rules, sendsNothing)
 		for line := range strings.Lines(handlertest.Text(set, nil)) {
+			line, _, _ = strings.Cut(line, ",userdata=") // the agent gets the same packets with another record
 			out[strings.TrimSpace(asSNAT.Replace(line))] = true
 		}
 	}, all.Handlers()...)

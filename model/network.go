@@ -60,7 +60,7 @@ type Network struct {
 	GatewayIP6 netip.Addr   `json:"gatewayIp6,omitzero" since:"16"`
 	IPv6Mode   IPv6Mode     `json:"ipv6Mode,omitempty" since:"16"`
 	// ExternalIPv4 says that the VMs of Kubernetes get an IPv4 address only on request, because they have their own.
-	ExternalIPv4 bool `json:"externalIpv4,omitempty" since:"19" rules:"-"`
+	ExternalIPv4 bool `json:"externalIpv4,omitempty" since:"19"`
 	// CIDR6From is the id of the network from whose RoutedPrefixes the store allocates CIDR6.
 	CIDR6From string `json:"cidr6From,omitempty" since:"16" rules:"-"`
 	// PhysicalNetwork names the entry of the nodes' PhysIntfs that carries a FLAT or VLAN network.
@@ -84,7 +84,7 @@ type Network struct {
 	// DHCP false leaves DHCP requests to a server in the network.
 	DHCP *bool `json:"dhcp,omitempty"`
 	// DHCPOptions go into the leases that kvnet gives.
-	DHCPOptions DHCPOptions `json:"dhcpOptions,omitzero" since:"16" rules:"-"`
+	DHCPOptions DHCPOptions `json:"dhcpOptions,omitzero" since:"16"`
 	// HostNameByDefault says that the Network of kvnet.io needs no dhcpOptions.hostName to give host names.
 	HostNameByDefault bool `json:"hostNameByDefault,omitempty" rules:"-"`
 	// ClusterIngress lets the launcher pods of VMs forward to them, as far as rules with Cluster allow.

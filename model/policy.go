@@ -1,5 +1,7 @@
 package model
 
+import "time"
+
 // Policy says what holds for the traffic of all VMs. The leader makes it of its settings and
 // stores it: rules depend on nothing but the state.
 type Policy struct {
@@ -21,6 +23,14 @@ type Policy struct {
 	// FloatingIPsByAge says that the oldest floating IP of a fixed address comes first. v0.5.0 and earlier releases chose
 	// by id, which goes on while the two orders differ for a stored pair, so that an upgrade moves no traffic.
 	FloatingIPsByAge bool `json:"floatingIpsByAge,omitempty"`
+	// LeaseTimes are zero until a leader after v0.7.0 has stored its own. Agents answer no DHCP until then.
+	LeaseTimes LeaseTimes `json:"leaseTimes,omitzero"`
+}
+
+// LeaseTimes are --dhcp-lease-time and --dhcp-renew-time.
+type LeaseTimes struct {
+	Lease time.Duration `json:"lease,omitempty"`
+	Renew time.Duration `json:"renew,omitempty"`
 }
 
 // TunnelPorts are the UDP ports of tunnels; 0: none is known.

@@ -97,7 +97,7 @@ type PortStatus struct {
 	// HeldMACs are the allowed MACs that the port shares with others of its network, and from which it has sent last.
 	HeldMACs []MAC `json:"heldMacs,omitempty"`
 	// Declined is the port's address while its VM refuses it with DHCPDECLINE, because another machine uses it.
-	Declined netip.Addr `json:"declined,omitzero" rules:"-"`
+	Declined netip.Addr `json:"declined,omitzero"`
 }
 
 // MaxVirtualAddresses is how many virtual addresses a port holds. Another one replaces the oldest.

@@ -46,6 +46,8 @@ type DeciderConfig struct {
 	Guard          *bool
 	// NoHelpers turns the conntrack helpers for FTP and TFTP off.
 	NoHelpers bool
+	// LeaseTimes are those of DHCP.
+	LeaseTimes model.LeaseTimes
 	// UnmanagedBridges says that this server reads no host's database. Bindings that an earlier
 	// leader stored are then dropped, because nobody would keep them current.
 	UnmanagedBridges bool

@@ -10,6 +10,7 @@ import (
 func (d *Decider) wantedPolicy(snap state.Snapshot) *model.Policy {
 	p := decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)
 	p.NoHelpers = d.c.NoHelpers
+	p.LeaseTimes = d.c.LeaseTimes
 	return p
 }
 

@@ -117,6 +117,7 @@ var features = []feature{
 		owners: []owner{{kind: model.KindRouter, pattern: "="}},
 		service: func(e env) service {
 			s := icmp.NewService(e.DB, e.Sender, e.Logger)
+			s.AddTemporary = e.AddTemporary
 			return service{
 				receive: s.HandlePacket, alsoFrom: []string{loadbalancer.RoutersName, routerarp.Name}, loops: []Loop{{"send ICMP errors and fragments", s.Run}},
 			}

@@ -52,6 +52,8 @@ type Leader struct {
 	Declines dhcp.Recorder
 	// DNS reaches the switches on which the leader answers local names; nil: it answers none.
 	DNS dns.Switches
+	// AddTemporary adds a rule to its switch, and must not block; nil: the packets for dead next hops keep coming to the leader.
+	AddTemporary func(context.Context, flow.TemporaryRule) error
 	// NextHopSender sends ARP requests to next hops. It skips switches of another cluster.
 	NextHopSender routerarp.Sender
 	// HeardElsewhere reports whether another server reaches a switch.

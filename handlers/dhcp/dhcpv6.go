@@ -24,52 +24,43 @@ import (
 // serverID is the same on all servers, so that any of them renews a lease.
 var serverID = &dhcpv6.DUIDLL{HWType: iana.HWTypeEthernet, LinkLayerAddr: serverMAC[:]}
 
-// respond6 returns the response to a router solicitation or a DHCPv6 request of a port, or nil.
-func respond6(db state.View, p *model.Port, d packet.Datagram, times LeaseTimes) ([]byte, error) {
-	network := advertisements.Of(db, p.NetworkID)
-	if _, ok := d.ND().(*ndp.RouterSolicitation); ok && network.served {
-		return network.messages[0].frame(p.MAC, d.Link.VLAN), nil
+func isSolicitation(d packet.Datagram) bool {
+	_, ok := d.ND().(*ndp.RouterSolicitation)
+	return ok
+}
+
+// respond returns the response to a router solicitation or a DHCPv6 request, or nil.
+func (r record6) respond(d packet.Datagram) ([]byte, error) {
+	if isSolicitation(d) && r.served() {
+		return packet.Tagged(r.Advertisement, d.Link.VLAN), nil
 	}
-	udp, n := d.UDP(), db.Network(p.NetworkID)
-	if udp == nil || udp.DstPort != dhcpv6.DefaultServerPort || !network.served && !network.endsLeases {
+	udp := d.UDP()
+	if udp == nil || udp.DstPort != dhcpv6.DefaultServerPort {
 		return nil, nil
 	}
 	request, ok := parseRequest6(udp.Payload)
 	if !ok {
 		return nil, nil // a guest may send anything
 	}
-	l := lease6{network: n, options: n.DHCPOptionsOf(p), hostName: p.HostName(), times: times}
-	if p6 := db.In(model.IPv6).Port(p.MAC); p6 != nil {
-		l.ip = handlers.OwnAddress(db.In(model.IPv6), p6)
-	}
-	reply := l.reply(request)
+	reply := r.reply(request)
 	if reply == nil {
 		return nil, nil
 	}
 	return packet.IP{
-		Link: packet.Ethernet{Src: serverMAC, Dst: p.MAC, VLAN: d.Link.VLAN},
-		Src:  handlers.LinkLocalGateway(db, n.ID), Dst: d.Src, Protocol: flow.ProtoUDP, TTL: ttl,
+		Link: packet.Ethernet{Src: serverMAC, Dst: d.Link.Src, VLAN: d.Link.VLAN},
+		Src:  r.Server, Dst: d.Src, Protocol: flow.ProtoUDP, TTL: ttl,
 	}.Frame(&layers.UDP{SrcPort: dhcpv6.DefaultServerPort, DstPort: dhcpv6.DefaultClientPort}, reply.ToBytes())
 }
 
-// lease6 is what DHCPv6 tells the VM of a port.
-type lease6 struct {
-	ip       netip.Addr // invalid: the network has no IPv6, or another port has the address
-	network  *model.Network
-	options  model.DHCPOptions
-	hostName string
-	times    LeaseTimes
-}
-
 // reply returns the response to a request, as RFC 8415 says in section 18.3; nil: there is none.
-func (l lease6) reply(request request6) *dhcpv6.Message {
-	served := l.network.Addressing6().Served()
+func (r record6) reply(request request6) *dhcpv6.Message {
+	served := r.served()
 	anonymous := request.client == nil && request.kind != dhcpv6.MessageTypeInformationRequest
 	// Of the messages in a network that kvnet no longer serves, only a renewal is surely not for another server.
 	if anonymous || !request.forThisServer() || !served && request.kind != dhcpv6.MessageTypeRenew {
 		return nil
 	}
-	assigns := l.leases() && request.association != nil
+	assigns := r.Managed && request.association != nil
 	reply := &dhcpv6.Message{MessageType: dhcpv6.MessageTypeReply, TransactionID: request.transaction}
 	reply.AddOption(dhcpv6.OptServerID(serverID))
 	if request.client != nil {
@@ -78,9 +69,9 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 	switch request.kind {
 	case dhcpv6.MessageTypeInformationRequest:
 		const soonest, byDefault = 10 * time.Minute, 24 * time.Hour // RFC 8415, section 7.6
-		_, renew, _ := l.times.timers()
+		_, renew, _ := r.times().timers()
 		reply.AddOption(dhcpv6.OptInformationRefreshTime(min(max(renew, soonest), byDefault)))
-		l.addOptions(reply, request)
+		r.addOptions(reply, request)
 		return reply
 	case dhcpv6.MessageTypeRelease, dhcpv6.MessageTypeDecline:
 		reply.AddOption(&dhcpv6.OptStatusCode{StatusCode: iana.StatusSuccess})
@@ -90,7 +81,7 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 			return nil
 		}
 		status := iana.StatusSuccess
-		if len(l.stale(request.association)) > 0 { // the client then asks anew
+		if len(r.stale(request.association)) > 0 { // the client then asks anew
 			status = iana.StatusNotOnLink
 		}
 		reply.AddOption(&dhcpv6.OptStatusCode{StatusCode: status})
@@ -105,8 +96,8 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 		}
 	}
 	renewal := request.kind == dhcpv6.MessageTypeRenew || request.kind == dhcpv6.MessageTypeRebind
-	if assigns || renewal && request.association != nil && len(l.stale(request.association)) > 0 {
-		reply.AddOption(l.assign(request.association, renewal))
+	if assigns || renewal && request.association != nil && len(r.stale(request.association)) > 0 {
+		reply.AddOption(r.assign(request.association, renewal))
 	} else if request.delegation == nil {
 		return nil
 	}
@@ -116,59 +107,47 @@ func (l lease6) reply(request request6) *dhcpv6.Message {
 		reply.AddOption(refusal)
 	}
 	if served {
-		l.addOptions(reply, request)
+		r.addOptions(reply, request)
 	}
 	return reply
 }
 
-// leases reports whether the port gets its address by DHCPv6.
-func (l lease6) leases() bool {
-	return l.ip.IsValid() && l.network.Addressing6().Mode == model.ModeDHCPv6
-}
-
 // stale returns the addresses of an association that are not the port's.
-func (l lease6) stale(a *association) []netip.Addr {
-	return slices.DeleteFunc(slices.Clone(a.addresses), func(ip netip.Addr) bool { return ip == l.ip })
+func (r record6) stale(a *association) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(a.addresses), func(ip netip.Addr) bool { return ip == r.IP })
 }
 
 // assign gives an association the port's address, if that is leased. A renewal also ends the other addresses that the
 // client had.
-func (l lease6) assign(requested *association, renewal bool) *dhcpv6.OptIANA {
+func (r record6) assign(requested *association, renewal bool) *dhcpv6.OptIANA {
 	a := &dhcpv6.OptIANA{IaId: requested.id}
-	if l.leases() {
+	if r.Managed {
 		var valid time.Duration
-		valid, a.T1, a.T2 = l.times.timers()
-		a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: l.ip.AsSlice(), PreferredLifetime: valid, ValidLifetime: valid})
+		valid, a.T1, a.T2 = r.times().timers()
+		a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: r.IP.AsSlice(), PreferredLifetime: valid, ValidLifetime: valid})
 	}
 	if renewal {
-		for _, old := range l.stale(requested) {
+		for _, old := range r.stale(requested) {
 			a.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: old.AsSlice()})
 		}
 	}
 	return a
 }
 
-func (l lease6) addOptions(reply *dhcpv6.Message, request request6) {
+func (r record6) addOptions(reply *dhcpv6.Message, request request6) {
 	var servers []net.IP
-	for _, ip := range l.network.DNSServers6() {
+	for _, ip := range r.DNSServers {
 		servers = append(servers, ip.AsSlice())
 	}
 	if len(servers) > 0 {
 		reply.AddOption(dhcpv6.OptDNS(servers...))
 	}
-	options := l.options
-	domains := options.SearchDomains
-	if len(domains) == 0 && options.DomainName != "" {
-		domains = []string{options.DomainName}
+	if len(r.SearchDomains) > 0 {
+		reply.AddOption(dhcpv6.OptDomainSearchList(&rfc1035label.Labels{Labels: r.SearchDomains}))
 	}
-	if len(domains) > 0 {
-		reply.AddOption(dhcpv6.OptDomainSearchList(&rfc1035label.Labels{Labels: domains}))
-	}
-	const maxName = 253
-	name := l.hostName + "." + options.DomainName
-	if request.wantsFQDN && options.HostName && l.hostName != "" && options.DomainName != "" && len(name) <= maxName {
+	if request.wantsFQDN && r.FQDN != "" {
 		const noDNSUpdate = 1 << 2 // RFC 4704
-		reply.AddOption(&dhcpv6.OptFQDN{Flags: noDNSUpdate, DomainName: &rfc1035label.Labels{Labels: []string{name}}})
+		reply.AddOption(&dhcpv6.OptFQDN{Flags: noDNSUpdate, DomainName: &rfc1035label.Labels{Labels: []string{r.FQDN}}})
 	}
 }
 

@@ -2,8 +2,10 @@ package dhcp
 
 import (
 	"fmt"
+	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/offload"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -28,10 +30,17 @@ func requests(db state.View, p *model.Port, give handlers.Give) {
 		return
 	}
 	var set flow.Set
-	for _, b := range handlers.BridgesOf(db, p) {
-		set.Rules = append(set.Rules, handlers.ToController(b, p.MAC, handlers.DHCPRequest), flow.Rule{
-			Switch: b, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(handlers.DHCPRequest), Goto: flow.TableMetered,
-		})
+	attachments, _ := handlers.Attachments(db, p)
+	for _, a := range attachments {
+		request := flow.Rule{Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(handlers.DHCPRequest), Goto: flow.TableMetered}
+		rules := []flow.Rule{handlers.ToController(0, p.MAC, handlers.DHCPRequest), request}
+		// The leader must see whether a VM that has declined its address accepts it later.
+		if times, ok := timesForAgent(db, a); ok && !db.PortStatus(p).Declines(p) {
+			if l, ok := leaseOf(db, p.MAC); ok {
+				rules = withAgent(rules, l.record(times))
+			}
+		}
+		set.Rules = handlers.AppendOn(set.Rules, a.DPID, rules...)
 	}
 	give(owner, set, nil)
 }
@@ -62,6 +71,7 @@ func requests6(db state.View, p *model.Port, network advertising) (rules []flow.
 	}
 	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
+		var here []flow.Rule
 		for i, r := range carriers {
 			if m := network.messages[i]; !a.Target {
 				r.Announce = &flow.Announcement{
@@ -69,9 +79,45 @@ func requests6(db state.View, p *model.Port, network advertising) (rules []flow.
 					Frame: string(m.frame(p.MAC, 0)), Actions: toPort(a, p.MAC),
 				}
 			}
-			rules = handlers.AppendOn(rules, a.DPID, r)
+			here = append(here, r)
 		}
-		rules = handlers.AppendOn(rules, a.DPID, others...)
+		here = append(here, others...)
+		// Only the leader solicits an external router.
+		if times, ok := timesForAgent(db, a); ok && !handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID) {
+			if record, ok := record6Of(db, p, times); ok {
+				here = withAgent(here, record)
+			}
+		}
+		rules = handlers.AppendOn(rules, a.DPID, here...)
+	}
+	return rules
+}
+
+// timesForAgent returns the lease times, if the agent may respond on a bridge. It cannot tell who has sent the frames of an unbound port.
+func timesForAgent(db state.View, a handlers.Attachment) (times LeaseTimes, ok bool) {
+	if a.Interface != "" {
+		times = storedTimes.Of(db, struct{}{})
+	}
+	return times, times != LeaseTimes{}
+}
+
+var storedTimes = state.NewFact(func(db state.View, _ struct{}) LeaseTimes {
+	if p := db.Policy(); p != nil {
+		return LeaseTimes(p.LeaseTimes)
+	}
+	return LeaseTimes{}
+})
+
+// withAgent changes a port's rules so that its requests go to the agent, while that holds its lease.
+func withAgent(rules []flow.Rule, record offload.Record) []flow.Rule {
+	for i, r := range rules {
+		if r.Goto == flow.TableMetered {
+			rules[i].Actions = append(slices.Clip(r.Actions), offload.LookUp)
+		}
+		if r.Table == flow.TableMetered {
+			meter := r.Actions[0]
+			rules = append(rules, offload.Override(r, meter, offload.Send(offload.GuestsID, record)))
+		}
 	}
 	return rules
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
-	"github.com/mdlayher/ndp"
 	"golang.org/x/time/rate"
 
 	"kvnet/handlers"
@@ -101,7 +100,7 @@ func (r *Responder) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 
 // handleIPv6 gets all IPv6 packets that a port's rules send to the controller. Only its own count towards the limit.
 func (r *Responder) handleIPv6(sw model.DPID, inPort uint32, d packet.Datagram) {
-	_, solicitation := d.ND().(*ndp.RouterSolicitation)
+	solicitation := isSolicitation(d)
 	if !solicitation && d.Protocol != flow.ProtoUDP || !r.limits.Allow(sw, inPort, time.Now()) {
 		return
 	}
@@ -110,7 +109,11 @@ func (r *Responder) handleIPv6(sw model.DPID, inPort uint32, d packet.Datagram) 
 	if p == nil || !handlers.SentBy(db, p, sw, inPort) || fromOtherBridge(db, sw, inPort) {
 		return
 	}
-	response, err := respond6(db, p, d, r.config.Times)
+	record, ok := record6Of(db, p, r.config.Times)
+	if !ok {
+		return
+	}
+	response, err := record.respond(d)
 	if response != nil {
 		err = r.config.Send(sw, inPort, response)
 	}

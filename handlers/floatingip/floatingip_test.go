@@ -42,11 +42,14 @@ func floating(id, ip, vm, fixed string) *model.FloatingIP {
 // fip are the rules of floating IP 172.16.0.151 on the gateway's br-int: tag is the match of
 // the VM's tag, pop what takes it off.
 func fip(mac, fixed, tag, pop string) string {
-	var errors string
+	const outbound = `actions=set_field:MAC->eth_src,move:NXM_OF_ETH_SRC[16..47]->NXM_NX_REG8[],move:NXM_OF_ETH_SRC[0..15]->NXM_NX_REG9[16..31],` +
+		`set_field:fa:00:00:00:00:0a->eth_src,set_field:06:06:ac:10:00:97->eth_dst,load:0x8->NXM_NX_REG4[],resubmit(,21),goto_table:250`
+	errors := `
+a1 table=31,priority=40803,icmp,in_port=CONTROLLER,TAG,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,icmp_type=3,` + outbound
 	for _, kind := range []string{"3", "11", "12"} {
 		errors += `
-a1 table=31,priority=40701,icmp,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,icmp_type=` + kind + `,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:05:BYTES->eth_dst,load:0x8->NXM_NX_REG4[],goto_table:250
-a1 table=31,priority=40801,icmp,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,icmp_type=` + kind + `,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:06:ac:10:00:97->eth_dst,load:0x8->NXM_NX_REG4[],goto_table:250`
+a1 table=31,priority=40701,icmp,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,icmp_type=` + kind + `,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:05:BYTES->eth_dst,load:0x8->NXM_NX_REG4[],resubmit(,21),goto_table:250
+a1 table=31,priority=40801,icmp,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,icmp_type=` + kind + `,` + outbound
 	}
 	const fragments = `
 a1 table=31,priority=40702,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,nw_frag=yes,actions=load:0xac100097->NXM_NX_REG2[],set_field:fa:00:00:00:00:0a->eth_src,ct(commit,table=39,zone=32769,nat(dst=FIXED))

@@ -10,19 +10,24 @@ import (
 // A floating IP is translated without state, so its connections survive a gateway's death whatever they are
 // doing. Two kinds of packets need more.
 
-// icmpErrors send ICMP errors to the controller, which translates the quoted packet too (RFC 5508).
+// icmpErrors send ICMP errors to the agent or the leader, which translates the quoted packet too (RFC 5508).
 func (b binding) icmpErrors() (rules []flow.Rule) {
-	punt := func(r flow.Rule, p handlers.Punt) {
+	punt := func(r flow.Rule, actions []flow.Action) {
 		r.Priority++
-		r.Actions, r.Goto, r.Match.IPProto = p.Actions(), flow.TableGwMetered, flow.ProtoICMP
+		r.Actions, r.Goto, r.Match.IPProto = actions, flow.TableGwMetered, flow.ProtoICMP
 		for _, t := range handlers.ICMPErrorTypes {
 			r.Match.ICMPType = flow.Uint8(t)
 			rules = append(rules, r)
 		}
 	}
-	punt(b.upstream(), handlers.PuntAddress(b.MAC, handlers.PuntErrorOutbound, b.floating.FloatingIP))
-	punt(b.downstream(), handlers.PuntAddress(b.MAC, handlers.PuntErrorInbound, b.port.IP))
-	return rules
+	outbound := append([]flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: b.sourceMAC}},
+		icmp.KeepSourceMAC(handlers.PuntAddress(b.MAC, handlers.PuntErrorOutbound, b.floating.FloatingIP).Actions())...)
+	punt(b.upstream(), outbound)
+	fromAgent := rules[0]
+	fromAgent.Priority += 2 // above the rule for fragments too
+	fromAgent.Match = icmp.FromAgent(fromAgent.Match)
+	punt(b.downstream(), handlers.PuntAddress(b.MAC, handlers.PuntErrorInbound, b.port.IP).Actions())
+	return append(rules, fromAgent)
 }
 
 // fragments are translated by conntrack first. The userspace datapath corrupts later fragments when a rule

@@ -38,6 +38,7 @@ func (f front) rules(db state.View) (set flow.Set, waiting []*model.Problem) {
 	enter, checked := f.entering(db)
 	set.Rules = append(f.fromNetworks(db, flow.PriorityLB, flow.Match{IPDst: flow.Host(f.vip)}, enter...), checked...) // L-1
 	set.Rules = append(set.Rules, f.question())
+	set.Rules = append(set.Rules, f.agentErrors()...)
 	set.Rules = append(append(set.Rules, f.repliesInside(db)...), f.routedVIP(db, enter)...)
 	set.Rules = append(append(set.Rules, f.toMembers(c, f.vip, served)...), f.clientErrors(f.vip))
 	set.Rules = slices.Concat(set.Rules, c.slots(), f.flowChecks(), f.addressChecks(f.vip, served))

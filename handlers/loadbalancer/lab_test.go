@@ -155,6 +155,7 @@ func wayIn(n int, vip string) string {
 // ways are what the members of a balancer in net1 share.
 func ways(n int, vip string, group uint32) string {
 	rules := wayIn(n, vip) + staleFlows(n) + strings.ReplaceAll(strings.ReplaceAll(`
+A table=30,priority=41501,icmp,in_port=CONTROLLER,dl_dst=R,icmp_type=3,actions=ct(table=25,zone=16385,nat)
 A table=30,priority=41600,ip,dl_dst=R,nw_dst=VIP,actions=goto_table:31
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=VIP,`+fromRouter+`load:0x1->NXM_NX_REG0[],goto_table:32
 A table=32,priority=40650,ip,reg0=0,dl_src=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.0/24,actions=clone(load:0x1->NXM_NX_REG0[],ct(commit,table=25,zone=32769,nat(src=10.10.0.1)))

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -51,6 +52,15 @@ func (f front) present(db state.View, ip netip.Addr) []flow.Rule {
 func (f front) upstream(db state.View, p *model.Port) flow.Rule {
 	return f.rule(flow.TableGwMembers, flow.PriorityLB, flow.Match{EthSrc: handlers.LinkAddress(db, p), EthDst: f.mac, IPSrc: flow.Host(p.IP)},
 		flow.CT{Zone: f.zone, Table: flow.TableGwResponse, NAT: flow.NAT{Kind: flow.NATKnown}})
+}
+
+// agentErrors is upstream for the errors that the agent sends in a member's name. IPv6 is checked before its translation.
+func (f front) agentErrors() []flow.Rule {
+	if f.family == model.IPv6 {
+		return nil
+	}
+	m := icmp.FromAgent(flow.Match{EthDst: f.mac})
+	return []flow.Rule{f.rule(flow.TableGwMembers, flow.PriorityLBError, m, flow.CT{Zone: f.zone, Table: flow.TableGwResponse, NAT: flow.NAT{Kind: flow.NATKnown}})}
 }
 
 // direct is Lb-N: a connection to the member itself, past the balancer, is tracked too. So its

@@ -7,6 +7,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/arp"
+	"kvnet/handlers/internal/offload"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -30,14 +31,14 @@ var anyRoutesIPv6 = state.NewFact(func(db state.View, _ struct{}) bool {
 	return false
 })
 
-// gateway computes the rules that send the controller the neighbour advertisements for a gateway's own MAC.
+// gateway computes the rules that send the leader and the agent the neighbour advertisements for a gateway's own MAC.
 func gateway(db state.View, n *model.Node, give handlers.Give) {
 	if !n.IsGateway() || n.GatewayDPID() == 0 || !anyRoutesIPv6.Of(db, struct{}{}) {
 		return
 	}
 	m := handlers.ICMPv6(flow.NeighbourAdvertisement)
 	m.EthDst = handlers.ExternalMAC(db, n)
-	punt := []flow.Action{flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController}
+	punt := []flow.Action{flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController, flow.ToControllerID{ID: offload.RoutersID}}
 	give(handlers.OwnerOf(Name, "node", n.Hostname, handlers.IPv6Owner), flow.Set{Rules: handlers.On(n.GatewayDPID(),
 		flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m, Goto: flow.TableGwMetered},
 		flow.Rule{Table: flow.TableGwMetered, Priority: flow.PriorityGeneral, Match: m, Actions: punt},

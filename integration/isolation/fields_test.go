@@ -48,6 +48,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		"Network.AllowedPrefixes":     noOracle,
 		"Network.BlockedPrefixes":     noOracle,
 		"Network.DHCP":                noOracle,
+		"Network.DHCPOptions":         noOracle,
 		"Network.GrantedMACs":         noOracle,
 		"Port.IP6":                    noOracle,
 		"Router.External.IP6":         noOracle,

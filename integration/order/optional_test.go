@@ -32,7 +32,7 @@ func (w *world) prefixes() []netip.Prefix {
 
 func (w *world) drawOptional(o model.Object) {
 	if written, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
-		sometimes(w, written.WrittenBy(), model.Origin{Kind: pick(w, "VirtualRouter", "Router.kvnet.io"), Namespace: pick(w, "red", "blue")})
+		sometimes(w, written.WrittenBy(), model.Origin{Kind: pick(w, "VirtualRouter", "Router.kvnet.io"), Namespace: pick(w, "red", "blue"), Name: o.Key()})
 	}
 	switch x := o.(type) {
 	case *model.Network:
@@ -71,6 +71,11 @@ func (w *world) drawOptionalOfNetwork(n *model.Network) {
 	sometimes(w, &n.FloatingPool, floatingPool)
 	sometimes(w, &n.DNSes, []netip.Addr{w.addr4(0)})
 	sometimes(w, &n.DNSDomain, "internal")
+	sometimes(w, &n.NoDefaultDNS, true)
+	sometimes(w, &n.ExternalIPv4, true)
+	sometimes(w, &n.DHCPOptions, model.DHCPOptions{
+		HostName: true, DomainName: "red.test", SearchDomains: []string{"test"}, NTPServers: []netip.Addr{w.addr4(0)}, BootServer: w.addr4(0), BootFile: "boot",
+	})
 	sometimes(w, &n.ClusterIngress, true)
 	sometimes(w, &n.GrantedMACs, []model.MACRange{{Start: nestedMACs[0], End: nestedMACs[0]}})
 	sometimes(w, &n.CIDR6, netip.PrefixFrom(addr6(n.ID, 0), 64))

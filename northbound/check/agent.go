@@ -24,6 +24,9 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 	subject, r := model.RefOf(n), &h.Agent
 	for _, text := range r.Problems {
+		if c.fragmentDrops(n, text) {
+			continue
+		}
 		message, remedy := text, c.onAgent(n.Hostname, "kvnet agent check")
 		if owners := c.ownersOfFullZone(n, text); len(owners) > 0 {
 			message += "; it belongs to " + some(owners)

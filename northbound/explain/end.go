@@ -45,6 +45,9 @@ func (f *fabric) end(l leg, request trace.Packet) string {
 		if lb := f.balancer(p); lb != nil {
 			return fmt.Sprintf("rejected %sload balancer %s has no reachable member", at, lb.Name)
 		}
+		if last.Rule != nil && slices.ContainsFunc(last.Rule.Actions, sendsToAgent) {
+			return "ends " + at + "the node's agent gets the packet"
+		}
 		return "ends " + at + "the kvnet server gets the packet"
 	case trace.NoPort:
 		return fmt.Sprintf("dropped %s%s has no port %s", at, last.Bridge.Name, portName(l.path.Port))
@@ -217,4 +220,9 @@ func (f *fabric) balancer(p trace.Packet) *model.LoadBalancer {
 		first = cmp.Or(first, lb)
 	}
 	return first
+}
+
+func sendsToAgent(a flow.Action) bool {
+	_, ok := a.(flow.ToControllerWithData)
+	return ok
 }

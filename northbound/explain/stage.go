@@ -29,7 +29,7 @@ var stages = map[uint8]string{
 	flow.TablePortSecurity: stagePortSecurity, flow.TableClaims: stagePortSecurity,
 	flow.TableMessages: stagePortSecurity, flow.TableTargets: stagePortSecurity,
 	flow.TableServices: stageServices, flow.TableMetered: stageServices, flow.TableAdvertise: stageServices, flow.TableAdvertised: stageServices,
-	flow.TableDNSLease: stageServices, flow.TableDNSMeter: stageServices, flow.TableDNSDispatch: stageServices,
+	flow.TableDNSLease: stageServices, flow.TableDNSMeter: stageServices, flow.TableDNSDispatch: stageServices, flow.TableAgentLease: stageServices,
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,

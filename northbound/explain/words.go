@@ -114,8 +114,10 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 				text = strings.Replace(text, " it ", " a copy ", 1)
 			}
 			sending = appendNew(sending, "%s", text)
+		case flow.ToControllerWithData:
+			sending = append(sending, "sends it to the node's agent")
 		case flow.Resubmit:
-			if a != handlers.LimitIngress && a != handlers.LimitEgress && a.Table != flow.TableLog {
+			if a != handlers.LimitIngress && a != handlers.LimitEgress && a.Table != flow.TableLog && a.Table != flow.TableAgentLease {
 				next = a.Table
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"kvnet/cmd/internal/agent/duties/megaflows"
 	"kvnet/cmd/internal/agent/duties/migration"
 	"kvnet/cmd/internal/agent/duties/plugin"
+	"kvnet/cmd/internal/agent/duties/respond"
 	"kvnet/cmd/internal/agent/duties/tunnelfilter"
 	"kvnet/cmd/internal/agent/duties/uplinks"
 	"kvnet/cmd/internal/agent/duties/zonelimits"
@@ -75,6 +76,7 @@ func newTable(c Config, env duty.Env, enrolment *feed.Enrolment, stream *feed.St
 	// Each line of the stream starts a round, so these leave their work to Run.
 	packets := duty.NewLoop(duty.LoopConfig{},
 		stream,
+		respond.New(env),
 		dns.New(env),
 		connections.New(env, enrolment.Client(), c.ConnectionLog),
 		migration.New(env, enrolment.Client(), guard),

@@ -81,8 +81,17 @@ type Settings struct {
 	// Namespaces say whose the Zones and EgressRouters are. Servers up to v0.6.0 send none.
 	Namespaces map[string]Namespace `json:"namespaces,omitempty"`
 
+	// Respond is zero from servers up to v0.7.0, whose check would report the agent's lease.
+	Respond Respond `json:"respond,omitzero"`
+
 	// Provisional says that no switch has accepted the server's store yet. It may be the wrong one, or partly rebuilt.
 	Provisional bool `json:"provisional,omitempty"`
+}
+
+// Respond names the bridges on which the agent responds in place of the leader.
+type Respond struct {
+	VMBridges     []string `json:"vmBridges,omitempty"`
+	RouterBridges []string `json:"routerBridges,omitempty"`
 }
 
 // Namespace says where a Kubernetes namespace has conntrack entries on a node.

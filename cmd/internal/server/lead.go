@@ -10,6 +10,7 @@ import (
 
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
+	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -86,6 +87,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(), NoHelpers: s.c.NoHelpers,
+		LeaseTimes:       model.LeaseTimes(s.c.DHCP),
 		HoldDownZones:    true,
 		RouteReserved:    watcher.RouteReserved,
 		RoutesReleased:   watcher.RoutesReleased(),
@@ -100,7 +102,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	})
 	services = s.services.ForTerm(ctx, all.Leader{
 		DB: s.db, Logger: s.log, Recorder: decider, Sender: sender{s}, NextHopSender: peerSender{sender{s}}, HeardElsewhere: s.heardElsewhere,
-		DHCP: s.c.DHCP, Declines: decider, DNS: sender{s},
+		DHCP: s.c.DHCP, Declines: decider, DNS: sender{s}, AddTemporary: sender{s}.addTemporary,
 		SubscribePackets: engine.SubscribePackets,
 	})
 	counters := stats.NewPoller(stats.Config{DB: s.db, Gauges: s.gauges, Session: s.session, Logger: s.log})
@@ -308,14 +310,10 @@ func (x sender) send(ctx context.Context, d model.DPID, port flow.Port, frame []
 
 // PacketThrough has a switch do actions with frame.
 func (x sender) PacketThrough(ctx context.Context, d model.DPID, actions []flow.Action, frame []byte) error {
-	inPort := flow.Controller
-	// Open vSwitch drops a packet from the controller that crosses a patch port and then recirculates, as one from
-	// br-gw to a local VM does. So it enters by a real port, and is the controller's only for the rules.
 	if n := x.s.db.Snapshot().NodeByBridge(d); n != nil && n.IsCombined() && n.GatewayDPID() == d {
-		asController := flow.Load{Field: flow.FieldInPort, Value: uint64(flow.Controller.Number & 0xffff)}
-		inPort, actions = flow.Local, append([]flow.Action{asController}, actions...)
+		return x.PacketFrom(ctx, d, flow.Local.Number, handlers.AsController(actions), frame)
 	}
-	return x.PacketFrom(ctx, d, inPort.Number, actions, frame)
+	return x.PacketFrom(ctx, d, flow.Controller.Number, actions, frame)
 }
 
 var errNotConnected = errors.New("the switch is not connected")
@@ -340,4 +338,16 @@ func (x sender) Hold(ctx context.Context, d model.DPID, l flow.Lease) error {
 		return errNotConnected
 	}
 	return sess.Hold(ctx, l)
+}
+
+func (x sender) addTemporary(ctx context.Context, r flow.TemporaryRule) error {
+	sess := x.s.of.Session(r.Rule.Switch)
+	if sess == nil {
+		return errNotConnected
+	}
+	m, err := openflow.AddTemporary(r)
+	if err != nil {
+		return err
+	}
+	return sess.Send(ctx, m)
 }

@@ -8,7 +8,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: No kvnet server is the leader.
-      description: Running VMs keep their traffic, but changes, DHCP and failover wait. Run `kvnet cluster members`.
+      description: Running VMs keep their traffic, but changes and failover wait. Run `kvnet cluster members`.
   - alert: KvnetTargetDown
     expr: up{job=~"kvnet|kvnet-agent"} == 0
     for: 10m

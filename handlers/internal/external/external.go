@@ -4,11 +4,11 @@ package external
 
 import (
 	"cmp"
-	"hash/crc32"
 	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -39,7 +39,7 @@ type link struct {
 // linkOf returns the link of a router. ok is false if nothing can leave by it; others say why.
 func linkOf(db state.View, router string) (l link, ok bool) {
 	site := handlers.SiteOf(db, router)
-	key := crc32.Update(uint32(site.ExternalTag), crc32.IEEETable, []byte(site.Patch))
+	key := icmp.NetworkKey(site.Patch, site.ExternalTag)
 	l = link{site, key, ratesOf.Of(db, router), blockLists.Of(db, site.External)}
 	return l, site.Router != "" && len(site.Check(handlers.RequireGateway, handlers.RequireMAC, handlers.RequirePatch, handlers.RequireExternalTag)) == 0
 }
@@ -165,7 +165,7 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 	for _, g := range gatewaysOf.Of(db, l.External) {
 		r := flow.Rule{
 			Switch: g.sw, Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific,
-			Match:   nextHopIs(g.key, ip),
+			Match:   icmp.NextHopIs(g.key, ip),
 			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: mac}}, Goto: flow.TableGwExternal,
 		}
 		switch {
@@ -177,7 +177,7 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 		}
 		rules = append(rules, r)
 	}
-	rules = slices.Concat(rules, l.limitArrivals(flow.Host(ip)), l.unblocked(ip))
+	rules = slices.Concat(rules, l.limitArrivals(flow.Host(ip)), l.unblocked(ip), l.learnFromRequests(ip))
 	if handlers.IsProtected(db, l.Hostname, ip) { // the nodes would take the router's packets for a node's
 		for _, prefix := range handlers.ProtectedPrefixes(db, l.Hostname) {
 			rules = append(rules, flow.Rule{Switch: l.Integration, Table: flow.TableGwExternal, Priority: flow.PriorityException, Match: l.own(flow.Match{IPDst: prefix})})
@@ -190,17 +190,6 @@ func (l link) address(db state.View, ip netip.Addr, mac model.MAC, reenter flow.
 		})
 	}
 	return rules
-}
-
-// nextHopIs matches the packets for a next hop in the external network with a key.
-func nextHopIs(key uint32, ip netip.Addr) flow.Match {
-	m := flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Register(handlers.RegExternal, key)}
-	if ip.Is6() {
-		m.Address = ip
-	} else {
-		m.Registers = m.Registers.And(handlers.RegNeighbourKey, handlers.AddressBits(ip), allBits)
-	}
-	return m
 }
 
 func (l link) network() flow.Registers { return flow.Register(handlers.RegExternal, l.key) }

@@ -51,11 +51,12 @@ func TestPacketsLeaveAndArriveWithTheTagOfTheExternalNetwork(t *testing.T) {
 func TestOnlyHostsOfTheExternalPrefixAreLearnedAndAskedFor(t *testing.T) {
 	l := handlertest.NewCloud(t, external.New())
 	for _, line := range l.Lines("") {
-		if strings.Contains(line, "learn(") && (!strings.Contains(line, `in_port="int-to-external"`) || !strings.Contains(line, "=172.16.0.0/24,")) {
+		if strings.Contains(line, "resubmit(,96)") && !strings.Contains(line, "table=96,") && (!strings.Contains(line, `in_port="int-to-external"`) || !strings.Contains(line, "=172.16.0.0/24,")) {
 			t.Errorf("it learns from others: %s", line)
 		}
 	}
-	want(l, "a1 table=0,", "arp_spa=172.16.0.0/24,", "learn(")
+	want(l, "a1 table=0,", "arp_spa=172.16.0.0/24,", "resubmit(,96)")
+	want(l, "a1 table=96,", "learn(", "load:NXM_NX_ARP_SHA[]->")
 	want(l, "a1 table=90,", ofR1, "nw_dst=172.16.0.0/24,", "goto_table:91")
 	want(l, "a1 table=92,", ofR1, ",resubmit(,95),clone(resubmit(,94)),", "goto_table:250")
 	want(l, "a1 table=91,priority=300,", "reg7=0xac100001", "actions=goto_table:94") // the upstream router

@@ -5,21 +5,11 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
-
-// The switch learns the MAC of each host twice, with these timeouts in seconds since it last heard the host.
-const (
-	// After reachableTimeout, packets for the host also make the controller send an ARP request.
-	reachableTimeout = 30
-	// After staleTimeout they go to the upstream router.
-	staleTimeout = 300
-)
-
-// staleKey replaces the network's key in handlers.RegExternal for the entries with staleTimeout.
-func (l link) staleKey() flow.Action { return handlers.Load(handlers.RegExternal, ^l.key) }
 
 // fromUplink matches frames of the external network.
 func (l link) fromUplink(etherType uint16) flow.Match {
@@ -45,14 +35,7 @@ func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
 	if !prefix.IsValid() {
 		return rules
 	}
-	arp := ip
-	ip.IPSrc, arp.EthType, arp.ARPSPA = prefix, flow.EthTypeARP, prefix
-	for _, m := range []flow.Match{ip, arp} {
-		reachable := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: reachableTimeout, Cookie: 1<<32 | uint64(l.key), FromARP: m == arp}
-		stale := flow.LearnNeighbour{Table: flow.TableGwLearned, HardTimeout: staleTimeout, Cookie: 2<<32 | uint64(l.key), FromARP: m == arp}
-		rules = append(rules, flow.Rule{Table: flow.TableClassify, Priority: flow.PriorityFallback + 1, Match: m, Actions: []flow.Action{l.staleKey(), stale, network, reachable}, Goto: flow.TableGwTTL})
-	}
-	return rules
+	return append(rules, l.learning(prefix)...)
 }
 
 // ownRequests keep the gateway from learning from the ARP requests of its own host. The userspace datapath sends one
@@ -85,7 +68,7 @@ func (l link) length(table handlers.RoutingTable) []flow.Rule {
 		}),
 		flow.Rule{
 			Table: flow.TableGwNextHop, Priority: flow.PriorityException, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTooLarge, true)}),
-			Actions: handlers.PuntMTU(l.MAC, handlers.PuntTooLargeOutside, table.External.MTU, 0).Actions(), Goto: flow.TableGwMetered,
+			Actions: icmp.KeepSourceMAC(handlers.PuntMTU(l.MAC, handlers.PuntTooLargeOutside, table.External.MTU, 0).Actions()), Goto: flow.TableGwMetered,
 		})
 }
 
@@ -99,17 +82,16 @@ func keepOnLink() (rules []flow.Rule) {
 	return rules
 }
 
-// resolution finds the MAC of the next hop. If that is stale or unknown, the controller asks for it. Meanwhile the
+// resolution finds the MAC of the next hop. If that is stale or unknown, the agent or the leader asks for it. Meanwhile the
 // packet goes to the stale MAC, or else to the upstream router, which may forward it.
 func (l link) resolution(f model.Family) []flow.Rule {
 	learned := flow.Resubmit{Table: flow.TableGwLearned}
-	unresolved := append([]flow.Action{l.staleKey(), learned, flow.Clone{flow.Resubmit{Table: flow.TableGwExternal}}},
-		handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions()...)
-	// This is the punt's argument.
-	unresolved = append(unresolved, flow.Move{From: handlers.Field(handlers.RegResolved), To: flow.FieldEthDst, Bits: 1})
+	argument := flow.Move{From: handlers.Field(handlers.RegResolved), To: flow.FieldEthDst, Bits: 1}
+	punt := append(handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions(), argument)
 	if f == model.IPv4 { // an IPv6 next hop is in the address register already
-		unresolved = append(unresolved, flow.Move{From: handlers.Field(handlers.RegNeighbourKey), To: flow.FieldReg11})
+		punt = append(icmp.KeepSourceMAC(punt), flow.Move{From: handlers.Field(handlers.RegNeighbourKey), To: flow.FieldReg11})
 	}
+	unresolved := append([]flow.Action{l.staleKey(), learned, flow.Clone{flow.Resubmit{Table: flow.TableGwExternal}}}, punt...)
 	return []flow.Rule{
 		{Table: flow.TableGwNeighbour, Actions: []flow.Action{handlers.Load(handlers.RegResolved, 0), learned}, Goto: flow.TableGwResolved},
 		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(handlers.RegResolved, 1)}, Goto: flow.TableGwExternal},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/snat"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -50,7 +51,7 @@ func (l link) inbound(prefix netip.Prefix) []flow.Rule {
 	deliver.Goto = flow.TableGwDrop
 	// Another router of this gateway may have a static route through this one. Its packets go to the upstream router,
 	// because passing both routers at once can exceed the recirculations of a host.
-	transit := nextHopIs(l.key, l.SNATIP)
+	transit := icmp.NextHopIs(l.key, l.SNATIP)
 	transit.IPDst = prefix
 	rules := []flow.Rule{deliver, {Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific + 1, Match: transit, Goto: flow.TableGwExternal}}
 	for _, m := range handlers.Expired(flow.Match{Registers: l.network(), EthDst: l.ExternalMAC, IPDst: prefix}) {

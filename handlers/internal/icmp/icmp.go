@@ -1,5 +1,5 @@
 // Package icmp does what a router owes beyond forwarding (RFC 1812, RFC 4443, RFC 5508). Its rules find the packets on
-// the gateway, and a service on the leader answers them with ICMP errors, fragments them, translates errors
+// the gateway, and its agent or the leader answers them with ICMP errors, fragments them, translates errors
 // for floating IPs, and resolves next hops.
 package icmp
 
@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/offload"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -38,17 +39,27 @@ func router(db state.View, r *model.Router, give handlers.Give) {
 	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, rules...)}, nil)
 }
 
-// meters bound what the controller gets for the router.
-func meters(site handlers.Site) (rules []flow.Rule) {
+// meters send the router's punts to the agent or the leader, and bound them.
+func meters(site handlers.Site) []flow.Rule {
 	const aboveOthers, wholeFrame = 50000, 0xffff
-	number := uint32(model.ZoneNumber(site.Zone))
-	for _, m := range []struct{ flag, meter uint32 }{{handlers.FlagPunt, flow.MeterIDErrors}, {handlers.FlagPuntBulk, flow.MeterIDFragments}} {
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGwMetered, Priority: aboveOthers, Match: flow.Match{Registers: flow.Register(handlers.RegRouterFlags, m.flag), EthSrc: site.MAC},
-			Actions: []flow.Action{flow.Meter{ID: m.meter + number}, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
-		})
+	meter := func(first uint32) flow.Action { return flow.Meter{ID: first + uint32(model.ZoneNumber(site.Zone))} }
+	toLeader := func(flag, firstMeter uint32) flow.Rule {
+		return flow.Rule{
+			Table: flow.TableGwMetered, Priority: aboveOthers, Match: flow.Match{Registers: flow.Register(handlers.RegRouterFlags, flag), EthSrc: site.MAC},
+			Actions: []flow.Action{meter(firstMeter), flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
+		}
 	}
-	return rules
+	toAgent := func(leaders flow.Rule, id uint16, limits ...flow.Action) flow.Rule {
+		leaders.Match.EthType = flow.EthTypeIPv4 // each family has its record
+		return offload.Override(leaders, append(limits, offload.Send(id, recordOf(site)))...)
+	}
+	slow := toLeader(handlers.FlagPunt, flow.MeterIDErrors)
+	bulk := toLeader(handlers.FlagPuntBulk, flow.MeterIDFragments)
+	return []flow.Rule{
+		slow, toAgent(slow, offload.RoutersID, meter(flow.MeterIDErrors)),
+		bulk, toAgent(bulk, offload.FragmentsID, meter(flow.MeterIDAgentFragments), flow.Resubmit{Table: flow.TableGwFragmentLimit}),
+		{Table: flow.TableGwFragmentLimit, Actions: []flow.Action{flow.Meter{ID: flow.MeterIDGatewayFragments}}},
+	}
 }
 
 // expiry finds the packets from inside whose TTL runs out. Those for the router itself are not forwarded.

@@ -73,8 +73,8 @@ func (r *reassembly) add(router model.MAC, ip header.IPv4, mtu uint16, now time.
 	return whole
 }
 
-// of returns the datagrams of a router, and now and then forgets what has expired.
-func (r *reassembly) of(router model.MAC, now time.Time) map[datagramKey]*partial {
+// expire now and then forgets the datagrams that have timed out.
+func (r *reassembly) expire(now time.Time) {
 	if now.Sub(r.swept) > reassemblyTimeout/2 {
 		r.swept = now
 		maps.DeleteFunc(r.routers, func(_ model.MAC, datagrams map[datagramKey]*partial) bool {
@@ -82,6 +82,11 @@ func (r *reassembly) of(router model.MAC, now time.Time) map[datagramKey]*partia
 			return len(datagrams) == 0
 		})
 	}
+}
+
+// of returns the datagrams of a router.
+func (r *reassembly) of(router model.MAC, now time.Time) map[datagramKey]*partial {
+	r.expire(now)
 	if r.routers == nil {
 		r.routers = map[model.MAC]map[datagramKey]*partial{}
 	}

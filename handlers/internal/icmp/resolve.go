@@ -5,116 +5,197 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mdlayher/ndp"
-
 	"kvnet/handlers"
+	"kvnet/handlers/internal/offload"
 	"kvnet/model"
-	"kvnet/model/state"
-	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
 
-// The switch sends a packet for an unknown next hop to the upstream router, which needs no leader. Many of those do not
-// forward it back into the same network. So the leader keeps its copy, and sends that when the next hop responds.
+// The switch sends a packet for an unknown next hop to the upstream router, which is the only path to a host behind port
+// isolation. Many of those routers do not forward it back into the same network. So the resolver keeps its copy, and
+// sends that when the next hop responds.
 
-// Each router keeps so many packets for so long. The oldest makes room, so a scan blocks nothing.
 const (
+	// Each router keeps so many packets for so long. The oldest makes room.
 	maxUnresolved     = 64
 	unresolvedTimeout = 3 * time.Second
+
+	// requestInterval is the least time between two requests for a next hop (RFC 1122, 2.3.2.1).
+	requestInterval = time.Second
+	// cacheLag is how long cached flows may go on punting after the switch has learned a reply.
+	cacheLag = time.Second
+
+	// After so many packets without a reply, the punts for a next hop are suppressed. They would use up the router's meter.
+	suppressAfter = 32
+	suppressFor   = 10 * time.Second
+
+	// maxNextHops bounds a gateway whose switch refuses meters. Those allow a router about 400.
+	maxNextHops = 1 << 16
 )
 
-// arpReplies are the rules that send the controller the responses to a gateway's requests. Package routerarp has
-// those for IPv6.
-func arpReplies(site handlers.Site) []flow.Rule {
-	if site.Patch == "" || site.External == "" {
-		return nil
-	}
-	m := flow.Match{InPort: flow.NamedPort(site.Patch), EthType: flow.EthTypeARP, EthDst: site.ExternalMAC, ARPOp: flow.ARPReply}
-	punt := []flow.Action{flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController}
-	return []flow.Rule{
-		{Table: flow.TableGwEntry, Priority: flow.PriorityARPDefault + 1, Match: m, Goto: flow.TableGwMetered},
-		{Table: flow.TableGwMetered, Priority: flow.PriorityGeneral, Match: m, Actions: punt},
-	}
+// resolver finds the MACs of a gateway's next hops. The switch learns them from the replies, and is the cache.
+type resolver struct {
+	hops    map[hopKey]*hop
+	waiting map[model.MAC][]waiting // by router, oldest first
 }
 
-// reply is an ARP reply or a neighbour advertisement that has reached a gateway.
-type reply struct {
-	sw     model.DPID
-	inPort uint32
-	link   packet.Ethernet
-	ip     netip.Addr
+type hopKey struct {
+	network uint32
+	ip      netip.Addr
 }
 
-func replyIn(p desired.Packet) (reply, bool) {
-	if arp, err := packet.ParseARP(p.Frame); err == nil {
-		link := packet.Ethernet{Src: arp.SenderMAC, Dst: model.MAC(p.Frame[:6]), VLAN: arp.VLAN}
-		return reply{p.Switch, p.InPort, link, arp.SenderIP}, arp.Op == packet.ARPReply
-	}
-	d, _ := packet.ParseIP(p.Frame)
-	if m, ok := d.ND().(*ndp.NeighborAdvertisement); ok {
-		return reply{p.Switch, p.InPort, d.Link, m.TargetAddress}, true
-	}
-	return reply{}, false
-}
+type hop struct {
+	// The last packet's router sends the requests. If it leaves the gateway, no rule forwards them.
+	router, gatewayMAC model.MAC
+	source             netip.Addr
 
-// isFor reports whether the reply has come from a router's external network.
-func (r reply) isFor(db state.View, site handlers.Site) bool {
-	uplink := db.SwitchPort(site.Integration, site.Patch)
-	return r.sw == site.Integration && uplink != nil && r.inPort == uplink.Number &&
-		r.link.VLAN == site.ExternalTag && r.link.Dst == site.ExternalMAC && !r.link.Src.IsMulticast()
+	mac                                  model.MAC // of the last reply
+	used, requested, replied, suppressed time.Time
+	unanswered                           int // packets since the last reply or suppression
 }
-
-// unresolved are the packets that wait for their next hop, by router and oldest first.
-type unresolved map[string][]waiting
 
 type waiting struct {
-	ip      ipPacket
-	nextHop netip.Addr
-	site    handlers.Site
-	since   time.Time
+	punted
+	since time.Time
 }
 
-// resolve asks the external network for the next hop of a packet. The switch learns from the reply too.
-func (u unresolved) resolve(site handlers.Site, p punted, now time.Time) []output {
-	if sentToStaleMAC := p.Argument != [4]byte{}; !sentToStaleMAC {
-		queue := u[site.Router]
-		if len(queue) == maxUnresolved {
-			queue = slices.Delete(queue, 0, 1)
+func (p punted) hopKey() hopKey { return hopKey{p.Network, p.nextHop} }
+
+// resolve takes a packet whose next hop is unknown or stale.
+func (r *resolver) resolve(p punted, now time.Time) (out offload.Reaction) {
+	h := r.use(p, now)
+	if h == nil {
+		return out
+	}
+	sentToStaleMAC := p.Argument != [4]byte{}
+	if now.Sub(h.replied) < cacheLag {
+		if !sentToStaleMAC {
+			out.Outputs = toNextHop(p, h.mac)
 		}
-		u[site.Router] = append(queue, waiting{p.ip, p.nextHop, site, now})
+		return out
 	}
-	source, _ := p.ip.ends()
-	if site.SNATIP.IsValid() {
-		source = site.SNATIP
+	if !sentToStaleMAC {
+		r.keep(p, now)
 	}
-	return []output{{toUplink(site), packet.ResolveFrame(site.ExternalMAC, source, p.nextHop)}}
+	out.Outputs = h.request(p.nextHop, now)
+	h.unanswered++
+	if h.unanswered >= suppressAfter && now.Sub(h.suppressed) > cacheLag {
+		h.unanswered = 0
+		h.suppressed = now
+		out.Rules = []flow.TemporaryRule{suppression(p)}
+	}
+	return out
 }
 
-// release returns the packets that have waited for a reply, and forgets those that have expired.
-func (u unresolved) release(db state.View, r reply, now time.Time) (out []output) {
-	for router, queue := range u {
-		kept := queue[:0]
-		for _, w := range queue {
-			switch {
-			case now.Sub(w.since) > unresolvedTimeout:
-			case w.nextHop != r.ip || !r.isFor(db, w.site):
-				kept = append(kept, w)
-			case r.link.Src != w.site.PeerMAC: // the upstream router has the packet already
-				source, _ := w.ip.ends()
-				link := packet.Ethernet{Src: externalMAC(db, w.site, source), Dst: r.link.Src}
-				out = append(out, frames(link, toUplink(w.site), w.ip)...)
-			}
+// use returns the next hop of a packet, or nil if there is no room for it.
+func (r *resolver) use(p punted, now time.Time) *hop {
+	if r.hops == nil {
+		r.hops = map[hopKey]*hop{}
+		r.waiting = map[model.MAC][]waiting{}
+	}
+	h := r.hops[p.hopKey()]
+	if h == nil {
+		if len(r.hops) >= maxNextHops {
+			return nil
 		}
-		clear(queue[len(kept):])
-		u[router] = kept
-		if len(kept) == 0 {
-			delete(u, router)
+		h = &hop{}
+		r.hops[p.hopKey()] = h
+	}
+	h.used = now
+	h.router = p.Router
+	h.gatewayMAC = p.ExternalMAC
+	h.source = p.ExternalIP
+	if !p.ip.family().Has(h.source) {
+		h.source, _ = p.ip.ends()
+	}
+	return h
+}
+
+func (r *resolver) keep(p punted, now time.Time) {
+	queue := r.waiting[p.Router]
+	if len(queue) == maxUnresolved {
+		queue = slices.Delete(queue, 0, 1)
+	}
+	r.waiting[p.Router] = append(queue, waiting{p, now})
+}
+
+// request returns an ARP request or a neighbour solicitation, unless the last one is too recent.
+func (h *hop) request(ip netip.Addr, now time.Time) []output {
+	if now.Sub(h.requested) < requestInterval {
+		return nil
+	}
+	h.requested = now
+	return []output{{Actions: toUplink(h.router), Frame: packet.ResolveFrame(h.gatewayMAC, h.source, ip)}}
+}
+
+// learn takes a reply from the external network with a key, and returns the packets that have waited for it.
+func (r *resolver) learn(network uint32, from reply, now time.Time) (out []output) {
+	key := hopKey{network, from.ip}
+	h := r.hops[key]
+	if h == nil || from.link.Dst != h.gatewayMAC || from.link.Src.IsMulticast() {
+		return nil
+	}
+	h.mac = from.link.Src
+	h.replied = now
+	h.suppressed = time.Time{}
+	h.unanswered = 0
+	for _, w := range r.take(func(w waiting) bool { return w.hopKey() == key }) {
+		if now.Sub(w.since) <= unresolvedTimeout {
+			out = append(out, toNextHop(w.punted, h.mac)...)
 		}
 	}
 	return out
 }
 
-func toUplink(site handlers.Site) []flow.Action {
-	return []flow.Action{handlers.SubjectOf(site.MAC).Load(), flow.Resubmit{Table: flow.TableGwExternal}}
+// take removes some of the waiting packets, and returns them.
+func (r *resolver) take(selects func(waiting) bool) (taken []waiting) {
+	for router, queue := range r.waiting {
+		for _, w := range queue {
+			if selects(w) {
+				taken = append(taken, w)
+			}
+		}
+		r.waiting[router] = slices.DeleteFunc(queue, selects)
+		if len(r.waiting[router]) == 0 {
+			delete(r.waiting, router)
+		}
+	}
+	return taken
+}
+
+// tick forgets what has expired. It returns the requests for suppressed next hops, and those that came too early before.
+func (r *resolver) tick(now time.Time) (out []output) {
+	r.take(func(w waiting) bool { return now.Sub(w.since) > unresolvedTimeout })
+	for key, h := range r.hops {
+		switch {
+		case now.Sub(h.suppressed) < suppressFor, h.unanswered > 0 && h.used.After(h.requested):
+			out = append(out, h.request(key.ip, now)...)
+		case now.Sub(h.used) > unresolvedTimeout:
+			delete(r.hops, key)
+		}
+	}
+	return out
+}
+
+// suppression is the rule that lets the packets for a next hop pass as resolved, to its stale MAC or else to the
+// upstream router. What the switch learns from a reply has a higher priority.
+func suppression(p punted) flow.TemporaryRule {
+	return flow.TemporaryRule{Timeout: uint16(suppressFor / time.Second), Rule: flow.Rule{
+		Switch: p.sw, Table: flow.TableGwLearned, Match: NextHopIs(p.Network, p.nextHop),
+		Actions: []flow.Action{
+			handlers.Load(handlers.RegExternal, StaleKey(p.Network)), flow.Resubmit{Table: flow.TableGwLearned}, handlers.Load(handlers.RegResolved, 1),
+		},
+	}}
+}
+
+func toNextHop(p punted, mac model.MAC) []output {
+	if mac == p.UpstreamMAC { // it has the packet already
+		return nil
+	}
+	return frames(packet.Ethernet{Src: p.sourceMAC, Dst: mac}, toUplink(p.Router), p.ip)
+}
+
+func toUplink(router model.MAC) []flow.Action {
+	return []flow.Action{handlers.SubjectOf(router).Load(), flow.Resubmit{Table: flow.TableGwExternal}}
 }

@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
-	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/offload"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
-	"kvnet/southbound/packet"
 )
 
 // Sender does actions with a frame on a switch. It must not block.
@@ -26,138 +25,164 @@ type Sender interface {
 // queueLen bounds the packets that wait. The switches meter each router's share.
 const queueLen = 512
 
-// Service handles the packets that routers hand to the controller, while Run runs.
+const tickInterval = 500 * time.Millisecond
+
+// Service handles the packets that routers hand to the leader, while Run runs.
 type Service struct {
+	// AddTemporary, if set, adds a rule to its switch. It must not block.
+	AddTemporary func(context.Context, flow.TemporaryRule) error
+
 	db       *state.DB
 	sender   Sender
 	log      *slog.Logger
 	queue    chan punted
 	replies  chan reply
 	failures rate.Sometimes
-	partial  reassembly // of Run
-	waiting  unresolved // likewise
-}
-
-type punted struct {
-	handlers.Punt
-	sw model.DPID
-	ip ipPacket
-	// nextHop is set for handlers.PuntUnresolved.
-	nextHop netip.Addr
+	gateways map[model.DPID]*forwarder // of Run
 }
 
 // NewService makes a Service.
 func NewService(db *state.DB, s Sender, log *slog.Logger) *Service {
 	return &Service{
 		db: db, sender: s, log: log, queue: make(chan punted, queueLen), replies: make(chan reply, queueLen),
-		failures: rate.Sometimes{Interval: 10 * time.Second}, waiting: unresolved{},
+		failures: rate.Sometimes{Interval: 10 * time.Second}, gateways: map[model.DPID]*forwarder{},
 	}
 }
 
 // HandlePacket takes a packet that a rule has sent. It never blocks, and its frame is not used afterwards.
-func (s *Service) HandlePacket(p desired.Packet) {
-	punt, ok := handlers.ParsePunt(p.Frame)
-	if !ok {
-		if r, ok := replyIn(p); ok {
-			select {
-			case s.replies <- r:
-			default:
-			}
+func (s *Service) HandlePacket(in desired.Packet) {
+	if p, ok := puntedIn(in); ok {
+		p.ip = slices.Clone(p.ip)
+		select {
+		case s.queue <- p:
+		default:
 		}
-		return
-	}
-	ip, valid := packetIn(p.Frame)
-	if !valid {
-		return // anybody may send anything
-	}
-	select {
-	case s.queue <- punted{punt, p.Switch, slices.Clone(ip), p.Address(ip.family())}:
-	default:
+	} else if r, ok := replyIn(in); ok {
+		select {
+		case s.replies <- r:
+		default:
+		}
 	}
 }
 
 // Run works until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
+	var tick <-chan time.Time
 	for {
 		select {
 		case p := <-s.queue:
-			s.send(ctx, p.sw, s.handle(s.db.Snapshot().View, p, time.Now()))
+			r := s.handle(s.db.Snapshot().View, p, time.Now())
+			s.send(ctx, p.sw, r.Outputs)
+			s.add(ctx, r.Rules)
 		case r := <-s.replies:
-			s.send(ctx, r.sw, s.waiting.release(s.db.Snapshot().View, r, time.Now()))
+			s.send(ctx, r.sw, s.handleReply(s.db.Snapshot().View, r, time.Now()))
+		case <-tick:
+			tick = nil
+			for sw, f := range s.gateways {
+				s.send(ctx, sw, f.tick(time.Now()))
+				if f.idle() {
+					delete(s.gateways, sw)
+				}
+			}
 		case <-ctx.Done():
 			return nil
+		}
+		if tick == nil && len(s.gateways) > 0 {
+			tick = time.After(tickInterval)
 		}
 	}
 }
 
 func (s *Service) send(ctx context.Context, sw model.DPID, outputs []output) {
 	for _, out := range outputs {
-		if err := s.sender.PacketThrough(ctx, sw, out.actions, out.frame); err != nil {
+		if err := s.sender.PacketThrough(ctx, sw, out.Actions, out.Frame); err != nil {
 			s.failures.Do(func() { s.log.Warn("a router's packet was not sent", "switch", sw, "error", err) })
 		}
 	}
 }
 
-// output is a frame, and what the gateway does with it.
-type output struct {
-	actions []flow.Action
-	frame   []byte
+func (s *Service) add(ctx context.Context, rules []flow.TemporaryRule) {
+	if s.AddTemporary == nil {
+		return
+	}
+	for _, r := range rules {
+		if err := s.AddTemporary(ctx, r); err != nil {
+			s.failures.Do(func() {
+				s.log.Warn("the rule for an unresponsive next hop was not added", "switch", r.Rule.Switch, "error", err)
+			})
+		}
+	}
 }
 
-// handle returns what a router sends because of a packet.
-func (s *Service) handle(db state.View, p punted, now time.Time) []output {
-	db = db.In(p.ip.family())
-	r := db.RouterByMAC(p.Router)
-	if r == nil {
+// handleReply returns the packets that have waited for a reply.
+func (s *Service) handleReply(db state.View, r reply, now time.Time) []output {
+	f := s.gateways[r.sw]
+	if f == nil {
 		return nil
 	}
-	site := handlers.SiteOf(db, r.Name)
-	if p.Reason == handlers.PuntStale {
-		return evict(db, site, p)
-	}
-	if site.Integration != p.sw {
-		return nil // the router has moved on
-	}
-	src, dst := p.ip.ends()
-	switch p.Reason {
-	case handlers.PuntExpiredInside:
-		return inward(site, p.ip.expired(gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
-	case handlers.PuntNoRoute:
-		return inward(site, p.ip.unroutable(gatewayTowards(handlers.RoutingTableOf(db, r.Name), src)))
-	case handlers.PuntExpiredOutside:
-		if _, routed := handlers.RoutingTableOf(db, r.Name).RoutedWith(dst); routed {
-			return outward(site, site.ExternalMAC, p.ip.expired(site.SNATIP))
+	for port := range db.SwitchPorts(r.sw) {
+		if port.Number == r.inPort {
+			return f.resolver.learn(NetworkKey(port.Name, r.link.VLAN), r, now)
 		}
-		return outward(site, externalMAC(db, site, dst), p.ip.expired(dst))
-	case handlers.PuntErrorInbound:
-		return inward(site, translateInbound(header.IPv4(p.ip), p.Address()))
-	case handlers.PuntErrorOutbound:
-		return outward(site, externalMAC(db, site, p.Address()), translateOutbound(header.IPv4(p.ip), p.Address()))
-	case handlers.PuntUnresolved:
-		return s.waiting.resolve(site, p, now)
-	case handlers.PuntTooLargeInside, handlers.PuntTooLargeOutside:
-		return s.tooLarge(db, site, p, now)
 	}
 	return nil
 }
 
-// tooLarge fragments a packet, or tells its sender the MTU if it must not be.
-func (s *Service) tooLarge(db state.View, site handlers.Site, p punted, now time.Time) []output {
-	mtu, _ := p.MTU()
+// handle returns what a router does because of a packet.
+func (s *Service) handle(db state.View, p punted, now time.Time) offload.Reaction {
+	db = db.In(p.ip.family())
+	r := db.RouterByMAC(p.Router)
+	if r == nil {
+		return offload.Reaction{}
+	}
+	site := handlers.SiteOf(db, r.Name)
+	if p.Reason == handlers.PuntStale {
+		return offload.Reaction{Outputs: evict(db, site, p)}
+	}
+	if site.Integration != p.sw {
+		return offload.Reaction{} // the router has moved on
+	}
+	p.record = recordOf(site)
+	if out, ok := ownError(db, site, p); ok {
+		return offload.Reaction{Outputs: out}
+	}
+	// The rules of v0.7.0 do not supply the MACs.
+	switch src, dst := p.ip.ends(); {
+	case p.needsMTUError():
+		p.receiverMAC = receiverMAC(db, site, dst)
+	case p.Reason == handlers.PuntErrorOutbound:
+		p.sourceMAC = externalMAC(db, site, p.Address())
+	default:
+		p.sourceMAC = externalMAC(db, site, src)
+	}
+	if s.gateways[p.sw] == nil {
+		s.gateways[p.sw] = &forwarder{}
+	}
+	reaction, _ := s.gateways[p.sw].forward(p, now)
+	return reaction
+}
+
+// ownError returns the ICMP error that the router sends from one of its own addresses. ok is false for other packets.
+func ownError(db state.View, site handlers.Site, p punted) (out []output, ok bool) {
 	src, dst := p.ip.ends()
-	if !p.ip.mayFragment() {
-		if len(p.ip) <= int(mtu) {
-			return nil
+	table := func() handlers.RoutingTable { return handlers.RoutingTableOf(db, site.Router) }
+	switch {
+	case p.Reason == handlers.PuntExpiredInside:
+		return inward(p, p.ip.expired(gatewayTowards(table(), src))), true
+	case p.Reason == handlers.PuntNoRoute:
+		return inward(p, p.ip.unroutable(gatewayTowards(table(), src))), true
+	case p.Reason == handlers.PuntExpiredOutside:
+		if _, routed := table().RoutedWith(dst); routed {
+			return outward(p, site.ExternalMAC, p.ip.expired(site.SNATIP)), true
 		}
-		if gateway, ok := untranslated(db, handlers.RoutingTableOf(db, site.Router), src, dst); ok {
-			return inward(site, p.ip.tooBig(gateway, mtu))
+		return outward(p, externalMAC(db, site, dst), p.ip.expired(dst)), true
+	case p.needsMTUError():
+		if gateway, ok := untranslated(db, table(), src, dst); ok {
+			mtu, _ := p.MTU()
+			return inward(p, p.ip.tooBig(gateway, mtu)), true
 		}
-		return asReceiver(db, site, p, p.ip.tooBig(dst, mtu))
 	}
-	if p.Reason == handlers.PuntTooLargeOutside {
-		return outward(site, externalMAC(db, site, src), fragment(header.IPv4(p.ip), mtu)...)
-	}
-	return inward(site, fragment(s.partial.add(p.Router, header.IPv4(p.ip), mtu, now), mtu)...)
+	return nil, false
 }
 
 // untranslated returns the gateway address of the sender, if a packet is between two internal networks and no
@@ -176,26 +201,14 @@ func untranslated(db state.View, table handlers.RoutingTable, src, dst netip.Add
 	return from.Gateway, db.Family().Has(from.Gateway)
 }
 
-// asReceiver sends an error about a packet as if its receiver had. The router has translated the packet
-// already, and so translates the error back, whether that was SNAT, a floating IP or a balancer.
-func asReceiver(db state.View, site handlers.Site, p punted, ip []byte) []output {
-	if p.Reason == handlers.PuntTooLargeOutside {
-		link := packet.Ethernet{Src: site.PeerMAC, Dst: site.ExternalMAC, VLAN: site.ExternalTag}
-		port := db.SwitchPort(site.Integration, site.Patch)
-		if port == nil {
-			return nil
-		}
-		return frames(link, []flow.Action{flow.ResubmitFrom{Port: flow.NumberedPort(port.Number), Table: flow.TableGwEntry}}, ip)
-	}
-	_, tag := p.MTU()
-	_, receiver := p.ip.ends()
-	link := packet.Ethernet{Src: site.ExternalMAC, Dst: site.MAC, VLAN: tag}
-	if subnet, ok := handlers.RoutingTableOf(db, site.Router).SubnetWith(receiver); ok {
-		if port := db.HolderOfAddress(subnet.ID, receiver); port != nil {
-			link.Src = handlers.LinkAddress(db, handlers.WithAddress(port, receiver))
+// receiverMAC returns the MAC that belongs to an internal address, or else the gateway's.
+func receiverMAC(db state.View, site handlers.Site, ip netip.Addr) model.MAC {
+	if subnet, ok := handlers.RoutingTableOf(db, site.Router).SubnetWith(ip); ok {
+		if port := db.HolderOfAddress(subnet.ID, ip); port != nil {
+			return handlers.LinkAddress(db, handlers.WithAddress(port, ip))
 		}
 	}
-	return frames(link, []flow.Action{flow.Resubmit{Table: flow.TableGwRoutes}}, ip)
+	return site.ExternalMAC
 }
 
 // gatewayTowards returns the router's address in the network that a source lies in or behind.
@@ -219,24 +232,4 @@ func externalMAC(db state.View, site handlers.Site, ip netip.Addr) model.MAC {
 		}
 	}
 	return site.ExternalMAC
-}
-
-// inward delivers datagrams into the router's internal networks.
-func inward[D ~[]byte](site handlers.Site, datagrams ...D) []output {
-	return frames(packet.Ethernet{Src: site.MAC}, []flow.Action{handlers.PastHairpin, handlers.SkipLengthCheck, flow.Resubmit{Table: flow.TableGwDrop}}, datagrams...)
-}
-
-// outward sends datagrams into the external network.
-func outward[D ~[]byte](site handlers.Site, from model.MAC, datagrams ...D) []output {
-	return frames(packet.Ethernet{Src: from, Dst: site.PeerMAC}, append([]flow.Action{handlers.SkipLengthCheck}, site.Leave()...), datagrams...)
-}
-
-// frames wraps the datagrams that aren't nil.
-func frames[D ~[]byte](link packet.Ethernet, actions []flow.Action, datagrams ...D) (out []output) {
-	for _, ip := range datagrams {
-		if frame, err := link.WrapIP(ip); ip != nil && err == nil {
-			out = append(out, output{actions, frame})
-		}
-	}
-	return out
 }

@@ -74,7 +74,7 @@ func responses(db *state.DB, sw model.DPID, frames ...desired.Packet) (out []out
 		s.HandlePacket(frame)
 	}
 	for len(s.queue) > 0 {
-		out = append(out, s.handle(db.Snapshot().View, <-s.queue, start)...)
+		out = append(out, s.handle(db.Snapshot().View, <-s.queue, start).Outputs...)
 	}
 	return out
 }
@@ -84,20 +84,14 @@ func summary(t *testing.T, outputs []output) string {
 	t.Helper()
 	var lines []string
 	for _, o := range outputs {
-		var table uint8
-		switch a := o.actions[len(o.actions)-1].(type) {
-		case flow.Resubmit:
-			table = a.Table
-		case flow.ResubmitFrom:
-			table = a.Table
-		}
-		line := fmt.Sprintf("table %d, %s: ", table, model.MAC(o.frame[6:12]))
-		p := gopacket.NewPacket(o.frame, layers.LayerTypeEthernet, gopacket.Default)
+		table := o.Actions[len(o.Actions)-1].(flow.Resubmit).Table
+		line := fmt.Sprintf("table %d, %s: ", table, model.MAC(o.Frame[6:12]))
+		p := gopacket.NewPacket(o.Frame, layers.LayerTypeEthernet, gopacket.Default)
 		if arp, ok := p.Layer(layers.LayerTypeARP).(*layers.ARP); ok {
 			lines = append(lines, line+fmt.Sprintf("%s asks for %s", address(arp.SourceProtAddress), address(arp.DstProtAddress)))
 			continue
 		}
-		ip := decode(t, o.frame[14:])
+		ip := decode(t, o.Frame[14:])
 		line += fmt.Sprintf("%s > %s ", ip.SrcIP, ip.DstIP)
 		if m, ok := p.Layer(layers.LayerTypeICMPv4).(*layers.ICMPv4); ok {
 			line += fmt.Sprintf("ICMP %d/%d %d", m.TypeCode.Type(), m.TypeCode.Code(), m.Seq)
@@ -131,7 +125,7 @@ func serviceCases() map[string]serviceCase {
 		"expired, to a floating IP": {punt(handlers.PuntExpiredOutside), datagram(remote, floating, 60, 0), asVM + "172.16.0.150 > 203.0.113.9 ICMP 11/0 0"},
 		"DF, between networks":      {toInside, datagram(otherVM, vm, 1401, df), inside + "10.20.0.1 > 10.20.0.21 ICMP 3/4 1400"},
 		"DF, from outside":          {toInside, datagram(remote, vm, 1401, df), "table 6, fa:16:3e:00:00:11: 10.10.0.11 > 203.0.113.9 ICMP 3/4 1400"},
-		"DF, to outside":            {toOutside, datagram(snat, remote, 1401, df), "table 31, 52:54:00:aa:bb:01: 203.0.113.9 > 172.16.0.100 ICMP 3/4 1400"},
+		"DF, to outside":            {toOutside, datagram(snat, remote, 1401, df), "table 93, 52:54:00:aa:bb:01: 203.0.113.9 > 172.16.0.100 ICMP 3/4 1400"},
 		"DF, and it fits":           {toInside, datagram(remote, vm, 1400, df), ""},
 		"fragmented inwards": {
 			toInside, datagram(remote, vm, 1500, 0),
@@ -221,12 +215,12 @@ func FuzzAnyFramesCauseOnlyWellFormedPackets(f *testing.F) {
 		binary.BigEndian.PutUint32(register[12:], address)
 		for _, o := range responses(newLab(t).DB, gw1,
 			desired.Packet{Frame: a, Register: register}, desired.Packet{Frame: b, Register: register}) {
-			if bytes.Equal(o.frame[12:14], []byte{8, 6}) {
+			if bytes.Equal(o.Frame[12:14], []byte{8, 6}) {
 				continue
 			}
-			ip, ok := datagramIn(o.frame)
+			ip, ok := datagramIn(o.Frame)
 			if !ok || !ip.IsChecksumValid() || len(ip) > len(before)+28 {
-				t.Errorf("it sends %x", o.frame)
+				t.Errorf("it sends %x", o.Frame)
 			}
 		}
 		if !bytes.Equal(before, slices.Concat(a, b)) {

@@ -15,7 +15,7 @@ import (
 var notInBodies = []string{
 	"FloatingIP.Origin", "FloatingIP.UseGatewayMAC", "LoadBalancer.Instances", "LoadBalancer.Origin", "Network.ClusterPrefixes", "Network.Origin",
 	"Port.IPGiven", "Port.Incarnation", "Port.Origin", "Router.Origin", "SecurityGroup.Origin", "SecurityGroup.Salt",
-	"FirewallPolicy.NamedByPorts", "FirewallPolicy.Origin", "Port.FirewallPolicies",
+	"FirewallPolicy.NamedByPorts", "FirewallPolicy.Origin", "Port.FirewallPolicies", "Network.ExternalIPv4", "Network.NoDefaultDNS",
 }
 
 // Add records the object that a request would create. kind is that of its route.

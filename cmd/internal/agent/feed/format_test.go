@@ -84,6 +84,9 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 	want.Namespaces = map[string]agentapi.Namespace{"red": {Zones: want.Zones, EgressRouters: []netip.Addr{want.EgressRouters[0].Address}}}
 	want.Provisional = true
 	expect("../testdata/format-1-v0.7.0")
+
+	want.Respond = agentapi.Respond{VMBridges: []string{"br-int"}, RouterBridges: []string{"br-gw"}}
+	expect("../testdata/format-1-v0.8.0")
 	testsample.RequireAllFields(t, want)
 }
 

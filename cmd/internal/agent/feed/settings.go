@@ -50,6 +50,7 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 	// Servers up to v0.6.0 do not say that their store is provisional, but an empty one is.
 	if old := e.settings.Load(); old != nil && (settings.Provisional || len(settings.NodeAddresses) == 0) {
 		keepProtections(&settings, old)
+		keepResponding(&settings.Respond, old.Respond)
 		if settings.Provisional {
 			keepUplinks(&settings, old)
 		}
@@ -57,6 +58,12 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 	e.settings.Store(&settings)
 	e.changed()
 	return resp.etag, nil
+}
+
+// keepResponding adds the former bridges, whose rules still have their records.
+func keepResponding(r *agentapi.Respond, former agentapi.Respond) {
+	r.VMBridges = union(r.VMBridges, former.VMBridges, cmp.Compare)
+	r.RouterBridges = union(r.RouterBridges, former.RouterBridges, cmp.Compare)
 }
 
 // keepProtections adds the former tunnel filter and conntrack limits to settings, because the switches still forward by the former rules.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -26,7 +27,7 @@ type Config struct {
 	// ID selects the packets. A switch has a queue for each connection, so those for one id do not wait for another's.
 	ID uint16
 	// Open is called for each new connection.
-	Open func(*openflow.Local) Handler
+	Open func(bridge string, conn *openflow.Local) Handler
 	// Interval is the time between two calls of Handler.Tick.
 	Interval time.Duration
 	// Report gets the failures of all bridges, or nil, whenever they may have changed.
@@ -112,12 +113,14 @@ func (s *Set) serve(ctx context.Context, bridge string) {
 		conn, err := openflow.DialLocal(ctx, filepath.Join(s.c.RunDir, filepath.Base(bridge)+".mgmt"), s.c.ID)
 		if err == nil {
 			s.setResult(bridge, nil)
-			err = s.handle(ctx, conn)
+			err = s.handle(ctx, bridge, conn)
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		s.setResult(bridge, fmt.Errorf("bridge %s: %w", bridge, err))
+		if !errors.Is(err, io.EOF) { // the bridge may have been deleted; otherwise the next attempt fails too
+			s.setResult(bridge, fmt.Errorf("bridge %s: %w", bridge, err))
+		}
 		if !pause.For(ctx, retryDelay) {
 			return
 		}
@@ -125,8 +128,8 @@ func (s *Set) serve(ctx context.Context, bridge string) {
 }
 
 // handle calls a handler until the connection fails or ctx ends.
-func (s *Set) handle(ctx context.Context, conn *openflow.Local) error {
-	h := s.c.Open(conn)
+func (s *Set) handle(ctx context.Context, bridge string, conn *openflow.Local) error {
+	h := s.c.Open(bridge, conn)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		defer conn.Close()

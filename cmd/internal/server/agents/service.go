@@ -71,6 +71,7 @@ type Service struct {
 	reviewing sync.Map
 	shared    atomic.Pointer[sharedSettings] // nil until the state is loaded
 	zones     *tracker[conntrackUsers]
+	respond   *tracker[agentapi.Respond]
 	names     *dns.Feed
 	tenants   tenantBridges
 	failures  failures
@@ -85,7 +86,7 @@ func New(c Config) (*Service, error) {
 	}
 	s := &Service{
 		c: c, certificate: certificate, names: dns.NewFeed(c.DB).WithLog(), moves: moves.New(c.DB), refusalLog: rate.NewLimiter(1, 20),
-		zones: newTracker(conntrackUsersOn),
+		zones: newTracker(conntrackUsersOn), respond: newTracker(respondOn),
 		requests: promauto.With(c.Registry).NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
 		}, []string{"result"}),

@@ -38,6 +38,7 @@ func (s *Service) watchState(ctx context.Context) {
 		provisional = provisional && !hasOwnSwitch(snap)
 		if snap.Complete() {
 			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
+			s.respond.update(snap.View, changes)
 			s.forgetConnections(snap, changes)
 		}
 		if old := s.shared.Load(); snap.Complete() && (old == nil || old.Provisional != provisional || slices.ContainsFunc(changes, affectsSettings)) {
@@ -149,6 +150,8 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		settings, zones := withNode(shared.Settings, snap.Node(id.Node)), s.zones.of(id.Node)
+		respond := s.respond.of(id.Node)
+		settings.Respond = respond.value
 		settings.Zones = zones.value.zones
 		settings.Namespaces = zones.value.namespaces
 		if settings.Egress != nil {
@@ -167,6 +170,8 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 		}
 		select {
 		case <-shared.replaced:
+			continue
+		case <-respond.replaced:
 			continue
 		case <-zones.replaced:
 			continue

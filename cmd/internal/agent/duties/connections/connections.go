@@ -124,7 +124,7 @@ func (l *Log) Run(ctx context.Context) {
 	}
 }
 
-func (l *Log) open(conn *openflow.Local) bridgeconn.Handler {
+func (l *Log) open(_ string, conn *openflow.Local) bridgeconn.Handler {
 	var m meters // it belongs to the goroutine that reads
 	conn.OnMeterDrops = func(part []wire.MeterDrops, last bool) {
 		m.add(part)

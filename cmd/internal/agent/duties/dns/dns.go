@@ -56,7 +56,7 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 func (d *Duty) Run(ctx context.Context, _ func()) { d.bridges.Run(ctx) }
 
 // open holds the lease of a bridge, and reacts to its queries.
-func (d *Duty) open(conn *openflow.Local) bridgeconn.Handler {
+func (d *Duty) open(_ string, conn *openflow.Local) bridgeconn.Handler {
 	return bridgeconn.Handler{
 		Tick: func() error {
 			if d.stale.Load() {

@@ -1,0 +1,66 @@
+package icmp
+
+import (
+	"hash/crc32"
+	"net/netip"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/southbound/flow"
+)
+
+// This file has what the rules and the agent must agree on.
+
+// record is what a forwarder needs to know of a router in one family. It is a released format; see package offload.
+type record struct {
+	ExternalMAC model.MAC `cbor:"1,keyasint"`
+	UpstreamMAC model.MAC `cbor:"2,keyasint"`
+	// Network is the NetworkKey of the external network.
+	Network uint32 `cbor:"3,keyasint"`
+	// ExternalIP is the router's external address, if it has one.
+	ExternalIP netip.Addr `cbor:"4,keyasint,omitempty"`
+}
+
+// Valid implements offload.Record.
+func (r record) Valid() bool { return !r.ExternalMAC.IsZero() }
+
+func recordOf(site handlers.Site) record {
+	return record{site.ExternalMAC, site.PeerMAC, NetworkKey(site.Patch, site.ExternalTag), site.SNATIP}
+}
+
+// NetworkKey identifies an external network in handlers.RegExternal, by the gateway's port to its uplink and by its tag.
+func NetworkKey(patch string, tag uint16) uint32 {
+	return crc32.Update(uint32(tag), crc32.IEEETable, []byte(patch))
+}
+
+// StaleKey replaces a NetworkKey for the neighbours whose MAC is still used, but has to be confirmed.
+func StaleKey(network uint32) uint32 { return ^network }
+
+// NextHopIs matches the packets for a next hop in the external network with a key.
+func NextHopIs(network uint32, ip netip.Addr) flow.Match {
+	inNetwork := flow.Register(handlers.RegExternal, network)
+	if ip.Is6() {
+		return flow.Match{EthType: flow.EthTypeIPv6, Registers: inNetwork, Address: ip}
+	}
+	return flow.Match{EthType: flow.EthTypeIPv4, Registers: inNetwork.And(handlers.RegNeighbourKey, handlers.AddressBits(ip), ^uint32(0))}
+}
+
+// KeepSourceMAC returns the actions of a punt for an IPv4 packet that is about to leave. They tell the agent its source
+// MAC, which may be that of a floating IP.
+func KeepSourceMAC(punt []flow.Action) []flow.Action {
+	return append([]flow.Action{
+		flow.Move{From: flow.FieldEthSrc, FromBit: 16, Bits: 32, To: flow.FieldReg8},
+		flow.Move{From: flow.FieldEthSrc, Bits: 16, To: flow.FieldReg9, ToBit: 16},
+	}, punt...)
+}
+
+// FromAgent turns m into a match for the "fragmentation needed" that the agent sends as if a VM had. It does not know the VM's MAC,
+// so rules that match one need a second one.
+func FromAgent(m flow.Match) flow.Match {
+	const unreachable = 3
+	m.InPort = flow.Controller
+	m.EthSrc = model.MAC{}
+	m.IPProto = flow.ProtoICMP
+	m.ICMPType = flow.Uint8(unreachable)
+	return m
+}
