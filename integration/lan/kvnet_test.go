@@ -2,14 +2,9 @@ package lan
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"kvnet/integration/harness"
@@ -31,10 +26,13 @@ func newKvnet(t *testing.T, kind model.NetworkType, networks []*network) *world 
 	t.Helper()
 	ctx := t.Context()
 	site := harness.StartBare(t, context.WithoutCancel(ctx), lab.BareConfig{Gateways: 1, Workers: 2},
-		harness.Options{Members: 1, SecurityGroups: server.Default, Args: []string{"--agent-listen=0.0.0.0:8184"}})
+		harness.Options{Members: 1, SecurityGroups: server.Default, Args: []string{harness.AgentListen}})
 	p := kvnet{site, kind, map[*guest][]netip.Prefix{}, map[*guest][]string{}}
 	site.WriteNodes(ctx)
-	p.startAgents(t)
+	for _, name := range site.Nodes() {
+		must(t, site.Node(name).RevalidateOften(ctx))
+	}
+	site.StartAgents(ctx)
 	_, err := site.AddSegmentHost(ctx, lab.SegmentExternal, lab.HostConfig{Name: "printer", MAC: "52:54:00:aa:bb:50", Address: onLink(printerIP).String()})
 	must(t, err)
 
@@ -48,30 +46,6 @@ func newKvnet(t *testing.T, kind model.NetworkType, networks []*network) *world 
 	}
 	site.Create(ctx, "router", testbed.RouterBody("router", "fa:16:3e:01:00:01", testbed.External.ID, snatIP.String(), routed...))
 	return newWorld(t, p, site.Lab, machineIn(t, site.Lab, site.Lab.Host(lab.External).NS, "upstream"), networks)
-}
-
-func (p kvnet) startAgents(t *testing.T) {
-	t.Helper()
-	for _, name := range p.site.Nodes() {
-		node := p.site.Node(name)
-		must(t, node.RevalidateOften(t.Context()))
-		token, err := exec.CommandContext(t.Context(), p.site.Binary, "agent", "token", name, "--gossip-key-file", filepath.Join(p.site.Lab.Dir, "gossip.key")).Output()
-		must(t, err)
-		file := filepath.Join(node.Dir, "token")
-		must(t, os.WriteFile(file, token, 0o600))
-		startDaemon(t, "the agent of "+name, node.NS.Command(context.Background(), p.site.Binary, "agent", "--join-token-file", file,
-			"--server", p.site.Server.Host, "--state-dir", filepath.Join(node.Dir, "agent"), "--ovs-run-dir", node.Dir))
-	}
-	for _, name := range p.site.Nodes() {
-		p.site.Eventually(name+" has changed to TLS", func() error {
-			targets, err := p.site.Node(name).Shell(t.Context(), "ovs-vsctl --columns=target list manager -- --columns=target list controller")
-			if strings.Contains(targets, "tcp:") {
-				return fmt.Errorf("it has %s", targets)
-			}
-			return err
-		})
-	}
-	p.site.WaitHealthy(t.Context())
 }
 
 // addNetwork creates a network and its group. Beyond a team's defaults, that admits the other networks of its router.

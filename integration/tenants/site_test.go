@@ -62,6 +62,9 @@ type shared struct {
 	services    []*probe.Service // those at tcpPort of all hosts
 	sourcePorts int              // see newSourcePort
 	peers       int              // see connectAnew
+
+	agents      map[string]*harness.Agent
+	afterSettle func(*site) // may be nil
 }
 
 // markerPath is a client and an echo service on different nodes.
@@ -79,10 +82,16 @@ func newSite(t *testing.T, args ...string) *site {
 // newSiteOf is newSite with other hosts, which include two workers.
 func newSiteOf(t *testing.T, hosts lab.BareConfig, args ...string) *site {
 	t.Helper()
+	return newSiteWith(t, hosts, harness.Options{Args: args})
+}
+
+func newSiteWith(t *testing.T, hosts lab.BareConfig, o harness.Options) *site {
+	t.Helper()
+	o.SecurityGroups = server.Default
 	ctx := harness.Context(t, ovs.Patience(20*time.Minute))
-	b := harness.StartBare(t, ctx, hosts, harness.Options{SecurityGroups: server.Default, Args: args})
+	b := harness.StartBare(t, ctx, hosts, o)
 	s := &site{b, &shared{ctx: ctx}, t}
-	s.client = &http.Client{Transport: &http.Transport{DialContext: b.ServerNS.Dial}}
+	s.client = &http.Client{Transport: &http.Transport{DialContext: b.Server.NS.Dial}}
 	t.Cleanup(s.client.CloseIdleConnections)
 	b.WriteNodes(ctx)
 	for _, node := range s.Nodes() {
@@ -159,6 +168,9 @@ func (s *site) settle() {
 		s.sendMarkers()
 		return nil
 	})
+	if s.afterSettle != nil {
+		s.afterSettle(s)
+	}
 }
 
 // response is the response to a REST request.
