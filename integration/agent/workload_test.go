@@ -108,6 +108,8 @@ var disturbances = []disturbance{
 	}},
 }
 
+var idleMinutes = flag.Bool("idle", true, "end each disturbance of the workload with six idle minutes, except with -short")
+
 var knownFaults = flag.Bool("known-faults", false, "run the disturbances of the workload that are known to fail")
 
 func TestWorkloadSurvives(t *testing.T) {
@@ -123,7 +125,7 @@ func TestWorkloadSurvives(t *testing.T) {
 			if d.released && server.EarlierBinary() == "" {
 				t.Skip("no earlier version is given: run make test-workload")
 			}
-			if !testing.Short() {
+			if *idleMinutes && !testing.Short() {
 				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, noLoss})
 			}
 			s := newWorkloadSite(t, d)
@@ -132,7 +134,7 @@ func TestWorkloadSurvives(t *testing.T) {
 				report := s.traffic.Check(step.Allowance)
 				t.Logf("after %s: %s", step.name, report)
 				if err := errors.Join(report.Err(), s.checkLog()); err != nil {
-					t.Fatalf("after %s:\n%v", step.name, err)
+					t.Errorf("after %s:\n%v", step.name, err)
 				}
 			}
 		})
@@ -165,7 +167,7 @@ func (s *workloadSite) checkLog() error {
 		}
 	}
 	if len(wrong) > 0 {
-		return fmt.Errorf("the connection log has %d false lines, such as:\n%s", len(wrong), strings.Join(wrong[:min(len(wrong), 5)], ""))
+		return fmt.Errorf("the connection log has %d false lines, such as:\n%s", len(wrong), strings.Join(wrong[:min(len(wrong), 10)], ""))
 	}
 	if !logged[portDenied] || !logged[portRevoked] {
 		return fmt.Errorf("the connection log lacks port %d or %d: it has %v", portDenied, portRevoked, logged)
