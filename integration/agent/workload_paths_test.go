@@ -41,6 +41,7 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 	add("balancer from outside", s.upstream, web, balancerFloatingIP, portBalanced, usual...)
 	add("balancer from its network", consumer, web, webVIP, portBalanced, usual...)
 	add("balancer from another network", database, web, webVIP, portBalanced, usual...)
+	add("balancer of the database", consumer, database, databaseVIP, portBalanced, usual...)
 	add("provider network", appliance, s.providerHost, providerHostIP, portAllowed, usual...)
 
 	// New connections cost the most CPU time, so each family has one path of them.

@@ -31,6 +31,7 @@ var (
 
 	webVIP         = appNetwork.Address(201)
 	idleVIP        = appNetwork.Address(202)
+	databaseVIP    = backNetwork.Address(201)
 	providerHostIP = providerNetwork.Address(5)
 	narrowClientIP = netip.MustParseAddr("198.51.100.2")
 
@@ -52,7 +53,7 @@ var (
 //	appliance ───── provider ── providerHost
 type workloadSite struct {
 	*site
-	// web has a floating IP, and is the member of the busy load balancer. The database never migrates.
+	// Those behind the router are each the member of a load balancer, and web has a floating IP. The database never migrates.
 	consumer, web, database, appliance            *workloadVM
 	upstream, lanHost, narrowClient, providerHost *netns.NS
 
@@ -224,18 +225,20 @@ func (s *workloadSite) addServices() {
 	floatingIP := func(floating, fixed netip.Addr) testbed.Object {
 		return testbed.Object{"id": floating, "routerName": "router", "networkName": testbed.External.ID, "floatingIp": floating, "fixedIp": fixed}
 	}
-	addBalancer := func(name string, vip, floating netip.Addr, member *workloadVM) {
+	addBalancer := func(name string, n testbed.Network, vip netip.Addr, member *workloadVM) {
 		var rules []testbed.Object
 		for _, protocol := range []string{"TCP", "UDP"} {
 			rules = append(rules, testbed.Object{"protocol": protocol, "portRangeMin": portBalanced, "portRangeMax": portBalanced})
 		}
 		s.Create(s.ctx, "loadbalancer", testbed.Object{
-			"name": name, "networkId": appNetwork.ID, "vip": vip, "vip6": "auto", "members": []netip.Addr{member.ip}, "rules": rules,
+			"name": name, "networkId": n.ID, "vip": vip, "vip6": "auto", "members": []netip.Addr{member.ip}, "rules": rules,
 		})
-		s.Create(s.ctx, "floating-ip", floatingIP(floating, vip))
 	}
-	addBalancer("web", webVIP, balancerFloatingIP, s.web)
-	addBalancer("idle", idleVIP, idleFloatingIP, s.consumer)
+	addBalancer("web", appNetwork, webVIP, s.web)
+	addBalancer("idle", appNetwork, idleVIP, s.consumer)
+	addBalancer("database", backNetwork, databaseVIP, s.database)
+	s.Create(s.ctx, "floating-ip", floatingIP(balancerFloatingIP, webVIP))
+	s.Create(s.ctx, "floating-ip", floatingIP(idleFloatingIP, idleVIP))
 	ofWeb := floatingIP(webFloatingIP, s.web.ip)
 	ofWeb["vmName"] = s.web.Name
 	s.Create(s.ctx, "floating-ip", ofWeb)
