@@ -6,6 +6,7 @@ import (
 
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	frames "kvnet/southbound/packet"
@@ -67,7 +68,7 @@ func parse(b []byte) (s segment, err error) {
 // The rules write where it goes.
 func (s segment) keepalive() ([]byte, error) {
 	return frame(frames.Ethernet{Src: s.router}, s.far, s.to,
-		&layers.TCP{Seq: s.seq - 1, Ack: s.ack, ACK: true, Window: s.window})
+		&layers.TCP{Seq: s.seq - 1, Ack: s.ack, ACK: true, Window: s.window, Urgent: connlog.RecoveryProbe})
 }
 
 // reset is the frame that refuses s, as RFC 9293 says in section 3.10.7.1. It goes to the router as if

@@ -10,6 +10,10 @@ import (
 // ControllerID is the id of the OpenFlow connections on which an agent gets the packets to log.
 const ControllerID = 8
 
+// RecoveryProbe is the urgent pointer of the keepalives with which a new gateway finds the VM that has a connection.
+// Guests ignore it, because the URG flag is not set.
+const RecoveryProbe = 0x6b76
+
 // Verdict is what happened to a connection.
 type Verdict string
 

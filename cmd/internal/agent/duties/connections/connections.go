@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gopacket/gopacket/layers"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cmd/internal/host/bridgeconn"
@@ -73,6 +74,8 @@ type event struct {
 	time time.Time
 	port handlers.Subject
 	zone uint32
+
+	recoveryProbe bool
 }
 
 // connection is what the events of a port must share to be merged.
@@ -152,7 +155,9 @@ func (l *Log) countDrops(byMeter map[uint32]uint64, overflowed uint64) {
 
 func eventOf(p openflow.PacketIn) (e event, ok bool) {
 	e = event{time: time.Now(), port: handlers.Subject(p.Metadata), zone: p.Registers[handlers.RegZone]}
-	e.tuple, ok = tupleOf(p.Data)
+	var transport []byte
+	e.tuple, transport, ok = tupleOf(p.Data)
+	e.recoveryProbe = e.protocol == layers.IPProtocolTCP && isRecoveryProbe(transport)
 	e.ingress = p.Registers[handlers.RegDirection]&handlers.DirectionIngress != 0
 	e.list = p.Registers[handlers.RegLog]
 	// Rules are about the direction in which a connection was opened. An ICMP error does not have its addresses.
@@ -190,6 +195,10 @@ func (l *Log) record(e event) (explained bool) {
 	}
 	if e.list == 0 {
 		decision = connlog.Decision{Verdict: connlog.Deny}
+	}
+	// All VMs of a router get the probes for each other's connections. Anybody can imitate one, so those that pass are logged.
+	if e.recoveryProbe && e.ingress && decision.Verdict == connlog.Deny {
+		return true
 	}
 	id := connlog.PortID{MAC: mac, Created: port.Created}
 	if l.logged[id] == nil {

@@ -132,6 +132,31 @@ func TestLinesKeepTheirFormat(t *testing.T) {
 	})
 }
 
+func TestOnlyADeniedRecoveryProbeGetsNoLine(t *testing.T) {
+	const ack, syn = 0x10, 0x02
+	withLog(t, func(t *testing.T, f *fixture) {
+		close(f.blocked)
+		for i, c := range []struct {
+			flags, urgent   int
+			direction, list uint32
+			lines           int
+		}{
+			{ack, connlog.RecoveryProbe, handlers.DirectionIngress, 0, 0},
+			{ack, connlog.RecoveryProbe, handlers.DirectionIngress, allowList, 1},
+			{ack, connlog.RecoveryProbe, 0, 0, 1},
+			{ack, 0, handlers.DirectionIngress, 0, 1},
+			{syn, connlog.RecoveryProbe, handlers.DirectionIngress, 0, 1},
+		} {
+			p := packetOf(quiet, i, c.list)
+			p.Data = append(p.Data, make([]byte, 8)...) // the sequence numbers
+			p.Data = append(p.Data, 0x50, byte(c.flags), 0, 0, 0, 0, byte(c.urgent>>8), byte(c.urgent))
+			p.Registers[handlers.RegDirection] = c.direction
+			f.receive(p)
+			expectCount(t, f.after(0), "\n", c.lines)
+		}
+	})
+}
+
 func TestEqualLinesAreMergedForTenSeconds(t *testing.T) {
 	withLog(t, func(t *testing.T, f *fixture) {
 		close(f.blocked)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/gopacket/gopacket/layers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"kvnet/internal/connlog"
 )
 
 var be = binary.BigEndian
@@ -36,9 +38,9 @@ func (t tuple) protocolName() string {
 // tupleOf reads an untagged frame, which may be truncated. ok is false without an IP header, and for all fragments but the
 // first. Unlike packet.ParseIP it accepts first fragments, extension headers and bad options, with which a sender
 // could otherwise stay out of the log.
-func tupleOf(frame []byte) (t tuple, ok bool) {
+func tupleOf(frame []byte) (t tuple, transport []byte, ok bool) {
 	if len(frame) < header.EthernetMinimumSize {
-		return t, false
+		return t, nil, false
 	}
 	var source, destination netip.Addr
 	rest := frame[header.EthernetMinimumSize:]
@@ -63,7 +65,12 @@ func tupleOf(frame []byte) (t tuple, ok bool) {
 	}
 	t.source = netip.AddrPortFrom(source, be.Uint16(ports[:]))
 	t.destination = netip.AddrPortFrom(destination, be.Uint16(ports[2:]))
-	return t, ok
+	return t, rest, ok
+}
+
+// isRecoveryProbe reports whether a segment has the mark connlog.RecoveryProbe.
+func isRecoveryProbe(tcp header.TCP) bool {
+	return len(tcp) >= header.TCPMinimumSize && tcp.Flags() == header.TCPFlagAck && tcp.UrgentPointer() == connlog.RecoveryProbe
 }
 
 // skipExtensions passes over the extension headers that the switch passes over.

@@ -42,7 +42,7 @@ var frames = map[string]struct {
 func TestTuplesAreRead(t *testing.T) {
 	for name, c := range frames {
 		var got string
-		if x, ok := tupleOf(c.frame); ok {
+		if x, _, ok := tupleOf(c.frame); ok {
 			got = fmt.Sprintf("%s %s %s", x.protocolName(), x.source, x.destination)
 		}
 		if got != c.want {
@@ -56,9 +56,9 @@ func FuzzTuple(f *testing.F) {
 		f.Add(c.frame)
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		whole, wholeOK := tupleOf(frame)
+		whole, _, wholeOK := tupleOf(frame)
 		for n := range min(len(frame), 256) + 1 {
-			x, ok := tupleOf(frame[:n:n])
+			x, _, ok := tupleOf(frame[:n:n])
 			if ok && (!x.source.IsValid() || !x.destination.IsValid()) || ok && x.destination.Port() != 0 && (x != whole || !wholeOK) {
 				t.Fatalf("%d bytes give %v, and all %v", n, x, whole)
 			}
