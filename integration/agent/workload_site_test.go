@@ -41,7 +41,7 @@ var (
 	webFloatingIP      = testbed.External.Address(11)
 	balancerFloatingIP = testbed.External.Address(12)
 	idleFloatingIP     = testbed.External.Address(13)
-	deadHostIP         = testbed.External.Address(100) // the silent hosts follow it
+	deadHostIP         = testbed.External.Address(100) // more dead hosts precede it, and the silent ones follow
 )
 
 // workloadSite has agents, and dual-stack VMs with a team's usual rules: they may open any connection, and admit only their services.

@@ -32,6 +32,8 @@ type disturbance struct {
 	prepare func(*workloadSite)
 	// The workload is checked after each step. Without -short, six idle minutes are one more.
 	steps []step
+	// lasting is the allowance for those minutes.
+	lasting workload.Allowance
 }
 
 type step struct {
@@ -54,9 +56,15 @@ var (
 		Paths:  []string{"balancer from outside", "balancer from outside, IPv6", "balancer from its network", "balancer from its network, IPv6"},
 		Reason: "a load balancer when its client sends",
 	}
+	dhcpBesideAnExternalRouter = workload.Exemption{
+		Kind:   workload.DHCP,
+		Paths:  []string{"provider network, IPv6"},
+		Reason: "DHCPv6 and router advertisements in a FLAT or VLAN network without a router of kvnet",
+	}
 
 	noLoss   = workload.Allowance{}
-	handover = workload.Allowance{Gap: 400 * time.Millisecond}
+	noLeader = workload.Allowance{Exempt: []workload.Exemption{dhcpBesideAnExternalRouter}}
+	handover = workload.Allowance{Gap: 200 * time.Millisecond}
 	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT, balancedSubscriptions}}
 )
 
@@ -100,17 +108,14 @@ var disturbances = []disturbance{
 		{"that of one from before a migration", restoreAfter(migrateTogether), handover},
 	}},
 
-	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLoss}}},
+	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLeader}}, lasting: noLeader},
 	{name: "no leader for a while", nodes: oneGateway, steps: []step{
-		{"the server's death", killServers, noLoss},
-		{"six minutes without it", stayIdle, noLoss},
+		{"the server's death", killServers, noLeader},
 		{"its return", startServers, noLoss},
 	}},
 }
 
 var idleMinutes = flag.Bool("idle", true, "end each disturbance of the workload with six idle minutes, except with -short")
-
-var knownFaults = flag.Bool("known-faults", false, "run the disturbances of the workload that are known to fail")
 
 func TestWorkloadSurvives(t *testing.T) {
 	if !ovs.InKernel() || !ovs.VirtualClock() {
@@ -119,14 +124,11 @@ func TestWorkloadSurvives(t *testing.T) {
 	for _, d := range disturbances {
 		t.Run(d.name, func(t *testing.T) {
 			harness.LongUnless(t, d.short)
-			if !*knownFaults {
-				t.Skip("it fails on known faults of migrations and routers: use -known-faults")
-			}
 			if d.released && server.EarlierBinary() == "" {
 				t.Skip("no earlier version is given: run make test-workload")
 			}
 			if *idleMinutes && !testing.Short() {
-				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, noLoss})
+				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, d.lasting})
 			}
 			s := newWorkloadSite(t, d)
 			for _, step := range d.steps {
@@ -177,7 +179,7 @@ func (s *workloadSite) checkLog() error {
 
 func TestTheManualHasEachExemptionOfTheWorkload(t *testing.T) {
 	var manual []byte
-	for _, page := range []string{"connections.md", "limits.md"} {
+	for _, page := range []string{"connections.md", "limits.md", "agent.md"} {
 		text, err := os.ReadFile(filepath.Join("../../docs/reference", page))
 		if err != nil {
 			t.Fatal(err)

@@ -24,7 +24,8 @@ const (
 
 type silentHosts struct {
 	servedPath
-	last netip.Addr // that has been used
+	// The last addresses that have been used. A router remembers a dead host too.
+	dead, last netip.Addr
 }
 
 func (s *silentHosts) check(ctx context.Context, _ time.Duration) (Counts, error) {
@@ -36,11 +37,12 @@ func (s *silentHosts) check(ctx context.Context, _ time.Duration) (Counts, error
 	if err != nil {
 		return Counts{}, err
 	}
+	s.dead = s.dead.Prev()
 	sendToDeadHost := func(d time.Duration) {
 		for range d / deadHostInterval {
 			tick(ctx, deadHostInterval)
 			for range deadHostBatch {
-				c.sendToServer(hello)
+				c.sendTo(netip.AddrPortFrom(s.dead, s.To.Port()), hello, datagramSize)
 			}
 		}
 	}
@@ -74,5 +76,5 @@ func (s *silentHosts) looksUpDeadHost(p gopacket.Packet) bool {
 		target = solicitation.TargetAddress
 	}
 	address, _ := netip.AddrFromSlice(target)
-	return address == s.To.Addr()
+	return address == s.dead
 }

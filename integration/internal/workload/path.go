@@ -49,8 +49,8 @@ const (
 	PathMTU Kind = "path MTU discovery"
 	// FullSize is 3,000 IPv4 packets of 1,500 bytes in a second, which routers may fragment. 95% must arrive.
 	FullSize Kind = "full-size datagrams"
-	// SilentHosts is a stream to Path.To, which nobody has and a router may look up about once a second. Meanwhile each of
-	// HostsPerCheck unused addresses must get one datagram once. They follow Path.To, and belong to the first server.
+	// SilentHosts is a stream to a dead host, which a router may look up about once a second. Meanwhile each of HostsPerCheck
+	// silent hosts must get one datagram once. The dead ones precede Path.To. The silent ones follow it, and belong to the first server.
 	SilentHosts Kind = "silent hosts"
 	// DHCP asks on the client's eth0 for an address, which must be that of Path.To. It needs no server.
 	DHCP Kind = "DHCP"
@@ -120,7 +120,7 @@ func (p servedPath) open(ctx context.Context, kind Kind) (checker, error) {
 	case FullSize:
 		return checkFunc(p.checkFullSize), nil
 	case SilentHosts:
-		return &silentHosts{servedPath: p, last: p.To.Addr()}, nil
+		return &silentHosts{servedPath: p, dead: p.To.Addr(), last: p.To.Addr()}, nil
 	case DHCP:
 		return checkFunc(byFamily(p.To, p.checkDHCP, p.checkDHCPv6)), nil
 	}

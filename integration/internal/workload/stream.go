@@ -68,9 +68,10 @@ func (s *stream) check(ctx context.Context, gap time.Duration) (Counts, error) {
 			continue
 		}
 		duplicates += len(times) - 1
-		if !previous.IsZero() {
-			counts.LongestGap = max(counts.LongestGap, times[0].Sub(previous))
+		if previous.IsZero() { // the gap may have begun with the first datagram
+			previous = times[0].Add(-time.Duration(number-first+1) * s.interval)
 		}
+		counts.LongestGap = max(counts.LongestGap, times[0].Sub(previous))
 		previous = times[0]
 	}
 	switch {
