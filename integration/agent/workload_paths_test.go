@@ -46,8 +46,8 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 
 	// New connections cost the most CPU time, so each family has one path of them.
 	for _, p := range []workload.Path{
-		newPath("SNAT", consumer, s.upstream, internet, portAllowed, workload.Opening),
-		newPath("neighbour, IPv6", consumer, web, twin(s.web.ip), portAllowed, workload.Opening),
+		newPath("SNAT", consumer, s.upstream, internet, portOpening, workload.Opening),
+		newPath("neighbour, IPv6", consumer, web, twin(s.web.ip), portOpening, workload.Opening),
 	} {
 		p.Interval = 50 * time.Millisecond
 		paths = append(paths, p)

@@ -22,6 +22,7 @@ const (
 	portDenied   = 81 // no group admits it
 	portRevoked  = 82 // a Deny comes when its flows are open
 	portBalanced = 83
+	portOpening  = 84 // of the connections that keep opening
 )
 
 var (
@@ -58,6 +59,8 @@ type workloadSite struct {
 	upstream, lanHost, narrowClient, providerHost *netns.NS
 
 	traffic *workload.Workload
+	// handovers are the times at which VMs have changed their worker.
+	handovers []time.Time
 	// These pass from one step to a later one.
 	stopSwitch    func()
 	failedGateway string
@@ -197,7 +200,7 @@ func (s *workloadSite) addNetworks() {
 	s.Create(s.ctx, "router", router)
 
 	rules := []testbed.Object{{"direction": "egress"}}
-	for _, port := range []int{portAllowed, portRevoked, portBalanced} {
+	for _, port := range []int{portAllowed, portRevoked, portBalanced, portOpening} {
 		rules = append(rules, portRule("ingress", "tcp", port), portRule("ingress", "udp", port))
 	}
 	group := testbed.GroupBody("team", inBothFamilies(rules...)...)
