@@ -64,7 +64,7 @@ var (
 
 	noLoss   = workload.Allowance{}
 	noLeader = workload.Allowance{Exempt: []workload.Exemption{dhcpBesideAnExternalRouter}}
-	handover = workload.Allowance{Gap: 200 * time.Millisecond}
+	handover = workload.Allowance{Gap: 400 * time.Millisecond} // a datagram at each of two handovers
 	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT, balancedSubscriptions}}
 )
 
