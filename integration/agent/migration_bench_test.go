@@ -24,7 +24,7 @@ func (a *agentProcess) cpuTime() time.Duration {
 func newCopyBench(t *testing.T) (s *migrationSite, vm, peer *card) {
 	t.Helper()
 	if !*costs {
-		t.Skip("a benchmark: make bench-migration")
+		t.Skip("a benchmark: docs/develop/benchmarks.md has its command")
 	}
 	s = newMigrationSite(t, nil)
 	s.startAgents(s.nodes())
