@@ -44,6 +44,9 @@ func (c *checker) warnings(o model.Object) {
 		case c.Ignores != nil && c.Ignores(c.originOf(found.Object), name):
 		case found.Check.Code != "": // many ports share it, so it is summarised
 		case name == diagnosis.NoWayOut, name == diagnosis.MTUExceedsUnderlay: // the node has the finding
+		case name == diagnosis.ConnectionsNotCopied: // no edit of the port helps
+			c.addFor(warning, "object", found.Object, found.String(), "remove the cause before the next migration: docs/reference/connections.md#live-migration").
+				affects(vmName(c.DB.PortByKey(found.Object.Key)))
 		case name == diagnosis.ClosedTargetPort:
 			f := c.addFor(warning, "member", found.Object, found.String(), "add an ingress rule: "+c.edit(found.Cause))
 			for _, port := range found.Related {

@@ -13,9 +13,10 @@ import (
 
 // The names of the checks that other packages treat specially.
 const (
-	ClosedTargetPort   = "ClosedTargetPort"
-	MTUExceedsUnderlay = "MTUExceedsUnderlay"
-	NoWayOut           = "NoWayOut"
+	ClosedTargetPort     = "ClosedTargetPort"
+	ConnectionsNotCopied = "ConnectionsNotCopied"
+	MTUExceedsUnderlay   = "MTUExceedsUnderlay"
+	NoWayOut             = "NoWayOut"
 )
 
 // Checks has every check.
@@ -185,7 +186,7 @@ var stateChecks = lint.Table{
 		Example: "port/web {vmName: www}",
 	},
 	{
-		Name: "ConnectionsNotCopied", Severity: lint.Degraded, Field: "deviceId", Run: lint.For(connectionsNotCopied),
+		Name: ConnectionsNotCopied, Severity: lint.Degraded, Field: "deviceId", Run: lint.For(connectionsNotCopied),
 		Summary: "A live migration in the last hour has not copied all of the VM's connections.",
 		Example: "port/web {vmName: www}",
 	},
