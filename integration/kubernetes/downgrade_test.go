@@ -51,7 +51,7 @@ func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sections := strings.Split(string(page), "\n## ")[1:]
+	sections := strings.Split(string(page), "\n## ")[2:] // the step to v0.7.0 changes no object
 	for i, release := range []string{"v0.6.0", "v0.5.0"} {
 		for _, block := range codeBlock.FindAllStringSubmatch(sections[i], -1) {
 			w.sh("set -o pipefail\n" + block[2])

@@ -186,7 +186,7 @@ func (c *checker) tunnelSources(ctx context.Context, ways []crossing) error {
 			node := way.from.Hostname
 			c.addFor(problem, "tunnel", nodeRef(node),
 				fmt.Sprintf("its tunnel packets come from neither its dataIp %s nor its managementIp, so other nodes drop them", way.from.DataIP),
-				on(node, "ip route get PEER; make the source address the node's dataIp, and exempt it from NAT")).
+				on(node, "ip route get PEER; make the source address the node's dataIp, as kvnet agent does, and exempt it from NAT")).
 				establishes(faultTunnelSource.on(node), faultTunnels.on(node)).affects("the tunnel to " + way.to.Hostname)
 		}
 	}

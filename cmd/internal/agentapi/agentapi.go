@@ -73,6 +73,8 @@ type Settings struct {
 
 	// NodeAddresses are the management and data addresses of all nodes.
 	NodeAddresses []netip.Addr `json:"nodeAddresses,omitempty"`
+	// DataAddresses are the tunnel endpoints of all nodes. Servers up to v0.7.0 send none.
+	DataAddresses []netip.Addr `json:"dataAddresses,omitempty"`
 	// TunnelUDPPorts and TunnelTCPPorts are the destination ports of kvnet's tunnels.
 	TunnelUDPPorts []uint16 `json:"tunnelUdpPorts,omitempty"`
 	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`

@@ -87,7 +87,11 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 
 	want.Respond = agentapi.Respond{VMBridges: []string{"br-int"}, RouterBridges: []string{"br-gw"}}
 	expect("../testdata/format-1-v0.8.0")
-	testsample.RequireAllFields(t, want)
+
+	full := want
+	want = agentapi.Settings{DataIP: full.DataIP, OVSDBPort: 6651, PlaintextOVSDBPort: 6650, DataAddresses: []netip.Addr{full.DataIP, full.DataIP.Next()}}
+	expect("../testdata/format-1-data-addresses")
+	testsample.RequireAllFields(t, full, want)
 }
 
 func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {

@@ -88,8 +88,11 @@ func affectsSettings(c model.Change) bool {
 func usesUplinkIPv6(n *model.Network) bool { return !n.Type.IsTunnel() && n.CIDR6.IsValid() }
 
 func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
-	var addresses []netip.Addr
+	var addresses, endpoints []netip.Addr
 	for n := range snap.Nodes() {
+		if n.HasRole() && n.DataIP.Is4() {
+			endpoints = append(endpoints, n.DataIP)
+		}
 		for _, a := range []netip.Addr{n.ManagementIP, n.DataIP} {
 			if a.IsValid() {
 				addresses = append(addresses, a.Unmap())
@@ -99,6 +102,7 @@ func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	settings := s.c.Settings
 	settings.NodeAddresses = slices.Compact(addresses)
+	settings.DataAddresses = slices.SortedFunc(slices.Values(endpoints), netip.Addr.Compare)
 	ports := s.c.TunnelPorts.OrStored(snap.Policy())
 	settings.TunnelUDPPorts = []uint16{ports.Of("vxlan"), ports.Of("geneve")}
 	var egress *model.Network // a host has one bridge, so the oldest counts

@@ -36,6 +36,7 @@ type Duty struct {
 	kernelDatapath bool
 	kernelProbed   time.Time
 	switchVersion  string
+	tunnelSource   sourceCheck
 }
 
 // New takes the fields of host that flags set. managerChanged returns when the agent last changed its OVSDB listener.

@@ -3,7 +3,6 @@ package inspect
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,11 +18,11 @@ import (
 
 var keys = []string{
 	externalids.AgentKernelDatapath, externalids.AgentSwitchVersion,
-	externalids.AgentDataInterface, externalids.AgentMTU, externalids.AgentUDPPorts, externalids.AgentAllowTunnels,
+	externalids.AgentDataInterface, externalids.AgentMTU, externalids.AgentUDPPorts, externalids.AgentAllowTunnels, externalids.AgentTunnelSource,
 }
 
 func (d *Duty) report(h preflight.Host) duty.Result {
-	links, err := reportLinks(h)
+	links, err := d.reportLinks(h)
 	result := taskReport.Result(err)
 	result.Report = map[string]string{
 		externalids.AgentKernelDatapath: strconv.FormatBool(d.kernelDatapath),
@@ -34,7 +33,7 @@ func (d *Duty) report(h preflight.Host) duty.Result {
 }
 
 // reportLinks returns the keys of the report that describe network interfaces.
-func reportLinks(h preflight.Host) (map[string]string, error) {
+func (d *Duty) reportLinks(h preflight.Host) (map[string]string, error) {
 	s := h.Settings
 	links, err := netlink.LinkList()
 	if err != nil {
@@ -44,24 +43,19 @@ func reportLinks(h preflight.Host) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses: %w", err)
 	}
-	dataIndex := 0
+	data := findUnderlay(s, addresses)
 	var allowTunnels string
-	for _, address := range addresses {
-		if ip, _ := netip.AddrFromSlice(address.IP); ip.Unmap() == s.DataIP {
-			dataIndex = address.LinkIndex
-			if bits, _ := address.Mask.Size(); s.DataIP.Is4() {
-				allowTunnels = h.Firewalls.Allow(netip.PrefixFrom(s.DataIP, bits).Masked(), firewall.UDP, h.Switch.TunnelPorts()...)
-			}
-		}
+	if data.prefix.Addr().Is4() {
+		allowTunnels = h.Firewalls.Allow(data.prefix, firewall.UDP, h.Switch.TunnelPorts()...)
 	}
 	var dataInterface string
 	var mtus, ports []string
 	for _, link := range links {
 		attrs := link.Attrs()
-		if attrs.Index == dataIndex {
+		if attrs.Index == data.linkIndex {
 			dataInterface = attrs.Name
 		}
-		if attrs.Index == dataIndex || slices.Contains(s.Uplinks, attrs.Name) {
+		if attrs.Index == data.linkIndex || slices.Contains(s.Uplinks, attrs.Name) {
 			mtus = append(mtus, fmt.Sprintf("%s=%d", attrs.Name, attrs.MTU))
 		}
 		if port := preflight.ForeignTunnelPort(link); port != 0 {
@@ -70,10 +64,16 @@ func reportLinks(h preflight.Host) (map[string]string, error) {
 	}
 	slices.Sort(mtus)
 	slices.Sort(ports)
-	return map[string]string{
+	report := map[string]string{
 		externalids.AgentDataInterface: dataInterface,
 		externalids.AgentMTU:           strings.Join(mtus, ","),
 		externalids.AgentUDPPorts:      strings.Join(ports, ","),
 		externalids.AgentAllowTunnels:  allowTunnels,
-	}, nil
+	}
+	if !data.prefix.Addr().Is4() {
+		report[externalids.AgentTunnelSource] = ""
+	} else if source, known := d.tunnelSource.run(s); known {
+		report[externalids.AgentTunnelSource] = source
+	}
+	return report, nil
 }
