@@ -30,7 +30,7 @@ root:
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 deps:
-	@.ci/deps $(LAB) conntrack dhclient dig frr git iptables-nft jq keepalived mount openssl time
+	@.ci/deps $(LAB) conntrack dhclient dig frr git iptables-nft jq keepalived mount openssl time wg
 
 # The long cases boot guests in QEMU, one by PXE, and run BIRD and DHCPv6 clients. Debian installs systemd-networkd disabled.
 .PHONY: guest
@@ -327,6 +327,10 @@ test-workload: shipped ## Run one workload through all disturbances: migrations,
 test-quiet: shipped kubernetes ## Leave two teams with Services and steady clients alone for a virtual hour
 	OVS_DATAPATH=system CLOCK=preemptive $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/kubernetes -apiserver -run '^TestAQuietHour$$' $(TESTFLAGS)
 
+.PHONY: test-outage
+test-outage: shipped ## Reboot guests, renew leases and keep VPNs while all servers are down for a virtual hour
+	OVS_DATAPATH=system $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestGuestsOutlastAnOutageOfAllServers$$' $(TESTFLAGS)
+
 ##@ Suites for both datapaths (DATAPATH=kernel: on the shipped stack)
 
 .PHONY: test-packets
@@ -496,6 +500,11 @@ bench: build ## Run the benchmarks
 .PHONY: bench-bandwidth
 bench-bandwidth: root deps build ## Measure how close one TCP stream comes to its bandwidth limit
 	$(GOTEST) -v ./integration/tenants -run '^TestRateOfOneTCPStream$$' -rates $(TESTFLAGS)
+
+.PHONY: bench-vpn
+bench-vpn: shipped ## Measure a download through a guest's WireGuard, with and without a leader, against v0.7.0
+	@set -e; earlier=$$(GO='$(GO)' .ci/earlier v0.7.0); KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestRateThroughAGuestsVPN$$' -vpn-download 3s $(TESTFLAGS)
 
 STARVE ?= 10m
 

@@ -1,0 +1,86 @@
+package agent
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+)
+
+func TestGuestsOutlastAnOutageOfAllServers(t *testing.T) {
+	if !ovs.VirtualClock() {
+		t.Skip("it needs the virtual clock of the shipped stack")
+	}
+	t.Run("gateway", func(t *testing.T) { outlastOutage(t, lab.BareConfig{Gateways: 1, Workers: 2}) })
+	t.Run("combined", func(t *testing.T) {
+		harness.Long(t)
+		outlastOutage(t, lab.BareConfig{Workers: 2, Combined: 1})
+	})
+}
+
+func outlastOutage(t *testing.T, hosts lab.BareConfig) {
+	// In ten minutes a gateway forgets its neighbours, and WireGuard its keys.
+	plan := struct {
+		servers, rounds int
+		lease           time.Duration
+	}{3, 6, 10 * time.Minute}
+	if testing.Short() {
+		plan.servers = 1
+		plan.rounds = 1
+		plan.lease = time.Minute
+	}
+	s := newOutageSite(t, hosts, harness.Options{Members: plan.servers, Args: []string{fmt.Sprint("--dhcp-lease-time=", plan.lease)}})
+	running := s.addVPNGuests()
+	vpns := []*vpnConnection{s.connectVPN(running[0]), s.connectVPN(running[1])}
+	rebooting := s.addLeasedGuest("reboots", w1, 13)
+	guests := append(slices.Clone(running), rebooting)
+
+	s.killServers()
+	var usedBefore []netip.Addr
+	for round := range plan.rounds {
+		if round == plan.rounds/2 { // from now on the agents have only what they have stored
+			for _, a := range s.agents {
+				a.kill()
+				a.start()
+			}
+		}
+		for _, g := range guests {
+			g.takeEvents()
+		}
+		time.Sleep(plan.lease)
+		for _, g := range guests {
+			if events := slices.Compact(slices.Sorted(slices.Values(g.takeEvents()))); !slices.Equal(events, []string{"RENEW", "RENEW6"}) {
+				t.Errorf("dhclient in %s has had the events %v, want only renewals, in both families", g.Name, events)
+			}
+		}
+		for _, vpn := range vpns {
+			vpn.expectTransfers()
+		}
+		rebooting.reboot()
+		rebooting.reach(usedBefore...)
+		for _, g := range guests {
+			usedBefore = s.addSilentHost()
+			g.reach(usedBefore...)
+		}
+		t.Logf("the servers have been down for %s", time.Duration(round+1)*plan.lease)
+		if t.Failed() {
+			return
+		}
+	}
+
+	for _, srv := range s.Servers {
+		s.must(srv.Launch())
+	}
+	s.must(s.WaitReady(s.ctx))
+	s.waitComplete(s.nodes()...)
+	s.WaitInstalled(s.ctx)
+	rebooting.reboot()
+	for _, vpn := range vpns {
+		vpn.expectTransfers()
+	}
+}
