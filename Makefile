@@ -320,7 +320,7 @@ test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch 
 .PHONY: test-workload
 test-workload: shipped ## Run one workload through all disturbances: migrations, failovers, restarts, an upgrade, no leader
 	earlier=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
-		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^Test(WorkloadSurvives|MigratedBesideARelease)$$' $(TESTFLAGS)
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^Test(WorkloadSurvives|Migrated.*)$$' $(TESTFLAGS)
 
 # kube-apiserver spins while it starts.
 .PHONY: test-quiet
