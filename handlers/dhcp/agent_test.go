@@ -78,7 +78,7 @@ func TestAgentAndLeaderSendTheSameFrames(t *testing.T) {
 				got = append(got, sent{0xc1, out.InPort, out.Frame})
 			}
 			if !reflect.DeepEqual(got, l.sent) {
-				r.Fatalf("the agent sends %x, and the leader %x", got, l.sent)
+				r.Fatalf("the agent sends %v, and the leader %v", got, l.sent)
 			}
 			responses[owner] += len(got)
 		}

@@ -11,9 +11,15 @@ import (
 // RequireAllFields fails the test if the type of the decoded samples has a JSON field that none of them sets.
 func RequireAllFields[T any](t testing.TB, samples ...T) {
 	t.Helper()
+	RequireAllFieldsExcept(t, nil, samples...)
+}
+
+// RequireAllFieldsExcept is RequireAllFields for a type with fields that are never stored. Each is named as Type.Field.
+func RequireAllFieldsExcept[T any](t testing.TB, unstored []string, samples ...T) {
+	t.Helper()
 	set := map[string]bool{}
 	markFields(set, reflect.ValueOf(samples))
-	maps.DeleteFunc(set, func(_ string, ok bool) bool { return ok })
+	maps.DeleteFunc(set, func(name string, ok bool) bool { return ok || slices.Contains(unstored, name) })
 	if len(set) > 0 {
 		t.Errorf("no sample has %s: add one, and leave the others as they are", slices.Sorted(maps.Keys(set)))
 	}

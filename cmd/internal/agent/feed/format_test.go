@@ -109,7 +109,10 @@ func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 		Ports:   map[string]connlog.Port{"02:00:00:00:00:01": {Created: 7, Zone: 49152, Meter: 1800404993, Namespace: "blue", VM: "web", NetworkID: "blue/app"}},
 		Lists:   map[uint32]connlog.Decision{5: {Verdict: connlog.Deny, Group: "blue/web", Policy: "no-smtp"}},
 	}
-	testsample.RequireAllFields(t, want)
+	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, want)
+	if moving := (agentapi.Sections{Moves: &agentapi.Moves{}}); moving.Stored().Moves != nil {
+		t.Error("moves are stored, so they need a sample")
+	}
 
 	for dir, want := range map[statedir.Dir]agentapi.Names{"../testdata/format-1-v0.6.0": {}, "../testdata/format-1-v0.7.0": want} {
 		s := NewStream(envOf(t, dir), nil)
