@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -109,7 +110,7 @@ func (s *Set) setResult(bridge string, err error) {
 
 // serve connects to a bridge again and again, until ctx ends.
 func (s *Set) serve(ctx context.Context, bridge string) {
-	for {
+	for first := true; ; first = false {
 		conn, err := openflow.DialLocal(ctx, filepath.Join(s.c.RunDir, filepath.Base(bridge)+".mgmt"), s.c.ID)
 		if err == nil {
 			s.setResult(bridge, nil)
@@ -118,7 +119,8 @@ func (s *Set) serve(ctx context.Context, bridge string) {
 		if ctx.Err() != nil {
 			return
 		}
-		if !errors.Is(err, io.EOF) { // the bridge may have been deleted; otherwise the next attempt fails too
+		// The bridge may be just coming or going. Otherwise the next attempt fails too.
+		if transient := errors.Is(err, io.EOF) || first && errors.Is(err, fs.ErrNotExist); !transient {
 			s.setResult(bridge, fmt.Errorf("bridge %s: %w", bridge, err))
 		}
 		if !pause.For(ctx, retryDelay) {

@@ -187,7 +187,7 @@ func (h Host) openFlow() Result {
 	}
 	target := slices.Min(slices.Collect(maps.Keys(causes)))
 	port := target[strings.LastIndex(target, ":")+1:]
-	remedy := fmt.Sprintf("let the host reach TCP port %s of the servers", port)
+	remedy := fmt.Sprintf("check that a server runs, and let the host reach TCP port %s of the servers", port)
 	if h.mayEnforceSELinux() {
 		remedy += "; under SELinux, run: semanage port -a -t openflow_port_t -p tcp " + port
 	}
