@@ -96,7 +96,7 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		40700, 40800, // floating IPs of VMs
 		43000, 40950, 40499: // networks
 		return handlerOther
-	case 40701, 40702, 40801, 40802: // ICMP errors and fragments of floating IPs (row F-9)
+	case 40701, 40702, 40801, 40802, 40803: // ICMP errors and fragments of floating IPs (row F-9)
 		return handlerOther
 	case 40501, 40591, 40660: // FTP and TFTP (row S-23)
 		if r.Table == 32 && r.Has("ct_state=+new+rel+trk") || strings.Contains(r.Actions, "alg=") {

@@ -271,7 +271,8 @@ func TestAgentsFragmentUpToTheirLimits(t *testing.T) {
 	expect := func(perSecond, least, most int, tenants ...publicTenant) {
 		t.Helper()
 		token := s.newToken()
-		data := append(token, make([]byte, 1472-len(token))...)
+		data := make([]byte, 1472)
+		copy(data, token)
 		start := time.Now()
 		for i := range 2 * perSecond {
 			for _, to := range tenants {
