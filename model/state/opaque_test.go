@@ -11,7 +11,9 @@ import (
 func TestImportersDoNotCompileTheTreesAgain(t *testing.T) {
 	const handler = "kvnet/handlers/floatingip"
 	const maxSize = 3 << 19 // about twice its size
-	path, err := exec.CommandContext(t.Context(), "go", "list", "-export", "-f", "{{.Export}}", handler).Output()
+	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-f", "{{.Export}}", handler)
+	list.Env = append(os.Environ(), "CGO_ENABLED=0") // as in make build, whose cache has the result
+	path, err := list.Output()
 	if err != nil {
 		t.Fatalf("compile %s: %v", handler, err)
 	}
