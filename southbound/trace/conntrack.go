@@ -50,6 +50,10 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 	if a.SameZone {
 		out.zone = c.ct.zone
 	}
+	if c.isLinkMessage() {
+		out.state |= flow.CTInv
+		return out
+	}
 	seen := c.tuple()
 	conn := t.connections[entry{c.bridge.Node, out.zone, seen}]
 	if conn != nil && a.Force && seen != conn.original {
@@ -91,6 +95,12 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 		out.original.src = netip.AddrPortFrom(out.original.src.Addr(), uint16(Ping(c.Family()).ICMPType))
 	}
 	return out
+}
+
+// isLinkMessage reports whether p is MLD or neighbour discovery, which neither datapath tracks.
+func (p Packet) isLinkMessage() bool {
+	const listenerQuery, listenerReport2 = 130, 143
+	return p.Protocol == flow.ProtoICMPv6 && (p.ICMPType >= listenerQuery && p.ICMPType <= flow.NeighbourAdvertisement || p.ICMPType == listenerReport2)
 }
 
 // onlyAnswers reports whether p can't be the first packet of a connection.
