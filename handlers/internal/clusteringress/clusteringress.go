@@ -106,7 +106,7 @@ func responses(a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow
 		// The kernel has reassembled the datagram by now.
 		{
 			Table: flow.TableForward, Priority: flow.PriorityException + 1,
-			Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{EthType: flow.EthTypeIPv4, Fragment: flow.FragmentLater}),
+			Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{EthType: flow.EthTypeIPv4, IPDst: toPod.IPDst, Fragment: flow.FragmentLater}),
 			Actions: []flow.Action{
 				flow.SetMAC{Field: flow.FieldEthDst, MAC: model.ResponderMAC},
 				flow.Output{Port: flow.NamedPort(a.ClusterIngress)},
