@@ -27,6 +27,8 @@ type Config struct {
 	RunDir string
 	// ID selects the packets. A switch has a queue for each connection, so those for one id do not wait for another's.
 	ID uint16
+	// Backlog lets packets wait in the agent, with a limit for each port. It is for guests that can send faster than a busy host responds.
+	Backlog bool
 	// Open is called for each new connection.
 	Open func(bridge string, conn *openflow.Local) Handler
 	// Interval is the time between two calls of Handler.Tick.
@@ -133,6 +135,11 @@ func (s *Set) serve(ctx context.Context, bridge string) {
 func (s *Set) handle(ctx context.Context, bridge string, conn *openflow.Local) error {
 	h := s.c.Open(bridge, conn)
 	g, ctx := errgroup.WithContext(ctx)
+	var queue *backlog
+	if s.c.Backlog {
+		queue = newBacklog()
+		g.Go(func() error { return queue.serve(ctx, h.Packet) })
+	}
 	g.Go(func() error {
 		defer conn.Close()
 		for {
@@ -147,10 +154,12 @@ func (s *Set) handle(ctx context.Context, bridge string, conn *openflow.Local) e
 			if _, refused := errors.AsType[*openflow.RefusedError](err); refused {
 				continue // as when the port of a response has gone meanwhile
 			}
-			if err == nil {
-				err = h.Packet(p)
-			}
 			if err != nil {
+				return err
+			}
+			if queue != nil {
+				queue.add(p)
+			} else if err := h.Packet(p); err != nil {
 				return err
 			}
 		}

@@ -35,7 +35,7 @@ func New(env duty.Env) *Duty {
 	}, []string{"result"})
 	d := &Duty{local: queries.WithLabelValues("local"), forwarded: queries.WithLabelValues("forwarded")}
 	d.bridges = bridgeconn.New(bridgeconn.Config{
-		RunDir: env.RunDir, ID: dns.AgentID, Open: d.open, Interval: dns.RenewInterval,
+		RunDir: env.RunDir, ID: dns.AgentID, Open: d.open, Interval: dns.RenewInterval, Backlog: true,
 		Report: func(err error) { env.Status.Record(task, err) },
 	})
 	return d
