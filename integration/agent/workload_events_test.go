@@ -45,7 +45,6 @@ func (s *workloadSite) plugTargets(vms ...*workloadVM) {
 
 // handOver lets VMs run on their other worker, and repeats their RARP as QEMU does.
 func (s *workloadSite) handOver(vms ...*workloadVM) {
-	s.handovers = append(s.handovers, time.Now())
 	for _, vm := range vms {
 		vm.worker = vm.otherWorker()
 		s.must(vm.Run(s.ctx, s.Node(vm.worker)))

@@ -59,8 +59,6 @@ type workloadSite struct {
 	upstream, lanHost, narrowClient, providerHost *netns.NS
 
 	traffic *workload.Workload
-	// handovers are the times at which VMs have changed their worker.
-	handovers []time.Time
 	// These pass from one step to a later one.
 	stopSwitch    func()
 	failedGateway string

@@ -158,16 +158,8 @@ func (s *workloadSite) checkLog() error {
 		text, err := os.ReadFile(s.agents[node].path("agent.log"))
 		s.must(err)
 		for line := range bytes.Lines(text) {
-			var l struct {
-				logLine
-				Time       time.Time
-				SourcePort uint16
-			}
+			var l logLine
 			if json.Unmarshal(line, &l) != nil || l.Lost > 0 {
-				continue
-			}
-			// The manual says that a connection may get a line if it opens just before a handover.
-			if l.SourcePort == portOpening && s.awaitsLastCopy(l.Time) {
 				continue
 			}
 			logged[l.DestinationPort] = true
@@ -183,10 +175,6 @@ func (s *workloadSite) checkLog() error {
 		return fmt.Errorf("the connection log lacks port %d or %d: it has %v", portDenied, portRevoked, logged)
 	}
 	return nil
-}
-
-func (s *workloadSite) awaitsLastCopy(at time.Time) bool {
-	return slices.ContainsFunc(s.handovers, func(handover time.Time) bool { return at.After(handover) && at.Sub(handover) < time.Second })
 }
 
 func TestTheManualHasEachExemptionOfTheWorkload(t *testing.T) {

@@ -56,13 +56,17 @@ func (w *Writer) Delete(t Tuple) error {
 }
 
 func (w *Writer) request(command, flags int, t Tuple) *nl.NetlinkRequest {
+	return tupleRequest(command, flags, w.zone, t)
+}
+
+func tupleRequest(command, flags int, zone uint16, t Tuple) *nl.NetlinkRequest {
 	family := uint8(unix.AF_INET)
 	if t.IPv6 {
 		family = unix.AF_INET6
 	}
 	r := request(command, flags, family)
 	r.AddData(tupleAttribute(nl.CTA_TUPLE_ORIG, t))
-	r.AddData(nl.NewRtAttr(nl.CTA_ZONE, nl.BEUint16Attr(w.zone)))
+	r.AddData(nl.NewRtAttr(nl.CTA_ZONE, nl.BEUint16Attr(zone)))
 	return r
 }
 

@@ -62,6 +62,8 @@ type Log struct {
 	bridges *bridgeconn.Set
 	output  *output
 
+	handovers handovers
+
 	mu      sync.Mutex
 	sources connlog.Sources
 	logged  map[connlog.PortID]map[connection]time.Time
@@ -76,6 +78,7 @@ type event struct {
 	zone uint32
 
 	recoveryProbe bool
+	mayBeResponse bool
 }
 
 // connection is what the events of a port must share to be merged.
@@ -119,6 +122,7 @@ func (l *Log) Run(ctx context.Context) {
 		l.output.run(ctx)
 	}()
 	for pause.For(ctx, interval) {
+		l.releaseHeld(time.Now().Add(-handoverMargin))
 		l.expire()
 	}
 	select {
@@ -158,6 +162,7 @@ func eventOf(p openflow.PacketIn) (e event, ok bool) {
 	var transport []byte
 	e.tuple, transport, ok = tupleOf(p.Data)
 	e.recoveryProbe = e.protocol == layers.IPProtocolTCP && isRecoveryProbe(transport)
+	e.mayBeResponse = p.CTState&flow.CTNew != 0 && mayBeResponse(e.tuple, transport)
 	e.ingress = p.Registers[handlers.RegDirection]&handlers.DirectionIngress != 0
 	e.list = p.Registers[handlers.RegLog]
 	// Rules are about the direction in which a connection was opened. An ICMP error does not have its addresses.
@@ -170,10 +175,12 @@ func eventOf(p openflow.PacketIn) (e event, ok bool) {
 }
 
 func (l *Log) receive(p openflow.PacketIn) {
-	e, ok := eventOf(p)
-	if !ok {
-		return
+	if e, ok := eventOf(p); ok && !l.handovers.hold(e) {
+		l.add(e)
 	}
+}
+
+func (l *Log) add(e event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {

@@ -73,6 +73,7 @@ func (*Duty) Info() duty.Info {
 // Apply implements duty.Duty.
 func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 	d.names.Store(in.Stream.Names)
+	d.log.handovers.follow(in.Stream.Moves)
 	if in.Stream.Log != d.sources {
 		d.sources = in.Stream.Log
 		d.log.Update(*cmp.Or(d.sources, &connlog.Sources{}))

@@ -57,6 +57,7 @@ const (
 	switchQueue   reason = "switch"
 	unknownSource reason = "unknown"
 	slowOutput    reason = "output"
+	atHandover    reason = "migration"
 )
 
 // loss is why lines were lost, and whose, if that is known.

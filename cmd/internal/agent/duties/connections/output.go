@@ -38,7 +38,7 @@ type output struct {
 }
 
 func newOutput(c Config) *output {
-	for _, r := range []reason{overRate, switchQueue, unknownSource, slowOutput} {
+	for _, r := range []reason{overRate, switchQueue, unknownSource, slowOutput, atHandover} {
 		c.Lost.WithLabelValues(string(r))
 	}
 	return &output{
