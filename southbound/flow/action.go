@@ -80,6 +80,8 @@ const (
 	FieldReg10   Field = "reg10"
 	FieldReg11   Field = "reg11"
 
+	// FieldCTLabel is a source of Move. CT.LabelFrom writes it.
+	FieldCTLabel Field = "ct_label"
 	// FieldCTZone is what CT.SameZone reads.
 	FieldCTZone Field = "ct_zone"
 
@@ -154,7 +156,7 @@ type Meter struct {
 	// Kbps makes the meter a bandwidth limit; with 0 it counts packets, at RateOf its ID. It configures
 	// the meter, and is no part of the rule on the wire or as text. Rules that share a meter must agree on it.
 	Kbps uint32
-	// Packets is the rate and burst of the meter of a CopyToController. The action Meter ignores it.
+	// Packets is, likewise, the rate and burst of a meter of the connection log.
 	Packets uint32
 }
 
@@ -189,10 +191,31 @@ type CT struct {
 	Helper Helper
 	// Force deletes a connection to which the packet is a reply, and commits a new one. It needs Commit.
 	Force bool
+	// LabelFrom is a register whose value goes into the ct_label of the connection, from LabelBit on. It needs Commit,
+	// and excludes MarkFrom.
+	LabelBit  uint8
+	LabelFrom Field
 }
 
-// markMove is the nested action that MarkFrom stands for.
-func (a CT) markMove() Move { return Move{From: a.MarkFrom, To: FieldCTMark} }
+// nestedMove returns the action that MarkFrom or LabelFrom stands for.
+func (a CT) nestedMove() (m Move, ok bool) {
+	if a.LabelFrom != "" {
+		return Move{From: a.LabelFrom, To: FieldCTLabel, Bits: 32, ToBit: a.LabelBit}, true
+	}
+	return Move{From: a.MarkFrom, To: FieldCTMark}, a.MarkFrom != ""
+}
+
+// setNestedMove is the inverse of nestedMove. It reports false for a move that a CT cannot express.
+func (a *CT) setNestedMove(m Move) bool {
+	if m.To == FieldCTLabel {
+		a.LabelFrom = m.From
+		a.LabelBit = m.ToBit
+	} else {
+		a.MarkFrom = m.From
+	}
+	stored, _ := a.nestedMove()
+	return stored == m
+}
 
 // NAT is the nat action nested in CT. Its zero value means "no nat".
 type NAT struct {

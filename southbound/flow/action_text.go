@@ -112,8 +112,8 @@ func (a CT) String() string {
 	if a.NAT.Kind != NATNone {
 		parts = append(parts, a.NAT.String())
 	}
-	if a.MarkFrom != "" {
-		parts = append(parts, "exec("+a.markMove().String()+")")
+	if move, ok := a.nestedMove(); ok {
+		parts = append(parts, "exec("+move.String()+")")
 	}
 	if a.Helper != "" {
 		parts = append(parts, "alg="+string(a.Helper))

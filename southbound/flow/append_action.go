@@ -76,11 +76,13 @@ func appendCT(b []byte, a CT) ([]byte, error) {
 		table = ofwire.CTNoTable
 	}
 	b = be.AppendUint16(append(b, table, 0, 0, 0), helpers[a.Helper].port)
-	if b = appendNAT(b, a.NAT); a.MarkFrom == "" {
+	b = appendNAT(b, a.NAT)
+	move, ok := a.nestedMove()
+	if !ok {
 		return b, nil
 	}
 	start := len(b)
-	b, err := appendMove(beginAction(b, nicira(ofwire.NiciraMove)), a.markMove())
+	b, err := appendMove(beginAction(b, nicira(ofwire.NiciraMove)), move)
 	if err != nil {
 		return nil, err
 	}

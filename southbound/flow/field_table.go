@@ -116,6 +116,8 @@ var fieldTable = []*fieldInfo{
 	{name: FieldCTMark, oxm: nxm1(107, 4), format: hexFormat,
 		at: slotOf(&layout.CTMark), rank: 25,
 		nxmName: "NXM_NX_CT_MARK"},
+	{name: FieldCTLabel, oxm: nxm1(108, 16), format: hexFormat,
+		nxmName: "NXM_NX_CT_LABEL"},
 	{name: FieldVLANTCI, oxm: nxm0(4, 2), format: hexFormat,
 		nxmName: "NXM_OF_VLAN_TCI"},
 

@@ -189,7 +189,7 @@ func parseCT(in string) (Action, error) {
 		case strings.HasPrefix(w, "nat(") && strings.HasSuffix(w, ")"):
 			c.NAT, err = parseNAT(w[len("nat(") : len(w)-1])
 		case strings.HasPrefix(w, "exec(move:") && strings.HasSuffix(w, ")"):
-			c.MarkFrom, err = parseMarkMove(w[len("exec(move:") : len(w)-1])
+			err = c.parseNestedMove(w[len("exec(move:") : len(w)-1])
 		default:
 			err = fmt.Errorf("it is not part of ct that kvnet knows")
 		}
@@ -200,14 +200,13 @@ func parseCT(in string) (Action, error) {
 	return c, nil
 }
 
-// parseMarkMove reads the operands of a move to ct_mark, and returns its source.
-func parseMarkMove(arg string) (Field, error) {
-	a, err := parseMove(arg)
-	m, _ := a.(Move)
-	if err == nil && m != (CT{MarkFrom: m.From}).markMove() {
-		err = fmt.Errorf("only a whole register can be moved, and only to ct_mark")
+// parseNestedMove reads the operands of a move to ct_mark or ct_label.
+func (a *CT) parseNestedMove(arg string) error {
+	parsed, err := parseMove(arg)
+	if m, _ := parsed.(Move); err == nil && !a.setNestedMove(m) {
+		err = fmt.Errorf("only a whole register can be moved, and only to ct_mark or ct_label")
 	}
-	return m.From, err
+	return err
 }
 
 // parseNAT reads what stands between the parentheses of nat. One address or port

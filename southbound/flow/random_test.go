@@ -166,6 +166,10 @@ func drawCT(t *rapid.T) CT {
 	if c.Commit {
 		c.Force = rapid.Bool().Draw(t, "force")
 		c.MarkFrom = rapid.SampledFrom([]Field{"", FieldReg0, FieldReg7}).Draw(t, "mark from")
+		if c.MarkFrom == "" && c.Zone%2 == 0 {
+			c.LabelFrom = FieldReg4
+			c.LabelBit = uint8(c.Zone % 33)
+		}
 	}
 	if c.Zone%4 == 0 {
 		c.Zone, c.SameZone = 0, true

@@ -113,6 +113,9 @@ const (
 // TableAgentLease says whether the node's agent responds in place of the leader, on the bridges of VMs and of routers. Only the agent writes it.
 const TableAgentLease uint8 = 21
 
+// TableLogFilter precedes TableLog. Only the agent writes it, to choose the packets that it gets.
+const TableLogFilter uint8 = 246
+
 // TableLog copies packets to the agent, for the connection log. Rules resubmit to it, so a missing rule costs only lines.
 const TableLog uint8 = 247
 

@@ -124,6 +124,11 @@ func encodeCT(a flow.CT) ofp.Action {
 		src, dst := field(wire.ActionFields[a.MarkFrom], nil, nil), field(flow.FieldCTMark.OXM(), nil, nil)
 		ct.AddAction(ofp.NewNXActionRegMove(32, 0, 0, &src, &dst))
 	}
+	if a.LabelFrom != "" {
+		src := field(wire.ActionFields[a.LabelFrom], nil, nil)
+		dst := field(flow.FieldCTLabel.OXM(), nil, nil)
+		ct.AddAction(ofp.NewNXActionRegMove(32, 0, uint16(a.LabelBit), &src, &dst))
+	}
 	return ct
 }
 

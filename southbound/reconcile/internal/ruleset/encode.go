@@ -124,6 +124,11 @@ func (e *Encoder) appendRefs(b []byte, r *flow.Rule, instructions []byte) ([]byt
 		case flow.ToGroup:
 			b = be.AppendUint32(beginRef(b, refGroup, 4), a.ID)
 		case flow.Meter:
+			if a.Packets != 0 {
+				b = be.AppendUint32(beginRef(b, refCopyMeter, 8), a.ID)
+				b = be.AppendUint32(b, a.Packets)
+				continue
+			}
 			b = be.AppendUint32(beginRef(b, refMeter, 8), a.ID)
 			b = be.AppendUint32(b, a.Kbps)
 		case flow.CopyToController:

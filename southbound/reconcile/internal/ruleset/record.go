@@ -47,7 +47,7 @@ const (
 	refGroup
 	refZone
 	refMeter     // id and rate
-	refCopyMeter // likewise, of a flow.CopyToController
+	refCopyMeter // likewise, of the connection log
 )
 
 func uint16At[S ~string](s S, i int) int { return int(s[i])<<8 | int(s[i+1]) }
