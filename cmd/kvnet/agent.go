@@ -32,6 +32,7 @@ type agentFlags struct {
 	agent.Config
 	file, logLevel string
 	egressProbes   []string
+	logFile        logFileFlags
 }
 
 func agentCommand() *cobra.Command {
@@ -57,7 +58,7 @@ or by a key in the --config file. Flags override the environment, which override
 			if err != nil {
 				return usage.Wrap(err)
 			}
-			c.ConnectionLog = cmd.OutOrStdout()
+			c.ConnectionLog = c.logFile.writer(cmd.OutOrStdout())
 			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // the agent must outlive the reader of that log
 			return agent.Run(cmd.Context(), c.Config, log)
 		},
@@ -94,6 +95,7 @@ func (c *agentFlags) flags(f *pflag.FlagSet) {
 		"outside IPv4 address to ping through the node egress; may be repeated, and routers leave a host on which none responds")
 	f.BoolVar(&c.Capture, "capture", false, "let admins capture the packets of this node's VMs; opens --capture-port, and needs the capability NET_RAW")
 	f.Uint16Var(&c.CapturePort, "capture-port", agentapi.DefaultCapturePort, "TCP port at the node's managementIp where servers request captures")
+	c.logFile.flags(f)
 	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9301", "listen address for /metrics, /livez and /readyz; - disables it")
 	f.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
 }
@@ -148,7 +150,7 @@ func (c *agentFlags) checkComplete() error {
 	case !filepath.IsAbs(c.StateDir):
 		return usage.Errorf("--state-dir: %q is not an absolute path, which Open vSwitch needs", c.StateDir)
 	}
-	return nil
+	return c.logFile.check()
 }
 
 func agentCheckCommand() *cobra.Command {

@@ -99,6 +99,9 @@ agents:
   # The host's directory in which Multus looks for CNI plugins. By default that of k3s or GKE, or else /opt/cni/bin.
   # An upgrade keeps the installed directory unless you set this.
   cniBinDir: ""
+  # The host's directory for the connection log, such as /var/log/kvnet. The agent then writes and rotates
+  # connections.log there, and `kubectl logs` no longer shows the lines.
+  connectionLogDir: ""
   # Flags of `kvnet agent`, such as {conntrack-zone-limit: "10%"}.
   settings: {}
   # The nodes that get an agent. Pods on a node without an agent can send packets to the tunnel endpoints.

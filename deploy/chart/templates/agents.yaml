@@ -29,6 +29,13 @@
 {{- else if pick ($agents.settings | default dict) "capture" "capture-port" }}
 {{- fail "agents.settings.capture and capture-port: set capture=true and ports.capture instead" }}
 {{- end }}
+{{- if $agents.connectionLogDir }}
+{{- $_ := set $settings "connection-log-file" "/host/log/connections.log" }}
+{{- else }}
+{{- range $flag, $_ := pick ($agents.settings | default dict) "connection-log-file" "connection-log-max-size" "connection-log-max-backups" }}
+{{- fail (printf "agents.settings.%s has no effect without agents.connectionLogDir" $flag) }}
+{{- end }}
+{{- end }}
 {{- range $flag, $_ := $agents.settings }}
 {{- if hasKey $settings $flag }}
 {{- fail (printf "agents.settings.%s: the chart sets this flag from other values" $flag) }}
@@ -93,6 +100,9 @@ spec:
         - {name: state, mountPath: {{ quote $agents.stateDir }}}
         - {name: ovs, mountPath: /host/ovs}
         - {name: cni, mountPath: /host/cni}
+        {{- if $agents.connectionLogDir }}
+        - {name: log, mountPath: /host/log}
+        {{- end }}
         - {name: token, mountPath: /etc/kvnet-agent, readOnly: true}
       volumes:
       - name: state
@@ -101,6 +111,10 @@ spec:
         hostPath: {path: {{ quote $agents.ovsRunDir }}, type: DirectoryOrCreate}
       - name: cni
         hostPath: {path: {{ quote $cniBinDir }}, type: DirectoryOrCreate}
+      {{- with $agents.connectionLogDir }}
+      - name: log
+        hostPath: {path: {{ quote . }}, type: DirectoryOrCreate}
+      {{- end }}
       - name: token
         projected:
           sources:

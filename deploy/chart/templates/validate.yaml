@@ -24,6 +24,9 @@ Helm renders templates in the reverse order of their names, so no other has used
 {{- with .Values.agents.cniBinDir }}
 {{- $_ := set $directories "/agents/cniBinDir" . }}
 {{- end }}
+{{- with .Values.agents.connectionLogDir }}
+{{- $_ := set $directories "/agents/connectionLogDir" . }}
+{{- end }}
 {{- range $path, $directory := $directories }}
 {{- include "kvnet.requireForm" (list $path $directory `^(/[^/]+){2,}$` "an absolute path of at least two levels, without a double or final slash") }}
 {{- end }}
