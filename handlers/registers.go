@@ -23,7 +23,10 @@ const (
 	RegTracked      = 7 // in tunnel networks: MarkDirect once a member's packet has left the forward stage to be tracked
 	RegMigrated     = 7 // after that: the result of flow.TableRunning; on br-tun too
 	RegLog          = 7 // in a copy for the connection log: the number of the deciding list
-	RegLogVerdict   = 3 // likewise: its verdict
+	RegLogVerdict   = 3 // likewise: its verdict, or a connlog.Step
+	RegLogLabelBit  = 0 // likewise, for an established connection under audit: where ct_label has this port's connlog.Stamp
+	RegLogOldStamp  = 2 // likewise: that stamp
+	RegLogNewStamp  = 4 // likewise: the agent's present one
 )
 
 // Registers on a worker's br-tun.

@@ -52,7 +52,7 @@ func (f *Feed) updateLog(db state.View, node string) {
 
 func namedSources(db state.View, node string) *connlog.Sources {
 	sources := securitygroup.LogOn(db, node)
-	if len(sources.Ports) == 0 {
+	if sources.IsEmpty() {
 		return nil
 	}
 	named := make(map[string]connlog.Port, len(sources.Ports))

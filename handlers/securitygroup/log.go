@@ -30,12 +30,6 @@ var (
 	verdictsOfMode = map[model.LogMode]verdicts{model.LogDenied: logsDenied, model.LogAll: logsAll}
 )
 
-// How many packets a second the switch copies for a port, and for all ports of a node.
-const (
-	portLogRate = 50
-	nodeLogRate = 2000
-)
-
 // Numbers in handlers.RegLog, besides the ids of firewall lists.
 const (
 	numberOfNoRule   = 0
@@ -93,6 +87,8 @@ type loggedPort struct {
 	bridges            []handlers.Switch
 	logs               verdicts
 	meter, rate        uint32
+	// audit is nil without an audit group.
+	audit *portAudit
 	// isTarget says that the VM runs elsewhere. This worker sees only half of its packets, and may take replies for requests.
 	isTarget bool
 }
@@ -107,6 +103,7 @@ var loggedOn = state.NewFact(func(db state.View, worker string) (ports []loggedP
 			continue
 		}
 		l.profile = profileOf(db, p)
+		l.audit = auditOf(db, p, worker)
 		for _, a := range attachmentsOn(db, p, worker) {
 			l.bridges = append(l.bridges, a.Switch)
 			l.isTarget = a.Target
@@ -126,15 +123,21 @@ func assignMeters(ports []loggedPort) {
 		sizes[ports[i].namespace]++
 	}
 	used := map[uint32]bool{}
-	for i := range ports {
-		p := &ports[i]
-		slot := crc32.ChecksumIEEE(p.mac[:]) % flow.LogMeters
+	freeMeter := func(mac model.MAC) uint32 {
+		slot := crc32.ChecksumIEEE(mac[:]) % flow.LogMeters
 		for used[slot] {
 			slot = (slot + 1) % flow.LogMeters
 		}
 		used[slot] = true
-		p.meter = flow.MeterIDLog + slot
-		p.rate = uint32(max(1, min(portLogRate, nodeLogRate/len(sizes)/sizes[p.namespace])))
+		return flow.MeterIDLog + slot
+	}
+	for i := range ports {
+		p := &ports[i]
+		p.meter = freeMeter(p.mac)
+		p.rate = uint32(max(1, connlog.NodeRate/len(sizes)/sizes[p.namespace]))
+		if p.audit != nil {
+			p.audit.meter = freeMeter(p.mac)
+		}
 	}
 }
 
@@ -184,18 +187,21 @@ func (p *loggedPort) deciders(db state.View, bridge model.DPID, done map[loggedO
 	return out
 }
 
-// logging returns the rule with a copy: of every packet that it drops, or of first packets. It leaves out the receivers
-// of a flood, because each resubmit shortens its reach.
+// logging returns the rule with a copy: of every packet that it drops, or of first packets. Only an audit has the
+// receivers of a flood, because each resubmit shortens its reach.
 func (d *decider) logging() flow.Rule {
 	r := d.rule
 	r.Priority++
-	r.Match.Registers = r.Match.Registers.And(handlers.RegMulticast, 0, allBits)
+	if d.Verdict != connlog.Audit {
+		r.Match.Registers = r.Match.Registers.And(handlers.RegMulticast, 0, allBits)
+	}
 	if d.Verdict != connlog.Deny {
 		r.Match.CTState = began
 	}
 	toLog := flow.Clone{
 		handlers.Load(handlers.RegLog, d.number),
 		handlers.Load(handlers.RegLogVerdict, uint32(verdictBits[d.Verdict])),
+		flow.Resubmit{Table: flow.TableLogFilter},
 		flow.Resubmit{Table: flow.TableLog},
 	}
 	r.Actions = append([]flow.Action{toLog}, r.Actions...)
@@ -204,7 +210,7 @@ func (d *decider) logging() flow.Rule {
 
 // toAgent filters by verdict, because ports with different settings share the rules of their lists.
 func (p *loggedPort) toAgent() flow.Rule {
-	wanted := flow.Registers{}.And(handlers.RegLogVerdict, 0, uint32(logsAll&^p.logs))
+	wanted := flow.Registers{}.And(handlers.RegLogVerdict, 0, ^uint32(p.logs))
 	return flow.Rule{
 		Table: flow.TableLog, Priority: flow.PrioritySpecific, Match: withCluster(p.mac, flow.Match{Registers: wanted}),
 		Actions: []flow.Action{flow.CopyToController{ID: connlog.ControllerID, Meter: p.meter, Rate: p.rate}},
@@ -226,13 +232,20 @@ func connectionLog(db state.View, n *model.Node, give handlers.Give) {
 		}
 	}
 	if len(rules) > 0 {
+		rules = slices.Concat(rules, auditRules(db, n.Hostname), stampRules(db, n.Hostname))
 		give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
-		handlers.IfIPv6(db, n, give, unloggedLink)
+		handlers.IfIPv6(db, n, give, connectionLog6)
 	}
 }
 
+// connectionLog6 computes the few rules that IPv6 needs for itself.
+func connectionLog6(db state.View, n *model.Node, give handlers.Give) {
+	rules := append(unloggedLink(db, n), stampRules(db, n.Hostname)...)
+	give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
+}
+
 // unloggedLink passes neighbour discovery above the groups, so that it does not seem to need an audit group.
-func unloggedLink(db state.View, n *model.Node, give handlers.Give) {
+func unloggedLink(db state.View, n *model.Node) []flow.Rule {
 	var uses []use
 	for _, p := range loggedOn.Of(db, n.Hostname) {
 		for _, s := range p.bridges {
@@ -245,19 +258,23 @@ func unloggedLink(db state.View, n *model.Node, give handlers.Give) {
 			rules = append(rules, flow.Rule{Switch: u.bridge, Table: flow.TableGroupRules, Priority: priorityUnlogged, Match: m, Goto: flow.TableGroupAllowed})
 		}
 	}
-	give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
+	return rules
 }
 
-// LogOn returns what the packets stand for that a worker copies to its agent. Ports have only their zone and meter.
+// LogOn returns what a node's agent needs for the connection log. The ports of a worker lack their names.
 func LogOn(db state.View, hostname string) connlog.Sources {
+	out := connlog.Sources{Routers: loggedRouters(db, hostname)}
 	ports := loggedOn.Of(db, hostname)
 	if len(ports) == 0 {
-		return connlog.Sources{}
+		return out
 	}
-	out := connlog.Sources{Ports: map[string]connlog.Port{}, Lists: map[uint32]connlog.Decision{}}
+	out.Ports = map[string]connlog.Port{}
+	out.Lists = map[uint32]connlog.Decision{}
 	done := map[loggedObject]bool{}
 	for _, p := range ports {
-		out.Ports[p.mac.String()] = connlog.Port{Zone: handlers.ZoneOf(db, p.network), Meter: p.meter}
+		out.Ports[p.mac.String()] = connlog.Port{
+			Zone: handlers.ZoneOf(db, p.network), Meter: p.meter, Rate: p.rate, Audit: p.auditSource(db), FloatingIPs: p.floatingIPs(db),
+		}
 		for _, s := range p.bridges {
 			out.Bridges = append(out.Bridges, s.Name)
 			for _, d := range p.deciders(db, s.DPID, done) {

@@ -65,15 +65,18 @@ func TestTheWidestSettingDecidesWhatIsLogged(t *testing.T) {
 		join(l, vmA, "web", "wide")
 
 		got := map[connlog.Decision]bool{}
-		for d := range maps.Values(securitygroup.LogOn(l.DB.Snapshot().View, "w1").Lists) {
+		lists := securitygroup.LogOn(l.DB.Snapshot().View, "w1").Lists
+		for d := range maps.Values(lists) {
 			got[d] = true
 		}
 		if len(got) != len(c.want) || slices.ContainsFunc(c.want, func(d connlog.Decision) bool { return !got[d] }) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 		for _, r := range l.Set(logOwner, securitygroup.New()).Rules {
-			if multicast := r.Match.Registers.All()[handlers.RegMulticast]; r.Table != flow.TableLog && (multicast.Mask == 0 || multicast.Value != 0) {
-				t.Errorf("%s logs the receivers of a flood", r)
+			const numberOfGroups = 1 << 31
+			audits := lists[r.Match.ConjID|numberOfGroups].Verdict == connlog.Audit
+			if logsFloods := r.Match.Registers.All()[handlers.RegMulticast].Mask == 0; r.Table != flow.TableLog && logsFloods != audits {
+				t.Errorf("%s: only an audit must log the receivers of a flood", r)
 			}
 		}
 	}
@@ -102,7 +105,7 @@ func TestNamespacesShareTheLogOfANodeEqually(t *testing.T) {
 			meters[a.Meter] = true
 		}
 	}
-	if want := map[uint32]int{50: 1, 10: 100}; !maps.Equal(portsByRate, want) || len(meters) != 101 {
+	if want := map[uint32]int{1000: 1, 10: 100}; !maps.Equal(portsByRate, want) || len(meters) != 101 {
 		t.Errorf("ports by rate: %v with %d meters, want %v with one each", portsByRate, len(meters), want)
 	}
 }

@@ -84,13 +84,17 @@ func inBothFamilies(rules ...testbed.Object) (out []testbed.Object) {
 	return out
 }
 
-func (s *loggedSite) lines() (out []logLine) {
+func (s *loggedSite) lines() []logLine {
+	return linesIn[logLine](s.site, s.agents[w1].path("agent.log"))
+}
+
+func linesIn[Line any](s *site, file string) (out []Line) {
 	s.t.Helper()
-	text, err := os.ReadFile(s.agents[w1].path("agent.log"))
+	text, err := os.ReadFile(file)
 	s.must(err)
 	for line := range bytes.Lines(text) {
 		if line[0] == '{' && line[len(line)-1] == '\n' {
-			var l logLine
+			var l Line
 			s.must(json.Unmarshal(line, &l))
 			out = append(out, l)
 		}
@@ -162,6 +166,16 @@ func (s *loggedSite) burst() (connections int) {
 		connections += len(open)
 	}
 	return connections
+}
+
+// shrinkShare adds logged ports to w1, until each may log 50 packets a second.
+func (s *loggedSite) shrinkShare() {
+	s.t.Helper()
+	for i := range connlog.NodeRate/50 - 1 {
+		s.Create(s.ctx, "port", testbed.PortBody(fmt.Sprint("idle", i), "net1", s.red.mac(100+i), fmt.Sprint("10.10.0.", 100+i), w1, "net1"))
+	}
+	s.waitLog(s.agents[w1].path("agent/names.json"), `"rate":50}`)
+	s.WaitInstalled(s.ctx)
 }
 
 // requireLimited opens connections until the switch's meter drops copies. Each must be logged or counted as lost.
@@ -277,7 +291,7 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 func TestConnectionLogNeverDropsTraffic(t *testing.T) {
 	t.Parallel()
 	s := newLoggedSite(t, 1)
-	s.WaitInstalled(s.ctx)
+	s.shrinkShare()
 	s.requireLimited()
 	s.waitLost("rate")
 	s.must(s.agents[w1].cmd.Process.Signal(syscall.SIGSTOP))
@@ -326,9 +340,11 @@ func TestConnectionLogIsLimitedAfterRestarts(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newLoggedSite(t, 1)
+	s.shrinkShare()
 	s.must(s.Node(w1).KillSwitch())
 	s.must(s.Node(w1).StartSwitch(s.ctx))
 	s.waitLogging()
+	s.waitLost("restart")
 	s.waitEcho()
 	s.requireLimited()
 

@@ -23,7 +23,7 @@ import (
 
 // allRules lists the rules, groups and meters of a host, without the lease that its agent takes anew after a restart.
 const allRules = `for bridge in $(ovs-vsctl list-br); do
-	ovs-ofctl -O OpenFlow13 --no-stats dump-flows $bridge | grep -v -e idle_timeout -e " table=21," || true
+	ovs-ofctl -O OpenFlow13 --no-stats dump-flows $bridge | grep -v -e idle_timeout -e " table=21," -e " table=246," || true
 	ovs-ofctl -O OpenFlow13 dump-groups $bridge | sed 1d; ovs-ofctl -O OpenFlow13 dump-meters $bridge | sed 1d
 done | sort`
 

@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"fmt"
 	"os"
 	"testing"
 
 	"kvnet/integration/lab"
+	"kvnet/integration/probe"
 	"kvnet/integration/server"
 )
 
@@ -33,6 +35,11 @@ func TestReleasedAndNewAgentsAndServersWorkTogether(t *testing.T) {
 				added := s.addTenant(i + 1)
 				s.addNames(added, internet)
 				s.waitAgentAnswers(added)
+				s.setField("security-group", fmt.Sprint("net", added.segment), "audit", true)
+				logged := &loggedSite{site: s, red: added, sourcePort: 10000 * added.segment}
+				logged.waitLogging()
+				logged.waitDenialShown(s.Server, 161)
+				s.must(probe.Ping(s.within(timeout), added.vm1.NS, vm2IP))
 			}
 		})
 	}

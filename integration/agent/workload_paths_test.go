@@ -19,7 +19,7 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 	// IPv6 is routed, so its clients use the address behind a floating IP.
 	fixed := map[netip.Addr]netip.Addr{webFloatingIP: s.web.ip, balancerFloatingIP: webVIP, idleFloatingIP: idleVIP}
 	newPath := func(name string, client, server *netns.NS, to netip.Addr, port uint16, kinds ...workload.Kind) workload.Path {
-		// A shorter interval would exceed the rate of the connection log, and so could hide a false line.
+		// The interval stays far within the rate of the connection log, which could otherwise hide a false line.
 		p := workload.Path{Name: name, Client: client, To: netip.AddrPortFrom(to, port), Kinds: kinds, Interval: 200 * time.Millisecond}
 		if server != nil {
 			p.Servers = []*netns.NS{server}

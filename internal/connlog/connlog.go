@@ -10,6 +10,9 @@ import (
 // ControllerID is the id of the OpenFlow connections on which an agent gets the packets to log.
 const ControllerID = 8
 
+// NodeRate is how many packets a second a switch copies for all ports of its node.
+const NodeRate = 2000
+
 // RecoveryProbe is the urgent pointer of the keepalives with which a new gateway finds the VM that has a connection.
 // Guests ignore it, because the URG flag is not set.
 const RecoveryProbe = 0x6b76
@@ -41,7 +44,12 @@ type Sources struct {
 	Ports map[string]Port `json:"ports,omitempty"`
 	// Lists are the access lists of these ports, by number.
 	Lists map[uint32]Decision `json:"lists,omitempty"`
+	// Routers are those on this gateway that translate for ports which log allowed connections, by their SNAT zone.
+	Routers map[uint16]Router `json:"routers,omitempty"`
 }
+
+// IsEmpty reports whether the node logs nothing. s may be nil.
+func (s *Sources) IsEmpty() bool { return s == nil || len(s.Ports)+len(s.Routers) == 0 }
 
 // Has reports whether a port is logged. s may be nil.
 func (s *Sources) Has(id PortID) bool {
@@ -62,18 +70,35 @@ type Port struct {
 	Namespace string `json:"namespace,omitempty"`
 	VM        string `json:"vm,omitempty"`
 	NetworkID string `json:"networkId"`
+	// Rate is how many packets a second Meter passes. Servers up to v0.7.0 omit it.
+	Rate uint32 `json:"rate,omitempty"`
+	// Audit is set if the port has an audit group.
+	Audit *PortAudit `json:"audit,omitempty"`
+	// FloatingIPs are set if the port logs allowed connections.
+	FloatingIPs []FloatingIP `json:"floatingIps,omitempty"`
+}
+
+// PortAudit is what the agent needs to report a port's established connections and floods.
+type PortAudit struct {
+	// ID changes with the port's audit groups.
+	ID uint16 `json:"id"`
+	// Meter limits the copies of established connections.
+	Meter   uint32   `json:"meter"`
+	Bridges []string `json:"bridges,omitempty"`
+	// Unbound says that the port gets floods together with the other unbound ports of its network.
+	Unbound bool `json:"unbound,omitempty"`
 }
 
 // Decision is a verdict with the security group or firewall policy that gave it. It has neither if no rule matched.
 type Decision struct {
-	Verdict Verdict `json:"verdict"`
+	Verdict Verdict `json:"verdict,omitempty"`
 	Group   string  `json:"group,omitempty"`
 	Policy  string  `json:"policy,omitempty"`
 }
 
-// Connection stands for all connections of a port that differ only in time and source port.
+// Connection stands for all connections of a port that differ only in time, source port and the peer's address within its family.
 type Connection struct {
-	// Time is that of the latest.
+	// Time, Peer and PeerName are those of the latest.
 	Time      time.Time `json:"time"`
 	Verdict   Verdict   `json:"verdict"`
 	Direction Direction `json:"direction"`
@@ -82,7 +107,9 @@ type Connection struct {
 	Peer     netip.Addr `json:"peer"`
 	// PeerName is set only if the VM can resolve it.
 	PeerName string `json:"peerName,omitempty"`
-	// Port is the destination port.
+	// Peers cover all peers, if there are several.
+	Peers Peers `json:"peers,omitzero"`
+	// Port is the destination port. In a protocol with ports, 0 stands for those that a full list has no room for.
 	Port   uint16 `json:"port,omitempty"`
 	Group  string `json:"group,omitempty"`
 	Policy string `json:"policy,omitempty"`

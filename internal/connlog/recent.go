@@ -2,14 +2,19 @@ package connlog
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 
 	"kvnet/internal/pause"
 )
 
-// MaxRecent is how many connections are kept of each port.
-const MaxRecent = 10
+// How many connections are kept of each port. The verdicts have separate limits, so that a scan displaces nothing of an audit.
+const (
+	maxDenied  = 10
+	maxAudited = 100
+	MaxRecent  = maxDenied + maxAudited
+)
 
 // PortID tells a port from earlier ones with its MAC.
 type PortID struct {
@@ -35,14 +40,12 @@ func NewRecent() *Recent {
 func (r *Recent) Add(port PortID, connections ...Connection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all := slices.Concat(r.ports[port], connections)
-	slices.SortStableFunc(all, func(a, b Connection) int { return b.Time.Compare(a.Time) })
-	kept := make([]Connection, 0, min(len(all), MaxRecent))
-	for _, c := range all {
-		if len(kept) < MaxRecent && !slices.ContainsFunc(kept, c.sameAs) {
-			kept = append(kept, c)
-		}
+	kept := slices.Clone(r.ports[port])
+	for _, c := range connections {
+		kept = insert(kept, c)
 	}
+	kept = dropOldest(kept, Deny, maxDenied)
+	kept = dropOldest(foldPorts(kept), Audit, maxAudited)
 	if !slices.Equal(kept, r.ports[port]) {
 		r.ports[port] = kept
 		r.unread[port] = true
@@ -50,10 +53,63 @@ func (r *Recent) Add(port PortID, connections ...Connection) {
 	}
 }
 
-func (c Connection) sameAs(o Connection) bool {
-	o.Time = c.Time
-	o.PeerName = c.PeerName
-	return c == o
+// insert merges a connection into a list that has the newest first.
+func insert(list []Connection, c Connection) []Connection {
+	if i := slices.IndexFunc(list, c.sameService); i >= 0 {
+		if !c.Time.After(list[i].Time) {
+			list[i].addPeers(c)
+			return list
+		}
+		c.addPeers(list[i])
+		list = slices.Delete(list, i, i+1)
+	}
+	at := 0
+	for at < len(list) && !c.Time.After(list[at].Time) {
+		at++
+	}
+	return slices.Insert(list, at, c)
+}
+
+func (c *Connection) sameService(o Connection) bool {
+	return c.Port == o.Port && c.Protocol == o.Protocol && c.Direction == o.Direction && c.Peer.Is4() == o.Peer.Is4() &&
+		c.Verdict == o.Verdict && c.Group == o.Group && c.Policy == o.Policy
+}
+
+func (c *Connection) addPeers(o Connection) {
+	if c.Peer == o.Peer && c.Peers == o.Peers {
+		return
+	}
+	hosts := []netip.Prefix{netip.PrefixFrom(c.Peer, c.Peer.BitLen()), netip.PrefixFrom(o.Peer, o.Peer.BitLen())}
+	c.Peers = cover(slices.Concat(hosts, c.Peers.Prefixes(), o.Peers.Prefixes()))
+}
+
+// foldPorts makes room by merging the oldest audited connections into one without a port, so that the list still covers them.
+func foldPorts(list []Connection) []Connection {
+	for i := len(list) - 1; i >= 0 && count(list, Audit) > maxAudited; i-- {
+		if c := list[i]; c.Verdict == Audit && c.Port != 0 {
+			c.Port = 0
+			list = insert(slices.Delete(list, i, i+1), c)
+		}
+	}
+	return list
+}
+
+func dropOldest(list []Connection, v Verdict, limit int) []Connection {
+	for i := len(list) - 1; count(list, v) > limit; i-- {
+		if list[i].Verdict == v {
+			list = slices.Delete(list, i, i+1)
+		}
+	}
+	return list
+}
+
+func count(list []Connection, v Verdict) (n int) {
+	for i := range list {
+		if list[i].Verdict == v {
+			n++
+		}
+	}
+	return n
 }
 
 // Of returns the connections of a port, newest first. The caller must not modify them.

@@ -1,6 +1,9 @@
 package connlog
 
 import (
+	"encoding/json"
+	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -10,7 +13,7 @@ func TestRecentKeepsTheLatestDistinctConnections(t *testing.T) {
 	r := NewRecent()
 	port := PortID{"02:00:00:00:00:01", 1}
 	for i, to := range []uint16{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 5, 5} {
-		r.Add(port, Connection{Time: time.Unix(int64(i), 0), Port: to})
+		r.Add(port, Connection{Time: time.Unix(int64(i), 0), Verdict: Deny, Port: to})
 	}
 	var got []uint16
 	for _, c := range r.Of(port) {
@@ -29,5 +32,68 @@ func TestRecentKeepsTheLatestDistinctConnections(t *testing.T) {
 	r.Keep(func(PortID) bool { return false })
 	if all := r.All(); len(all) > 0 {
 		t.Errorf("%v are not forgotten", all)
+	}
+}
+
+func TestAServerCoversEveryAuditedConnection(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, ports := range []int{1, maxAudited / 2, 5 * maxAudited} {
+		agent := NewRecent()
+		server := NewRecent()
+		var audited []Connection
+		for i := range 1000 {
+			c := Connection{Time: time.Unix(int64(i), 0).UTC(), Verdict: Audit, Protocol: "tcp", Port: uint16(1 + random.IntN(ports))}
+			c.Peer = netip.AddrFrom4([4]byte{10, byte(random.IntN(3)), 0, byte(random.Uint32())})
+			if i%5 == 0 {
+				c.Peer = netip.AddrFrom16([16]byte{0xfd, 15: byte(random.Uint32())})
+			}
+			audited = append(audited, c)
+			scan := Connection{Time: c.Time, Verdict: Deny, Peer: c.Peer, Port: uint16(i)}
+			agent.Add(PortID{}, c, scan)
+			if i%200 == 199 {
+				server.Add(PortID{}, throughJSON(t, agent.Of(PortID{}))...)
+			}
+		}
+		list := server.Of(PortID{})
+		if folded := slices.ContainsFunc(list, func(c Connection) bool { return c.Port == 0 }); len(list) > MaxRecent || folded != (ports > maxAudited) {
+			t.Errorf("%d ports give %d entries; folded: %v", ports, len(list), folded)
+		}
+		for _, c := range audited {
+			if !slices.ContainsFunc(list, func(entry Connection) bool { return covers(entry, c) }) {
+				t.Fatalf("with %d ports, nothing covers %+v", ports, c)
+			}
+		}
+		server.TakeChanged()
+		server.Add(PortID{}, agent.Of(PortID{})...)
+		if len(server.TakeChanged()) > 0 {
+			t.Errorf("with %d ports, a repeated report changes the list", ports)
+		}
+	}
+}
+
+func throughJSON(t *testing.T, in []Connection) (out []Connection) {
+	text, err := json.Marshal(in)
+	if err == nil {
+		err = json.Unmarshal(text, &out)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func covers(entry, c Connection) bool {
+	hasPeer := entry.Peer == c.Peer || slices.ContainsFunc(entry.Peers[:], func(p netip.Prefix) bool { return p.Contains(c.Peer) })
+	return entry.Verdict == c.Verdict && hasPeer && (entry.Port == c.Port || entry.Port == 0)
+}
+
+func TestPeersJoinOnlyTheNearestAddresses(t *testing.T) {
+	r := NewRecent()
+	for _, peer := range []string{"192.0.2.1", "10.0.0.5", "10.1.0.1", "10.0.0.6", "10.2.0.1", "10.0.0.4"} {
+		r.Add(PortID{}, Connection{Verdict: Audit, Peer: netip.MustParseAddr(peer)})
+	}
+	want := []string{"10.0.0.4/30", "10.1.0.1/32", "10.2.0.1/32", "192.0.2.1/32"}
+	if got := r.Of(PortID{}); len(got) != 1 || !slices.Equal(got[0].Peers.Strings(), want) {
+		t.Errorf("got %v, want one entry with %v", got, want)
 	}
 }

@@ -32,7 +32,7 @@ type MemberTraffic struct {
 	Received TrafficCounter `json:"received" validate:"required"`
 } // @name MemberTraffic
 
-// LoggedConnection stands for the connections of a port that differ only in time and source port.
+// LoggedConnection stands for the connections of a port that differ only in time, source port and peer.
 type LoggedConnection struct {
 	// Time is that of the latest.
 	Time time.Time `json:"time" validate:"required" example:"2026-01-01T00:00:00Z"`
@@ -42,11 +42,13 @@ type LoggedConnection struct {
 	Direction string `json:"direction" validate:"required" enums:"ingress,egress" example:"ingress"`
 	// Protocol is tcp, udp, sctp, icmp, icmpv6, or a number.
 	Protocol string `json:"protocol" validate:"required" example:"tcp"`
-	// Peer is the address of the other end.
+	// Peer is the address of the other end of the latest.
 	Peer string `json:"peer" validate:"required" example:"10.0.0.6"`
 	// PeerName is its local DNS name, if the VM can resolve that.
 	PeerName string `json:"peerName,omitempty" example:"web.internal"`
-	// Port is the destination port.
+	// Peers are up to four prefixes that cover all peers, if there are several.
+	Peers []string `json:"peers,omitempty" example:"10.0.0.6/32,10.0.1.0/28"`
+	// Port is the destination port. Audited TCP, UDP or SCTP without one stands for the ports that the list has no room for.
 	Port uint16 `json:"port,omitempty" example:"25"`
 	// Group is the id of the audit group.
 	Group string `json:"group,omitempty" example:"wide"`
@@ -74,7 +76,7 @@ type Traffic struct {
 	Drops []Drops `json:"drops,omitempty"`
 	// Members are those of a load balancer.
 	Members []MemberTraffic `json:"members,omitempty"`
-	// Connections are the last ten distinct denied or audited ones of a logged port, newest first. Lists omit them.
+	// Connections are the last 10 denied and 100 audited ones of a logged port, newest first. Lists omit them.
 	Connections []LoggedConnection `json:"connections,omitempty"`
 	// Unread names the switches that did not respond. Their share is missing from the counters.
 	Unread []string `json:"unread,omitempty" example:"worker-1/br-int"`

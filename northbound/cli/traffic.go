@@ -75,6 +75,9 @@ func connectionCells(c api.LoggedConnection) []string {
 	if c.PeerName != "" {
 		peer += " (" + c.PeerName + ")"
 	}
+	if len(c.Peers) > 0 {
+		peer += ", all in " + strings.Join(c.Peers, " ")
+	}
 	cause := "no security group allows it"
 	if c.Policy != "" {
 		cause = "firewall policy " + c.Policy

@@ -117,7 +117,7 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 		case flow.ToControllerWithData:
 			sending = append(sending, "sends it to the node's agent")
 		case flow.Resubmit:
-			if a != handlers.LimitIngress && a != handlers.LimitEgress && a.Table != flow.TableLog && a.Table != flow.TableAgentLease {
+			if a != handlers.LimitIngress && a != handlers.LimitEgress && a.Table != flow.TableLogFilter && a.Table != flow.TableLog && a.Table != flow.TableAgentLease {
 				next = a.Table
 			}
 		}

@@ -95,7 +95,7 @@ func (s *Server) connectionsOf(p *model.Port) (out []api.LoggedConnection) {
 	for _, c := range s.connections.Of(connlog.PortID{MAC: p.Key(), Created: p.Created}) {
 		out = append(out, api.LoggedConnection{
 			Time: c.Time, Verdict: string(c.Verdict), Direction: string(c.Direction), Protocol: c.Protocol,
-			Peer: c.Peer.String(), PeerName: c.PeerName, Port: c.Port, Group: c.Group, Policy: c.Policy,
+			Peer: c.Peer.String(), PeerName: c.PeerName, Peers: c.Peers.Strings(), Port: c.Port, Group: c.Group, Policy: c.Policy,
 		})
 	}
 	return out

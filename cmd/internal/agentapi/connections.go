@@ -8,6 +8,8 @@ const (
 	ConnectionsPath = "/v1/connections"
 	// MaxReportedPorts bounds that list.
 	MaxReportedPorts = 100
+	// MaxReportedConnections bounds the sum of its connections, and so the size of the request.
+	MaxReportedConnections = 1000
 )
 
 // PortConnections are the recent denied and audited connections of a port.

@@ -23,7 +23,7 @@ func (s *Sections) Merge(later Sections) {
 
 // Stored returns the sections that an agent keeps across a restart.
 func (s *Sections) Stored() (stored Sections) {
-	if s.Log != nil && len(s.Log.Ports) > 0 {
+	if !s.Log.IsEmpty() {
 		stored.Log = s.Log
 	}
 	return stored

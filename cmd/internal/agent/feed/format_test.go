@@ -109,16 +109,32 @@ func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 		Ports:   map[string]connlog.Port{"02:00:00:00:00:01": {Created: 7, Zone: 49152, Meter: 1800404993, Namespace: "blue", VM: "web", NetworkID: "blue/app"}},
 		Lists:   map[uint32]connlog.Decision{5: {Verdict: connlog.Deny, Group: "blue/web", Policy: "no-smtp"}},
 	}
-	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, want)
+	later := want
+	later.Log = withAuditAndPublicAddresses(*want.Log)
+	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, later)
 	if moving := (agentapi.Sections{Moves: &agentapi.Moves{}}); moving.Stored().Moves != nil {
 		t.Error("moves are stored, so they need a sample")
 	}
 
-	for dir, want := range map[statedir.Dir]agentapi.Names{"../testdata/format-1-v0.6.0": {}, "../testdata/format-1-v0.7.0": want} {
+	for dir, want := range map[statedir.Dir]agentapi.Names{"../testdata/format-1-v0.6.0": {}, "../testdata/format-1-v0.7.0": want, "../testdata/format-1-v0.8.0": later} {
 		s := NewStream(envOf(t, dir), nil)
 		s.Load()
 		if got := s.stored(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: names %+v, want %+v", dir, got, want)
 		}
 	}
+}
+
+func withAuditAndPublicAddresses(s connlog.Sources) *connlog.Sources {
+	const mac = "02:00:00:00:00:01"
+	fixed := netip.MustParseAddr("10.10.0.5")
+	routes := connlog.Routes{{Destination: netip.MustParsePrefix("198.51.100.0/24"), NextHop: netip.MustParseAddr("192.0.2.2"), External: true}}
+	p := s.Ports[mac]
+	p.Rate = 2000
+	p.Audit = &connlog.PortAudit{ID: 3, Meter: p.Meter + 1, Bridges: s.Bridges, Unbound: true}
+	p.FloatingIPs = []connlog.FloatingIP{{Fixed: fixed, Public: netip.MustParseAddr("192.0.2.5"), Routes: routes, EgressOnly: true}}
+	s.Ports = map[string]connlog.Port{mac: p}
+	names := map[netip.Addr]connlog.PortName{fixed: {Namespace: "blue", VM: "web", Network: "blue/app", MAC: mac}}
+	s.Routers = map[uint16]connlog.Router{1: {Ports: names, Routes: routes, NodeEgress: true}}
+	return &s
 }

@@ -3,6 +3,7 @@ package agents
 import (
 	"encoding/json"
 	"net/http"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,17 +28,25 @@ func (s *Service) serveConnections(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// These are agentapi.PortConnections. The decoder skips what exceeds an array, so a body cannot grow in memory.
-	var report [agentapi.MaxReportedPorts]struct {
-		connlog.PortID
-		Connections [connlog.MaxRecent]connlog.Connection `json:"connections"`
-	}
+	var report [agentapi.MaxReportedPorts]json.RawMessage
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxConnectionsBody)).Decode(&report); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 	logged := s.names.LogOn(id.Node)
-	for i := range report {
-		if p := &report[i]; logged.Has(p.PortID) {
+	for _, raw := range report {
+		if raw == nil {
+			break
+		}
+		var p struct {
+			connlog.PortID
+			Connections [connlog.MaxRecent]connlog.Connection `json:"connections"`
+		}
+		if err := json.Unmarshal(raw, &p); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		if logged.Has(p.PortID) {
 			s.c.Connections.Add(p.PortID, plausible(p.Connections[:], time.Now())...)
 		}
 	}
@@ -53,6 +62,7 @@ func plausible(connections []connlog.Connection, now time.Time) (out []connlog.C
 		case c.Verdict != connlog.Deny && c.Verdict != connlog.Audit:
 		case c.Direction != connlog.Ingress && c.Direction != connlog.Egress:
 		case !protocolName.MatchString(c.Protocol) || !c.Peer.IsValid() || c.Peer.Zone() != "" || c.Time.Unix() < 0:
+		case slices.ContainsFunc(c.Peers.Prefixes(), func(p netip.Prefix) bool { return p != p.Masked() || p.Addr().Is4() != c.Peer.Is4() }):
 		case len(names) > maxConnectionNames || strings.ContainsFunc(names, unicode.IsControl):
 		default:
 			if c.Time.After(now) { // it would displace what the VM's next node reports

@@ -98,12 +98,13 @@ function decidedBy({ group, policy }) {
   return group ? `Security group ${group}` : muted('No security group allows it');
 }
 
-const connectionsCard = (connections) => connections && card('Denied and audited connections', muted('The last ten distinct ones'),
+const connectionsCard = (connections) => connections && card('Denied and audited connections', muted('The latest for each service'),
   table(['Last seen', 'Verdict', 'Service', 'Peer', 'Decided by'], connections.map((c) => [
     new Date(c.time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' }),
     badge(c.verdict === 'deny' ? 'problem' : 'warning', c.verdict),
     c.port ? `${c.protocol}/${c.port}` : c.protocol,
-    [c.direction === 'ingress' ? 'from ' : 'to ', h('code', {}, c.peer), c.peerName && muted(` ${c.peerName}`)],
+    [c.direction === 'ingress' ? 'from ' : 'to ', h('code', {}, c.peer), c.peerName && muted(` ${c.peerName}`),
+      c.peers && muted(`, all in ${c.peers.join(' ')}`)],
     decidedBy(c),
   ])));
 

@@ -24,11 +24,15 @@ type Connection struct {
 	// The protocol's name or number.
 	// +kubebuilder:validation:MaxLength=63
 	Protocol string `json:"protocol"`
-	// The address of the other end.
+	// The address of the latest peer.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=45
 	Peer netip.Addr `json:"peer"`
-	// The destination port.
+	// Prefixes that cover all peers, if there are several.
+	// +kubebuilder:validation:MaxItems=4
+	// +kubebuilder:validation:items:MaxLength=49
+	Peers []string `json:"peers,omitempty"`
+	// The destination port. Audited TCP, UDP or SCTP without one stands for the ports that the list has no room for.
 	Port int32 `json:"port,omitempty"`
 	// The group with audit that allowed it.
 	// +kubebuilder:validation:MaxLength=4096
@@ -46,7 +50,7 @@ func ShownConnections(p *model.Port, recent []connlog.Connection) (out []Connect
 		}
 		out = append(out, Connection{
 			Time: metav1.NewTime(c.Time), Verdict: string(c.Verdict), Direction: string(c.Direction),
-			Protocol: c.Protocol, Peer: c.Peer, Port: int32(c.Port), SecurityGroup: groupName(p, c.Group), FirewallPolicy: c.Policy,
+			Protocol: c.Protocol, Peer: c.Peer, Peers: c.Peers.Strings(), Port: int32(c.Port), SecurityGroup: groupName(p, c.Group), FirewallPolicy: c.Policy,
 		})
 	}
 	return out

@@ -18,6 +18,8 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/feed"
 	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/host/conntrack"
+	"kvnet/cmd/internal/host/ovs"
 	"kvnet/internal/connlog"
 	"kvnet/internal/externalids"
 	"kvnet/internal/localdns"
@@ -34,6 +36,7 @@ const (
 var (
 	taskBridges = duty.Task{Name: "log", Goal: "read the connections to log"}
 	taskOutput  = duty.Task{Name: "log-output", Goal: "write the connection log"}
+	taskSNAT    = duty.Task{Name: "log-snat", Goal: "read the public addresses to log"}
 )
 
 // Duty runs a Log, and sends its recent connections to the servers.
@@ -44,6 +47,9 @@ type Duty struct {
 	log     *Log
 	names   atomic.Pointer[localdns.Directory]
 	sources *connlog.Sources // as log has them
+	snat    *snatReader
+	// caughtUp says that a server was streaming at the last Apply. Otherwise new sources may have been logged for long.
+	caughtUp bool
 }
 
 // New returns a duty that writes a line of JSON to output for each logged connection.
@@ -62,12 +68,16 @@ func New(env duty.Env, client *feed.Client, output io.Writer) *Duty {
 		ReportBridges: func(err error) { env.Status.Record(taskBridges, err) },
 		ReportOutput:  func(err error) { env.Status.Record(taskOutput, err) },
 	})
+	d.snat = &snatReader{
+		log: newSNATLog(d.log), vswitch: conntrack.Switch{Control: ovs.Control{RunDir: env.RunDir}},
+		report: func(err error) { env.Status.Record(taskSNAT, err) }, changed: make(chan struct{}, 1),
+	}
 	return d
 }
 
 // Info implements duty.Duty.
 func (*Duty) Info() duty.Info {
-	return duty.Info{Tasks: []duty.Task{taskBridges, taskOutput}, Keys: []string{externalids.AgentLogs}}
+	return duty.Info{Tasks: []duty.Task{taskBridges, taskOutput, taskSNAT}, Keys: []string{externalids.AgentLogs}}
 }
 
 // Apply implements duty.Duty.
@@ -75,12 +85,24 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 	d.names.Store(in.Stream.Names)
 	if in.Stream.Log != d.sources {
 		d.sources = in.Stream.Log
-		d.log.Update(*cmp.Or(d.sources, &connlog.Sources{}))
+		d.update(*cmp.Or(d.sources, &connlog.Sources{}))
 	}
+	d.caughtUp = !in.Stream.Stale
 	if !in.IsNode() {
 		return duty.Result{}
 	}
 	return duty.Result{Report: map[string]string{externalids.AgentLogs: "true"}}
+}
+
+func (d *Duty) update(s connlog.Sources) {
+	if !d.caughtUp {
+		d.log.inherit(s.Bridges)
+		if len(s.Routers) > 0 && len(d.log.Sources().Routers) == 0 {
+			d.log.output.mark(loss{Reason: restarted})
+		}
+	}
+	d.log.Update(s)
+	pause.Wake(d.snat.changed)
 }
 
 // Run implements duty.Runner.
@@ -88,6 +110,8 @@ func (d *Duty) Run(ctx context.Context, _ func()) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.log.Run(ctx) })
+	wg.Go(func() { d.snat.run(ctx) })
+	wg.Go(func() { d.snat.log.retry(ctx) })
 	repeat := time.NewTicker(repeatInterval)
 	defer repeat.Stop()
 	for {
@@ -112,10 +136,14 @@ func (d *Duty) Run(ctx context.Context, _ func()) {
 
 func (d *Duty) sendRecent(ctx context.Context, ports []connlog.PortID) error {
 	var requests []feed.Request
-	for part := range slices.Chunk(ports, agentapi.MaxReportedPorts) {
+	for len(ports) > 0 {
 		var report []agentapi.PortConnections
-		for _, id := range part {
-			report = append(report, agentapi.PortConnections{PortID: id, Connections: d.log.Recent.Of(id)})
+		room := agentapi.MaxReportedConnections
+		for len(ports) > 0 && len(report) < agentapi.MaxReportedPorts && room >= connlog.MaxRecent {
+			connections := d.log.Recent.Of(ports[0])
+			report = append(report, agentapi.PortConnections{PortID: ports[0], Connections: connections})
+			room -= len(connections)
+			ports = ports[1:]
 		}
 		body, err := json.Marshal(report)
 		if err != nil {

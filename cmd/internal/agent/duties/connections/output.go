@@ -34,22 +34,22 @@ type output struct {
 	queues map[string][]*line // by namespace; none is empty
 	turns  []string           // the keys of queues
 	queued int
-	losses map[loss]uint64
+	losses map[gap]uint64
 }
 
 func newOutput(c Config) *output {
-	for _, r := range []reason{overRate, switchQueue, unknownSource, slowOutput} {
+	for _, r := range []reason{overRate, overAuditRate, restarted, ofSNAT, switchQueue, unknownSource, slowOutput} {
 		c.Lost.WithLabelValues(string(r))
 	}
 	return &output{
 		writer: c.Output, written: c.Written, lost: c.Lost, report: c.ReportOutput,
-		ready: make(chan struct{}, 1), queues: map[string][]*line{}, losses: map[loss]uint64{},
+		ready: make(chan struct{}, 1), queues: map[string][]*line{}, losses: map[gap]uint64{},
 	}
 }
 
 func (o *output) add(l *line) {
 	if dropped := o.push(l); dropped != nil {
-		o.lose(loss{slowOutput, dropped.subject}, 1)
+		o.lose(dropped.unwritten(), 1)
 	}
 	pause.Wake(o.ready)
 }
@@ -99,11 +99,17 @@ func (o *output) pop() *line {
 func (o *output) lose(why loss, lines uint64) {
 	if lines > 0 {
 		o.lost.WithLabelValues(string(why.Reason)).Add(float64(lines))
-		o.remember(why, lines)
+		o.remember(gap{loss: why}, lines)
 	}
 }
 
-func (o *output) remember(why loss, lines uint64) {
+// mark reports that an unknown number of lines may be missing.
+func (o *output) mark(why loss) {
+	o.lost.WithLabelValues(string(why.Reason)).Inc()
+	o.remember(gap{why, true}, 1)
+}
+
+func (o *output) remember(why gap, lines uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.losses) >= maxLosses && o.losses[why] == 0 {
@@ -137,10 +143,10 @@ func (o *output) writeLine() (found bool) {
 	switch l := o.pop(); {
 	case l == nil:
 		return false
-	case o.write(l):
+	case !o.write(l):
+		o.lose(l.unwritten(), 1)
+	case l.Verdict != "":
 		o.written.Inc()
-	default:
-		o.lose(loss{slowOutput, l.subject}, 1)
 	}
 	return true
 }
@@ -148,7 +154,7 @@ func (o *output) writeLine() (found bool) {
 func (o *output) writeLosses() {
 	o.mu.Lock()
 	losses := o.losses
-	o.losses = map[loss]uint64{}
+	o.losses = map[gap]uint64{}
 	o.mu.Unlock()
 	for why, lines := range losses {
 		if !o.write(lossLine{time.Now().UTC(), lines, why}) {

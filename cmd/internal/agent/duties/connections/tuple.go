@@ -23,6 +23,10 @@ func (t tuple) isICMP() bool {
 	return t.protocol == layers.IPProtocolICMPv4 || t.protocol == layers.IPProtocolICMPv6
 }
 
+func (t tuple) hasPorts() bool {
+	return t.protocol == layers.IPProtocolTCP || t.protocol == layers.IPProtocolUDP || t.protocol == layers.IPProtocolSCTP
+}
+
 var protocolNames = map[layers.IPProtocol]string{
 	layers.IPProtocolTCP: "tcp", layers.IPProtocolUDP: "udp", layers.IPProtocolSCTP: "sctp",
 	layers.IPProtocolICMPv4: "icmp", layers.IPProtocolICMPv6: "icmpv6",
@@ -59,8 +63,7 @@ func tupleOf(frame []byte) (t tuple, transport []byte, ok bool) {
 		t.protocol, rest, ok = skipExtensions(layers.IPProtocol(ip.NextHeader()), rest[header.IPv6MinimumSize:])
 	}
 	var ports [4]byte
-	hasPorts := t.protocol == layers.IPProtocolTCP || t.protocol == layers.IPProtocolUDP || t.protocol == layers.IPProtocolSCTP
-	if hasPorts && len(rest) >= len(ports) {
+	if t.hasPorts() && len(rest) >= len(ports) {
 		copy(ports[:], rest)
 	}
 	t.source = netip.AddrPortFrom(source, be.Uint16(ports[:]))
