@@ -43,7 +43,7 @@ type heldKey struct {
 	connection
 }
 
-// mayBeResponse reports whether a packet that is new to conntrack could belong to a connection that another node has seen.
+// mayBeResponse reports whether a packet could belong to a connection that another node has seen.
 func mayBeResponse(t tuple, transport []byte) bool {
 	if t.protocol == layers.IPProtocolTCP && len(transport) >= header.TCPMinimumSize {
 		return header.TCP(transport).Flags().Contains(header.TCPFlagAck)
