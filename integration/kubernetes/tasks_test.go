@@ -34,6 +34,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
 	followed = append(followed, "without-helm", "alerts")
 	followed = append(followed, "downgrade") // by downgrade_test.go
+	followed = append(followed, "keep-log")  // by integration/agent
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)

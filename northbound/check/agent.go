@@ -83,12 +83,17 @@ func (c *checker) connectionLog(n *model.Node) {
 		cause = "its agent is too old"
 		remedy = "upgrade the agent: docs/tasks/upgrading.md"
 	}
-	c.addFor(warning, "node", model.RefOf(n), "the connections of its VMs are not logged, because "+cause, remedy).
+	missing := "the connections of its VMs"
+	if !n.RunsVMs() {
+		missing = "the SNAT ports of its routers"
+	}
+	c.addFor(warning, "node", model.RefOf(n), missing+" are not logged, because "+cause, remedy).
 		causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname))
 }
 
 func (c *checker) hasLoggedPorts(n *model.Node) bool {
-	return len(securitygroup.LogOn(c.DB.View, n.Hostname).Ports) > 0
+	sources := securitygroup.LogOn(c.DB.View, n.Hostname)
+	return !sources.IsEmpty()
 }
 
 // stoppedAgent reports a node whose agent has run before. That is a warning, because its VMs keep their traffic.

@@ -29,7 +29,8 @@ func Uncontrolled(sw *model.Switch) string {
 // Learned reports whether a switch writes rules into a table by itself.
 func Learned(table uint8) bool {
 	switch table {
-	case flow.TableGwAffinity, flow.TableGwLearned, flow.TableLearned, flow.TableMigrated, flow.TableRunning, flow.TableDrops, flow.TableDNSLease, flow.TableAgentLease:
+	case flow.TableGwAffinity, flow.TableGwLearned, flow.TableLearned, flow.TableMigrated, flow.TableRunning, flow.TableDrops, flow.TableDNSLease, flow.TableAgentLease,
+		flow.TableLogFilter:
 		return true
 	}
 	return false

@@ -96,8 +96,8 @@ type PortStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=4096
 	FirewallPolicies []string `json:"firewallPolicies,omitempty"`
-	// The last ten distinct denied or audited connections, newest first, if a group or policy has log or audit. They change at most once a minute.
-	// +kubebuilder:validation:MaxItems=10
+	// The last 10 denied and 100 audited connections, one for each service, newest first, if a group or policy has log or audit. They change at most once a minute.
+	// +kubebuilder:validation:MaxItems=110
 	Connections []Connection `json:"connections,omitempty"`
 }
 
