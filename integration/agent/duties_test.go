@@ -145,6 +145,9 @@ func (h busyHost) requireReleased(lines []string) {
 	released, err := os.ReadFile("testdata/agent-v0.7.0.txt")
 	h.must(err)
 	for want := range strings.Lines(string(released)) {
+		if strings.HasPrefix(want, "# HELP kvnet_agent_connection_log_lost_total") {
+			continue // it listed the reasons of that release
+		}
 		i := slices.Index(lines, strings.TrimSpace(want))
 		if i < 0 {
 			h.t.Fatalf("the line %q of v0.7.0 is missing or out of order in:\n%s", want, text)

@@ -63,7 +63,7 @@ func New(env duty.Env, client *feed.Client, output io.Writer) *Duty {
 			Name: "kvnet_agent_connection_log_lines_total", Help: "Connections written to the connection log.",
 		}),
 		Lost: env.Metrics.NewCounterVec(prometheus.CounterOpts{
-			Name: "kvnet_agent_connection_log_lost_total", Help: "Lines missing from the connection log, by reason: rate, switch, unknown or output.",
+			Name: "kvnet_agent_connection_log_lost_total", Help: "Lines missing from the connection log, by reason.",
 		}, []string{"reason"}),
 		ReportBridges: func(err error) { env.Status.Record(taskBridges, err) },
 		ReportOutput:  func(err error) { env.Status.Record(taskOutput, err) },
