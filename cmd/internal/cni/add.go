@@ -71,7 +71,7 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 	if err := db.waitAttached(ctx, r.attachment); err != nil {
 		return err
 	}
-	if err := assignMAC(ctx, db, s, r.attachment, container); err != nil {
+	if err := assignMAC(ctx, db, s, r, container); err != nil {
 		return err
 	}
 	result.Interfaces = append(result.Interfaces, describe(host, ""), describe(container, args.Netns))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
 
@@ -30,6 +31,7 @@ const deadVLAN = 4095
 type database struct {
 	session *ovsdb.Session
 	replica *ovsdb.Replica
+	hasSlot bool // see takeWaitingSlot
 }
 
 // switchPort is a port that the plugin has created.
@@ -68,7 +70,7 @@ func connect(ctx context.Context, remote string) (*database, error) {
 		s.Close()
 		return nil, errorf(types.ErrTryAgainLater, "%v", err)
 	}
-	return &database{s, replica}, nil
+	return &database{session: s, replica: replica}, nil
 }
 
 func (d *database) close() { d.session.Close() }
@@ -136,7 +138,8 @@ func (d *database) addPorts(ctx context.Context, bridge ovsdb.UUID, r *request, 
 		ids[externalids.InterfaceID] = r.pod.namespace + "/" + r.pod.name + "/" + r.ifName
 		ids[externalids.PodUID] = r.pod.uid
 	}
-	if r.needsMAC() && d.leaderAssignsMACs() {
+	// Also with a MAC of its own: a port is bound by its pod, so KubeVirt must not migrate a VM to one that the leader does not know.
+	if r.pod.isLauncher() && d.leaderAssignsMACs() {
 		ids[externalids.MACRequest] = "true"
 	}
 	if ingress {
@@ -170,6 +173,8 @@ func insertPort(bridge ovsdb.UUID, name string, ids map[string]string) []ovsdb.O
 
 // waitAttached waits until ovs-vswitchd has opened the port of an attachment.
 func (d *database) waitAttached(ctx context.Context, a attachment) error {
+	slotAt := time.Now().Add(switchGrace)
+	missing := errorf(types.ErrTryAgainLater, "ovs-vswitchd has not opened port %s in time: is it running?", a.hostName())
 	for {
 		switch p, found := d.port(a); {
 		case !found:
@@ -179,12 +184,8 @@ func (d *database) waitAttached(ctx context.Context, a attachment) error {
 		case p.number < 0:
 			return fmt.Errorf("ovs-vswitchd cannot open port %s: %s", p.name, p.failure)
 		}
-		select {
-		case <-d.replica.Changed():
-		case <-d.session.Done():
-			return errorf(types.ErrTryAgainLater, "%v", d.session.Err())
-		case <-ctx.Done():
-			return errorf(types.ErrTryAgainLater, "ovs-vswitchd has not opened port %s in time: is it running?", a.hostName())
+		if err := d.awaitChange(ctx, slotAt, missing); err != nil {
+			return err
 		}
 	}
 }

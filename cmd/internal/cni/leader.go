@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -23,17 +22,13 @@ import (
 // Only tests change it.
 var leaderTimeout = 15 * time.Second
 
-// maxWaiting bounds the plugins of a node that wait for a leader. After a power failure all its VMs start at once,
-// and thick Multus runs their plugins within its own memory limit.
-const maxWaiting = 4
-
 // controlledBridge returns the worker's br-int once a server leads it. Without one a new interface stays
 // unbound, and KubeVirt would migrate a running VM to it.
 func (d *database) controlledBridge(ctx context.Context) (*ovsdb.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	initial := d.replica.Tables()
-	hasSlot := false
+	began := time.Now()
 	for {
 		bridge, err := d.integrationBridge()
 		if err != nil {
@@ -44,30 +39,14 @@ func (d *database) controlledBridge(ctx context.Context) (*ovsdb.Record, error) 
 			return bridge, nil
 		}
 		// Behind a socket-level load balancer, every ordinary start waits for the confirmation.
-		if !hasSlot && !unconfirmed {
-			if err := d.takeWaitingSlot(ctx); err != nil {
-				return nil, fmt.Errorf("%w (%w)", missing, err)
-			}
-			hasSlot = true
+		slotAt := began
+		if unconfirmed {
+			slotAt = began.Add(switchGrace)
 		}
-		select {
-		case <-d.replica.Changed():
-		case <-d.session.Done():
-			return nil, errorf(types.ErrTryAgainLater, "%v", d.session.Err())
-		case <-ctx.Done():
-			return nil, missing
+		if err := d.awaitChange(ctx, slotAt, missing); err != nil {
+			return nil, err
 		}
 	}
-}
-
-// takeWaitingSlot takes one of maxWaiting locks in OVSDB, which frees it however the plugin ends.
-func (d *database) takeWaitingSlot(ctx context.Context) error {
-	for i := range maxWaiting {
-		if free, err := d.session.Lock(ctx, fmt.Sprint("kvnet_cni_waiting_", i)); free || err != nil {
-			return err
-		}
-	}
-	return errors.New("other pods of this node are waiting already")
 }
 
 // checkLeader returns an error unless one of kvnet's controllers is the bridge's OpenFlow master. initial is

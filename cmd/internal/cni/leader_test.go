@@ -82,7 +82,7 @@ func TestAMasterAtATranslatedAddressCounts(t *testing.T) {
 func (w *worker) addAtOnce(pods int) <-chan error {
 	calls := make([]lab.CNICall, pods)
 	for i := range calls {
-		calls[i] = w.newPod(fmt.Sprint("pod", i))
+		calls[i] = w.newPod(fmt.Sprint("virt-launcher-", i))
 		calls[i].Args += longLeaderTimeout
 	}
 	results := make(chan error, pods)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
@@ -13,16 +14,11 @@ import (
 	"kvnet/southbound/ovsdb"
 )
 
-// needsMAC reports whether KubeVirt will give a guest whatever MAC the container's interface has.
-func (r *request) needsMAC() bool {
-	return r.mac == nil && r.pod.isLauncher()
-}
-
 // assignMAC gives the container's interface the MAC of its VM's port, so that the guest has the same at each start.
-// It does nothing unless addPorts has requested one.
-func assignMAC(ctx context.Context, db *database, s *sandbox, a attachment, container netlink.Link) error {
-	port, err := db.waitMAC(ctx, a)
-	if err != nil || port.macResponse == "" || port.macResponse == externalids.NoMAC {
+// It does nothing unless addPorts has requested one. For an interface with a MAC of its own, it only awaits the response.
+func assignMAC(ctx context.Context, db *database, s *sandbox, r *request, container netlink.Link) error {
+	port, err := db.waitMAC(ctx, r.attachment)
+	if err != nil || r.mac != nil || port.macResponse == "" || port.macResponse == externalids.NoMAC {
 		return err
 	}
 	mac, err := model.ParseMAC(port.macResponse)
@@ -30,7 +26,7 @@ func assignMAC(ctx context.Context, db *database, s *sandbox, a attachment, cont
 		err = s.links.LinkSetHardwareAddr(container, mac[:])
 	}
 	if err != nil {
-		return fmt.Errorf("give interface %s the MAC %q: %w", a.ifName, model.Shown(port.macResponse), err)
+		return fmt.Errorf("give interface %s the MAC %q: %w", r.ifName, model.Shown(port.macResponse), err)
 	}
 	container.Attrs().HardwareAddr = net.HardwareAddr(mac[:])
 	_, err = db.session.Transact(ctx, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{
@@ -44,18 +40,21 @@ func assignMAC(ctx context.Context, db *database, s *sandbox, a attachment, cont
 func (d *database) waitMAC(ctx context.Context, a attachment) (switchPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
+	missing := errorf(types.ErrTryAgainLater, "the kvnet leader has sent no MAC for interface %s: "+
+		"it must reach this node's OVSDB, and find the pod in a VirtualMachineInstance; see kvnet check", a.ifName)
+	var slotAt time.Time
+	responses := -1
 	for {
 		port, _ := d.port(a)
 		if !port.macRequested || port.macResponse != "" || !d.leaderAssignsMACs() {
 			return port, nil
 		}
-		select {
-		case <-d.replica.Changed():
-		case <-d.session.Done():
-			return port, errorf(types.ErrTryAgainLater, "%v", d.session.Err())
-		case <-ctx.Done():
-			return port, errorf(types.ErrTryAgainLater, "the kvnet leader has sent no MAC for interface %s: "+
-				"it must reach this node's OVSDB, and find the pod in a VirtualMachineInstance; see kvnet check", a.ifName)
+		if n := d.countResponses(); n > responses {
+			responses = n
+			slotAt = time.Now().Add(responseGrace)
+		}
+		if err := d.awaitChange(ctx, slotAt, missing); err != nil {
+			return port, err
 		}
 	}
 }

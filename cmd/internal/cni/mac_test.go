@@ -5,9 +5,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
 
+	"kvnet/internal/pause"
 	"kvnet/internal/testenv"
 )
 
@@ -41,15 +43,70 @@ func TestALauncherGetsTheMACThatTheLeaderSends(t *testing.T) {
 	}
 }
 
-func TestOnlyALauncherWithoutAMACWaitsForOne(t *testing.T) {
+func TestOnlyALauncherWaitsForALeaderThatResponds(t *testing.T) {
 	w := newWorker(t)
 	ports := []string{w.add(w.newPod("virt-launcher-old"))}
 	w.sh(leaderAssignsMACs)
-	fixed := w.newPod("virt-launcher-fixed")
-	fixed.Args += ";MAC=02:00:00:00:00:07"
-	ports = append(ports, w.add(fixed), w.add(w.newPod("web")))
+	ports = append(ports, w.add(w.newPod("web")))
 	if !testing.Short() {
 		w.expectError("ADD", w.newPod("virt-launcher-new"), types.ErrTryAgainLater, "has sent no MAC")
 	}
 	w.expectPorts("at the end", ports...)
+}
+
+// respondToAll responds as a leader does, until the test ends.
+func (w *worker) respondToAll(mac string) {
+	script := `for port in $(ovs-vsctl --bare --columns=name find interface external_ids:kvnet-mac-request=true); do
+		echo "-- --if-exists set interface $port external_ids:kvnet-mac=` + mac + `"; done | xargs -r ovs-vsctl --no-wait`
+	var running sync.WaitGroup
+	w.t.Cleanup(running.Wait)
+	running.Go(func() {
+		for pause.For(w.t.Context(), 100*time.Millisecond) {
+			_, _ = w.Shell(w.t.Context(), script) // a failure shows in the plugins' results
+		}
+	})
+}
+
+func TestALauncherWithAMACWaitsUntilTheLeaderKnowsItsPod(t *testing.T) {
+	const own = "02:00:00:00:00:07"
+	w := newWorker(t)
+	w.add(w.newPod("first")) // OVSDB shows the leader from now on
+	w.sh(leaderAssignsMACs)
+	c := w.newPod("virt-launcher-fixed")
+	c.Args += ";MAC=" + own
+	impatient := c
+	impatient.Args += shortLeaderTimeout
+	w.expectError("ADD", impatient, types.ErrTryAgainLater, "find the pod in a VirtualMachineInstance")
+	w.respondToAll("02:00:00:00:00:09")
+	w.add(c)
+	if link := w.in(c.Container, "ip link show eth0"); !strings.Contains(link, own) {
+		t.Errorf("the interface has lost its MAC: %s", link)
+	}
+}
+
+func TestOnlyAFewPluginsWaitForAMAC(t *testing.T) {
+	const pods = 2 * maxWaiting
+	w := newWorker(t)
+	w.add(w.newPod("first"))
+	w.sh(leaderAssignsMACs)
+	results := w.addAtOnce(pods)
+	for range pods - maxWaiting {
+		if err := <-results; err == nil || !strings.Contains(err.Error(), "waiting already") {
+			t.Fatalf("got %v, want a refusal because others wait", err)
+		}
+	}
+	w.respondToAll("none")
+	w.must(<-results)
+}
+
+func TestTwentyLaunchersStartTogether(t *testing.T) {
+	testenv.Alone(t)
+	w := newWorker(t)
+	w.add(w.newPod("first"))
+	w.sh(leaderAssignsMACs)
+	w.respondToAll("none")
+	results := w.addAtOnce(20)
+	for range cap(results) {
+		w.must(<-results)
+	}
 }
