@@ -123,6 +123,15 @@ func TestARecreatedNetworkRenumbersWhatWasAllocated(t *testing.T) {
 		l.set(o)
 	}
 	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.99.0.0/24}"))
+	// The ProviderNetwork may be mistyped, so its addresses change only for objects that are created again.
+	l.wantExternalAddresses("blue", "203.0.113.")
+	for _, o := range manifestIn(t, "blue", example(t, "team.yaml")) {
+		if o.Kind != source.TeamKinds[team.KindNetwork] {
+			l.delete(o.Kind, o.Path())
+			l.set(o)
+		}
+	}
+	l.drain()
 
 	s := l.db.Snapshot()
 	lb, vm := s.LoadBalancer("blue/web"), l.port("blue", "web-1").IP
@@ -139,7 +148,7 @@ func TestARecreatedNetworkRenumbersWhatWasAllocated(t *testing.T) {
 	wantEqual(t, "the target of the floating IP", s.FloatingIP("blue/web-1").FixedIP, vm.String())
 	wantEqual(t, "the VM of another network", l.port("blue", "db-1").IP, db.IP.String())
 	l.refused(l.told(), "ipAddress 10.10.0.9 is outside of network blue/app, 10.99.0.0/24")
-	l.wantStatus(team.KindFloatingIP, "blue/fixed", "AddressUnavailable", "outside the pool")
+	l.wantStatus(team.KindFloatingIP, "blue/fixed", "AddressUnavailable", "no longer in the floatingPool or cidr")
 
 	l.unset(l.latest().At(source.TeamKinds[team.KindNetwork], "blue/app"))
 	l.apply("blue", teamYAML(team.KindNetwork, "app", fmt.Sprintf("{cidr: 10.99.0.0/24, gateway: %s}", vm)))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -23,6 +24,13 @@ type holding struct {
 	value string
 }
 
+const zoneValue = "conntrack zone "
+
+// withoutZones is for a store that is rebuilt, which may break connections.
+func withoutZones(all []holding) []holding {
+	return slices.DeleteFunc(all, func(h holding) bool { return strings.HasPrefix(h.value, zoneValue) })
+}
+
 // holdings reads all values that have one owner from the store.
 func (l *teamLab) holdings() (out []holding) {
 	db := l.db.Snapshot()
@@ -37,8 +45,14 @@ func (l *teamLab) holdings() (out []holding) {
 				if o.Type.IsTunnel() {
 					add("segment ", o.SegmentID)
 				}
+				if st := db.NetworkStatus(o.ID); st != nil && !team.IsProvider(o.ID) {
+					add(zoneValue, st.Zone)
+				}
 			case *model.Router:
 				add("MAC ", o.MAC)
+				if st := db.RouterStatus(o.Name); st != nil && st.Zone != 0 {
+					add(zoneValue, st.Zone)
+				}
 				for _, route := range decide.UpstreamRoutes(db.View, o) {
 					add("route to ", route.Destination)
 				}
@@ -95,9 +109,85 @@ func drawOne[T any](c *contest, list ...T) T { return list[c.random.IntN(len(lis
 
 const contestFloatingPool = "floatingPool: {start: 198.18.0.10, end: 198.18.0.13}"
 
-func (c *contest) applyProviders(floatingPool string) {
-	c.apply("", officeYAML(officeGrants), teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true,
-		namespaceSelector: {}, routedPrefixes: [10.10.0.0/16, '2001:db8:1::/63'], pool: {start: 203.0.113.100, end: 203.0.113.103}, `+floatingPool+"}"))
+// typo replaces a text in the ProviderNetworks.
+type typo struct {
+	right, wrong string
+	// isImmutable says that they must be created again, to make it and to correct it.
+	isImmutable bool
+}
+
+func (c *contest) applyProviders(typos ...typo) {
+	text := officeYAML(officeGrants) + "\n---\n" + teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true,
+		namespaceSelector: {}, routedPrefixes: [10.10.0.0/16, '2001:db8:1::/63'], pool: {start: 203.0.113.100, end: 203.0.113.103}, `+contestFloatingPool+"}")
+	for _, x := range typos {
+		text = strings.ReplaceAll(text, x.right, x.wrong)
+	}
+	c.apply("", text)
+	c.converge()
+}
+
+func (c *contest) deleteProviders() {
+	c.delete(source.TeamKinds[team.KindProviderNetwork], "office")
+	c.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
+	drawOne(c, c.converge, c.changeLeader)()
+}
+
+// returningHoldings leaves out the VMs with a refused request, which get no new port.
+func (c *contest) returningHoldings() []holding {
+	return slices.DeleteFunc(c.holdings(), func(h holding) bool { return h.Part != "" && c.isRefused(h) })
+}
+
+// makeTypos makes each typo, some on top of another, and corrects it.
+func (c *contest) makeTypos() []holding {
+	const selector = "namespaceSelector: {}"
+	typos := []typo{
+		{selector, "namespaceSelector: {matchLabels: {tema: x}}", false},
+		{selector, "namespaceSelector: {matchLabels: {team: " + drawOne(c, rivalTeams...) + "}}", false},
+		{"10.10.0.0/16", "10.11.0.0/16", false},
+		{"198.18.0.", "198.19.0.", false},
+		{officeGrants, "", false},
+		{"203.0.113.", "203.0.131.", true},
+		{"198.51.100.", "198.51.10.", true},
+		{"external: true", "external: false", true},
+	}
+	want := c.returningHoldings()
+	for _, i := range c.random.Perm(len(typos)) {
+		made := []typo{typos[i], drawOne(c, typos...)}[:1+c.random.IntN(2)]
+		c.t.Log("TYPOS:", made)
+		for _, version := range [][]typo{made, nil} {
+			if slices.ContainsFunc(made, func(x typo) bool { return x.isImmutable }) {
+				c.deleteProviders()
+			}
+			c.applyProviders(version...)
+			drawOne(c, c.converge, c.changeLeader)()
+			c.endReturnPeriod()
+			c.converge()
+		}
+		c.wantHoldings(want)
+	}
+	return want
+}
+
+// restoreBesideInvalidTemplates starts VMs that are newer than the backup, and breaks the annotations for their next start.
+func (c *contest) restoreBesideInvalidTemplates() []holding {
+	for _, namespace := range rivalTeams {
+		g := guest{name: "later", network: "app"}
+		c.apply(namespace, g.machine())
+		if p := c.port(namespace, g.name); p != nil {
+			c.apply(namespace, g.instance(runningOn("w1", p.MAC.String())))
+			g.meta = drawOne(c, requesting("app", "10.10.0.300"), `annotations: {interfaces: '[{"network":"app",}]'}`)
+			c.apply(namespace, g.machine())
+		}
+	}
+	c.converge()
+	want := c.settledHoldings()
+	c.replaceStore(drawOne(c, c.backups...))
+	c.wantHoldings(want)
+	for _, namespace := range rivalTeams {
+		c.delete(source.Instances, namespace+"/later")
+		c.delete(source.Machines, namespace+"/later")
+	}
+	return slices.DeleteFunc(want, func(h holding) bool { return h.Name == "later" })
 }
 
 // sometimes returns a text or nothing.
@@ -202,9 +292,12 @@ func (c *contest) disasters() map[string]func() []holding {
 			return want
 		}
 	}
+	rebuilds := func(disaster func()) func() []holding {
+		return func() []holding { return withoutZones(keepsAll(disaster)()) }
+	}
 	return map[string]func() []holding{
 		"a new leader":    keepsAll(c.changeLeader),
-		"an empty store":  keepsAll(func() { c.replaceStore(nil) }),
+		"an empty store":  rebuilds(func() { c.replaceStore(nil) }),
 		"an old backup":   keepsAll(func() { c.replaceStore(drawOne(c, c.backups...)) }),
 		"the last backup": keepsAll(func() { c.replaceStore(c.backups[len(c.backups)-1]) }),
 		"a leader that fails during a restore": keepsAll(func() {
@@ -223,21 +316,25 @@ func (c *contest) disasters() map[string]func() []holding {
 			return want
 		},
 		"deleted ProviderNetworks": func() []holding {
-			// A VM gets no new port while its request is refused.
-			want := slices.DeleteFunc(c.holdings(), func(h holding) bool { return h.Part != "" && c.isRefused(h) })
-			c.delete(source.TeamKinds[team.KindProviderNetwork], "office")
-			c.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
-			drawOne(c, c.converge, c.changeLeader)()
-			c.applyProviders(contestFloatingPool)
-			c.converge()
+			want := c.returningHoldings()
+			c.deleteProviders()
+			c.applyProviders()
 			c.endReturnPeriod()
 			return want
 		},
-		"a mistyped floatingPool": keepsAll(func() {
-			c.applyProviders(c.sometimes("floatingPool: {start: 198.19.0.10, end: 198.19.0.10}"))
-			c.converge()
-			drawOne(c, c.changeLeader, func() { c.replaceStore(nil) })()
-			c.applyProviders(contestFloatingPool)
+		"a mistyped floatingPool and an empty store": rebuilds(func() {
+			c.applyProviders(typo{right: contestFloatingPool, wrong: c.sometimes("floatingPool: {start: 198.19.0.10, end: 198.19.0.10}")})
+			c.replaceStore(nil)
+			c.applyProviders()
+			c.endReturnPeriod()
+		}),
+		"typos in ProviderNetworks":      c.makeTypos,
+		"a backup and invalid templates": c.restoreBesideInvalidTemplates,
+		"a backup and failing lists": keepsAll(func() {
+			c.openStore(drawOne(c, c.backups...))
+			c.leadWithoutList(drawOne(c, source.Kinds...), http.StatusServiceUnavailable)
+			c.leadWithoutList(drawOne(c, source.PortViews, source.TeamKinds[team.KindFloatingIP], source.TeamKinds[team.KindProviderNetwork]), http.StatusForbidden)
+			c.changeLeader()
 		}),
 	}
 }
@@ -248,9 +345,12 @@ func TestEveryValueKeepsItsOwner(t *testing.T) {
 		rounds = 1
 	}
 	c := &contest{restoreLab: newRestoreLab(t), random: rand.New(rand.NewPCG(testseed.Get(t), 0))}
-	c.applyProviders(contestFloatingPool)
+	c.holdDowns = true
+	c.drawZone = func() uint16 { return uint16(1 + c.random.IntN(7)) }
+	c.replaceStore(nil)
+	c.applyProviders()
 	for _, name := range rivalTeams {
-		c.apply("", namespaceYAML(name, "{}"))
+		c.apply("", namespaceYAML(name, "{team: "+name+"}"))
 		c.apply(name, c.drawNetwork(), c.drawRouter())
 		for range 8 {
 			c.apply(name, c.drawLeaf())

@@ -16,21 +16,22 @@ const maxPlans = 8 * source.MaxInterfaces
 
 // portReconciler writes what package vmport decides.
 type portReconciler struct {
-	tracker *tracker
-	inputs  *source.Inputs
-	ledger  *claim.Ledger
-	writer  *writer
-	crds    crds
-	waiters *addressWaiters
+	tracker  *tracker
+	inputs   *source.Inputs
+	ledger   *claim.Ledger
+	writer   *writer
+	reserver *reserver
+	crds     crds
+	waiters  *addressWaiters
 }
 
 func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
-	err := p.complete(ctx, vmport.Task{Key: x.key}, func(task vmport.Task) (plan vmport.Plan) {
-		p.tracker.RunLatest(x, func(in source.Input) bool {
+	err := p.complete(ctx, vmport.Task{Key: x.key}, func(task vmport.Task) (plan vmport.Plan, in source.Input) {
+		in = p.tracker.RunLatest(x, func(in source.Input) bool {
 			plan = vmport.Decide(in, p.ledger.At(in), task)
 			return plan.Exists
 		})
-		return plan
+		return plan, in
 	})
 	p.waiters.set(x, awaitedByPort(err))
 	return err
@@ -38,23 +39,23 @@ func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
 
 // restore stores the ports that a VM's Ports show.
 func (p *portReconciler) restore(ctx context.Context, key string) error {
-	return p.complete(ctx, vmport.Task{Key: key, Restore: true}, func(task vmport.Task) vmport.Plan {
+	return p.complete(ctx, vmport.Task{Key: key, Restore: true}, func(task vmport.Task) (vmport.Plan, source.Input) {
 		in := p.inputs.Latest()
-		return vmport.Decide(in, p.ledger.At(in), task)
+		return vmport.Decide(in, p.ledger.At(in), task), in
 	})
 }
 
 // complete carries out plans until one has no writes, and returns its findings.
-func (p *portReconciler) complete(ctx context.Context, task vmport.Task, decide func(vmport.Task) vmport.Plan) error {
+func (p *portReconciler) complete(ctx context.Context, task vmport.Task, decide func(vmport.Task) (vmport.Plan, source.Input)) error {
 	task.Failed = map[vmport.WriteID]error{}
 	for range maxPlans {
-		plan := decide(task)
+		plan, in := decide(task)
 		if len(plan.Writes) == 0 {
 			p.reportLost(plan.Lost)
 			return errors.Join(plan.Findings...)
 		}
 		for _, w := range plan.Writes {
-			switch err := p.write(ctx, w); {
+			switch err := p.write(ctx, in, w); {
 			case err == nil:
 				p.reportLost(w.Lost)
 			case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrUnavailable), ctx.Err() != nil:
@@ -67,15 +68,19 @@ func (p *portReconciler) complete(ctx context.Context, task vmport.Task, decide 
 	return fmt.Errorf("they still change after %d writes", maxPlans)
 }
 
-func (p *portReconciler) write(ctx context.Context, w vmport.Write) error {
+func (p *portReconciler) write(ctx context.Context, in source.Input, w vmport.Write) error {
 	if w.Orphaned != nil {
 		if err := p.crds.Defined(ctx, w.Orphaned); err != nil {
 			return fmt.Errorf("port %s is kept: %w", w.Old.MAC, err)
 		}
 	}
-	switch {
-	case w.Old == nil:
+	if w.Old == nil {
 		return p.writer.put(ctx, store.Write{New: w.New})
+	}
+	if err := p.reserver.beforeWrite(ctx, in, w.Old, w.New); err != nil {
+		return err
+	}
+	switch {
 	case w.New == nil:
 		return p.writer.put(ctx, store.Write{Old: w.Old})
 	case w.Old.MAC != w.New.MAC:

@@ -16,6 +16,7 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/record"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -120,6 +121,9 @@ func (r restorer) restore(ctx context.Context, f store.Freshness) error {
 		// The switches wait for whole objects. Twice, because networks, groups and Services also read later kinds.
 		phases = append(phases, slices.Repeat(r.requestPhases(), 2)...)
 	}
+	if r.overrules {
+		phases = append(phases, []restoreStep{r.decisionStep(r.records.Conntrack)})
+	}
 	return runPhases(ctx, slices.Concat(r.policyPhases(), phases)...)
 }
 
@@ -180,24 +184,28 @@ func (r restorer) grantPhases() [][]restoreStep {
 
 // routeSteps give the routers their prefixes. Meanwhile Watcher.RouteReserved keeps the decider from granting any.
 func (r restorer) routeSteps() (steps []restoreStep) {
-	decider, ok := r.writer.store.(leaderStore)
 	for ref, shown := range r.records.Objects {
-		if !ok || len(shown.Routed) == 0 {
-			continue
+		if len(shown.Routed) > 0 {
+			steps = append(steps, r.decisionStep(func(db state.View) []store.Decision { return record.Routed(db, ref.ID(), shown.Routed, r.overrules) }))
 		}
-		steps = append(steps, func(ctx context.Context) error {
-			decisions := record.Routed(r.inputs.DB.Snapshot().View, ref.ID(), shown.Routed, r.overrules)
-			if len(decisions) == 0 {
-				return nil
-			}
-			revision, err := decider.Decide(ctx, r.writer.term, decisions)
-			if err != nil {
-				return err
-			}
-			return r.inputs.DB.WaitRevision(ctx, revision)
-		})
 	}
 	return steps
+}
+
+// decisionStep writes statuses that are otherwise the decider's.
+func (r restorer) decisionStep(decide func(state.View) []store.Decision) restoreStep {
+	return func(ctx context.Context) error {
+		decider, ok := r.writer.store.(leaderStore)
+		decisions := decide(r.inputs.DB.Snapshot().View)
+		if !ok || len(decisions) == 0 {
+			return nil
+		}
+		revision, err := decider.Decide(ctx, r.writer.term, decisions)
+		if err != nil {
+			return err
+		}
+		return r.inputs.DB.WaitRevision(ctx, revision)
+	}
 }
 
 // requestPhases reconcile all that is stored or specified, a kind at a time.

@@ -7,13 +7,20 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/rest"
+
 	"kvnet/cluster/store"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -27,10 +34,15 @@ type restoreLab struct {
 	*teamLab
 	shared *store.Store
 	dir    string
+	// holdDowns gives the next stores hold-downs, as every server's has. stopKeeper ends the goroutine that ends them.
+	holdDowns  bool
+	stopKeeper func()
+	// drawZone returns a number from 1 on. If it is nil, nothing gets a conntrack zone.
+	drawZone func() uint16
 }
 
 func newRestoreLab(t *testing.T) *restoreLab {
-	l := &restoreLab{teamLab: newTeamLab(t), shared: engine.Store, dir: t.TempDir()}
+	l := &restoreLab{teamLab: newTeamLab(t), shared: engine.Store, dir: t.TempDir(), stopKeeper: func() {}}
 	shared := engine
 	t.Cleanup(func() {
 		l.closeStore()
@@ -55,6 +67,7 @@ func (l *restoreLab) backUp() []byte {
 }
 
 func (l *restoreLab) closeStore() {
+	l.stopKeeper()
 	l.shutDown()
 	if engine.Store != l.shared {
 		l.must(engine.Close())
@@ -71,7 +84,7 @@ func (l *restoreLab) openStore(backup []byte) {
 		l.must(err)
 	}
 	db := state.New()
-	opened, err := store.Open(ctx, store.Config{Dir: l.dir, Listen: "127.0.0.1:0", MinFree: -1, Logger: l.log}, db)
+	opened, err := store.Open(ctx, store.Config{Dir: l.dir, Listen: "127.0.0.1:0", MinFree: -1, HoldDowns: l.holdDowns, Logger: l.log}, db)
 	l.must(err)
 	engine.Store = opened
 	engine.db = db
@@ -93,7 +106,77 @@ func (l *restoreLab) lead(s Store) error {
 
 func (l *restoreLab) changeLeader() {
 	l.must(l.lead(engine.Store))
+	l.keepHoldDowns()
 	l.converge()
+}
+
+func hasHoldDowns(db state.Snapshot) bool { return db.Len(model.KindHoldDown) > 0 }
+
+// keepHoldDowns ends them, as a leader does whose switches are all connected.
+func (l *restoreLab) keepHoldDowns() {
+	l.stopKeeper()
+	if !l.holdDowns {
+		return
+	}
+	ctx, cancel := context.WithCancel(l.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil && l.db.Wait(ctx, hasHoldDowns) == nil {
+			var holds []*model.HoldDown
+			for o := range l.db.Snapshot().Objects(model.KindHoldDown) {
+				holds = append(holds, o.(*model.HoldDown))
+			}
+			_, _ = engine.EndHoldDowns(ctx, engine.term, holds) // the loop retries
+		}
+	})
+	l.stopKeeper = func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// respond has real informers get a status for the list of one kind.
+func (l *restoreLab) respond(k *source.Kind, status int) {
+	s := newAPIServer(l.t)
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		code := http.StatusServiceUnavailable
+		if r.URL.Path == folder(k) {
+			code = status
+		}
+		s.status(w, code, strings.ReplaceAll(http.StatusText(code), " ", ""))
+		return true
+	}
+	api, err := rest.UnversionedRESTClientFor(dynamic.ConfigFor(&rest.Config{Host: s.http.URL, QPS: -1}))
+	l.must(err)
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(l.t.Context())
+	defer cancel()
+	running.Go(func() { source.NewInformers(api, l.inputs.Cache, source.Options{}, l.log).Run(ctx) })
+	testenv.Until(l.t, "the response", func() bool { return l.latest().Absent(k) == (status != http.StatusServiceUnavailable) })
+}
+
+// leadWithoutList starts a leader whose list of one kind fails. It loses its term if it waits for that.
+func (l *restoreLab) leadWithoutList(k *source.Kind, status int) {
+	l.unsynced(k)
+	l.respond(k, status)
+	l.replaceSession(engine.Store)
+	ctx, cancel := context.WithCancel(l.t.Context())
+	defer cancel()
+	db := l.db
+	before, err := engine.Linearizable(ctx)
+	l.must(err)
+	idle := time.AfterFunc(6*restorePause, func() {
+		if db.Snapshot().Revision() <= before {
+			cancel()
+		}
+	})
+	defer idle.Stop()
+	if l.restorer().prepare(ctx) == nil {
+		l.drain()
+	}
+	l.respond(k, http.StatusServiceUnavailable)
+	l.relist()
 }
 
 // leadFor starts a leader that loses its term after some allocations.
@@ -130,6 +213,10 @@ func (l *restoreLab) converge() {
 		}
 		l.drain()
 		l.decideRoutes()
+		l.decideZones()
+		if l.holdDowns {
+			l.must(l.db.Wait(l.t.Context(), func(db state.Snapshot) bool { return !hasHoldDowns(db) }))
+		}
 	}
 	l.writeStatuses()
 }
@@ -149,12 +236,52 @@ func (l *teamLab) writeStatuses() {
 func (l *restoreLab) decideRoutes() {
 	db := l.db.Snapshot().View
 	claims := decide.NewPrefixClaims(db)
-	claims.Reserved = l.teams.reservations.BlocksRoute
+	claims.Reserved = l.ledger.Reservations.BlocksRoute
 	for r := range db.Routers() {
-		next := &model.RouterStatus{Name: r.Name, Life: r.Created, Routed: claims.Claim(r)}
-		if old := db.RouterStatus(r.Name); old == nil || !slices.Equal(old.Routed, next.Routed) {
-			revision, err := engine.Decide(l.t.Context(), l.writer.term, []store.Decision{{Old: db.Get(next.Kind(), r.Name), New: next}})
-			l.must(errors.Join(err, l.db.WaitRevision(l.t.Context(), revision)))
+		old := db.RouterStatus(r.Name)
+		next := *cmp.Or(old, &model.RouterStatus{Name: r.Name, Life: r.Created})
+		next.Routed = claims.Claim(r)
+		if old == nil || !slices.Equal(old.Routed, next.Routed) {
+			l.storeStatus(&next)
+		}
+	}
+}
+
+func (l *restoreLab) storeStatus(next model.Object) {
+	revision, err := engine.Decide(l.t.Context(), l.writer.term, []store.Decision{{Old: l.db.Snapshot().Get(next.Kind(), next.Key()), New: next}})
+	l.must(errors.Join(err, l.db.WaitRevision(l.t.Context(), revision)))
+}
+
+// decideZones is the decider's part too, but draws among the free zones.
+func (l *restoreLab) decideZones() {
+	if l.drawZone == nil {
+		return
+	}
+	db := l.db.Snapshot()
+	used := map[uint16]bool{}
+	for st := range db.NetworkStatuses() {
+		used[st.Zone] = true
+	}
+	for st := range db.RouterStatuses() {
+		used[st.Zone] = true
+	}
+	free := func(base uint16) uint16 {
+		for {
+			if zone := base + l.drawZone(); !used[zone] {
+				used[zone] = true
+				return zone
+			}
+		}
+	}
+	for n := range db.Networks() {
+		if st := db.NetworkStatus(n.ID); st == nil || st.Zone == 0 {
+			l.storeStatus(&model.NetworkStatus{ID: n.ID, Life: n.Created, Zone: free(model.ZoneNetworks)})
+		}
+	}
+	for r := range db.Routers() {
+		if next := *db.RouterStatus(r.Name); next.Zone == 0 {
+			next.Zone = free(0)
+			l.storeStatus(&next)
 		}
 	}
 }
@@ -162,8 +289,10 @@ func (l *restoreLab) decideRoutes() {
 // endReturnPeriod lets the time pass for which ProviderNetworks keep addresses for their former holders.
 func (l *restoreLab) endReturnPeriod() {
 	for _, o := range l.latest().All(source.TeamKinds[team.KindProviderNetwork]) {
-		_, err := l.teams.reservations.Returned(l.t.Context(), o.Spec.ID(), time.Now().Add(reservation.Period))
-		l.must(err)
+		for _, passed := range []time.Duration{0, reservation.Period} {
+			_, err := l.ledger.Review(l.t.Context(), o.Spec.ID(), time.Now().Add(passed))
+			l.must(err)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"kvnet/cluster/store"
@@ -56,6 +57,10 @@ func freshnessOf(notes map[string]json.RawMessage) (f store.Freshness, intact bo
 // listTimeout is how much longer than for those of ports a leader with an intact store waits for the other lists.
 const listTimeout = 2 * time.Second
 
+// forbiddenTimeout is how long a leader with a new store waits for a list that is forbidden. That outlasts the start of an
+// API server. It must end, because a new installation need not grant all kinds.
+const forbiddenTimeout = 5 * time.Second
+
 // prepare makes the store fit for allocations. It returns an error only if the session must end.
 func (r restorer) prepare(ctx context.Context) error {
 	notes, err := readNotes(ctx, r.writer.store, r.log)
@@ -67,8 +72,8 @@ func (r restorer) prepare(ctx context.Context) error {
 	if err := r.awaitPolicies(ctx, intact); err != nil {
 		return err
 	}
-	if err := r.writer.ledger.Reservations.Load(ctx, notes); err != nil {
-		r.log.Warn("cannot take over all reservations of deleted ProviderNetworks", "error", err)
+	if err := r.writer.ledger.Reservations.Load(notes); err != nil {
+		r.log.Warn("cannot take over all reservations in ProviderNetworks", "error", err)
 	}
 	if !listed {
 		return nil
@@ -80,7 +85,8 @@ func (r restorer) prepare(ctx context.Context) error {
 	return runRestoreStep(ctx, func(ctx context.Context) error {
 		err := r.writer.putNote(ctx, store.FreshnessNote, store.Freshness{})
 		if errors.Is(err, store.ErrNoSpace) {
-			return nil // deletions must go on, and the next leader compares again
+			// Deletions must go on. Without the note, the next leader compares again, as for a new store.
+			return r.writer.putNote(ctx, store.FreshnessNote, nil)
 		}
 		return err
 	})
@@ -93,32 +99,82 @@ func (r restorer) awaitLists(ctx context.Context, restored, intact bool) bool {
 		source.TeamKinds[team.KindProviderNetwork], source.TeamKinds[team.KindNetwork], source.TeamKinds[team.KindSecurityGroup],
 	}
 	sources := slices.Concat(forPorts, source.AnnotatedKinds, []*source.Kind{source.PortViews, source.Nodes})
+	timeout := forbiddenTimeout
 	if restored {
 		sources = source.Kinds
+	} else if intact {
+		timeout = listTimeout
 	}
-	for began := time.Now(); !r.inputs.Latest().Known(sources...); {
-		if !r.inputs.Latest().Known(forPorts...) {
-			began = time.Now() // in a large cluster all lists are slow
+	for began := time.Now(); ; {
+		objects := r.inputs.Cache.Snapshot()
+		isKnown := objects.Known(sources...)
+		switch {
+		case len(unlisted(objects, sources)) == 0, intact && isKnown:
+			return true
+		case restored, !intact && !isKnown, !objects.Known(forPorts...): // in a large cluster all lists are slow
+			began = time.Now()
+		case time.Since(began) > timeout:
+			return isKnown
 		}
-		if intact && time.Since(began) > listTimeout || !pause.For(ctx, restorePause) {
+		if !pause.For(ctx, restorePause) {
 			return false
 		}
 	}
-	return true
 }
 
-// Correction returns nil, unless the store is a backup with objects of Kubernetes. Then no switch should follow it
+// unlisted returns those kinds whose objects are unknown. One without a CRD has none.
+func unlisted(objects source.Snapshot, kinds []*source.Kind) []*source.Kind {
+	return slices.DeleteFunc(slices.Clone(kinds), func(k *source.Kind) bool {
+		return objects.Listed(k) || objects.Absent(k) && !objects.Forbidden(k)
+	})
+}
+
+// awaitedCorrection says what the correction of a restored store waits for.
+func (w *Watcher) awaitedCorrection() Refused {
+	const applyManifests = "apply the CRDs and roles of this version"
+	until := "Kubernetes has been read"
+	remedy := "let the servers reach the API server; if it is gone for good, start them without --kubeconfig, and DELETE /onos/kubevirtnode/api-config/ENDPOINT if they have one"
+	if a := w.now.Load(); a != nil && a.session != nil {
+		in := a.session.inputs.Latest()
+		kinds := unlisted(in.Snapshot, source.Kinds)
+		var names []string
+		for _, k := range kinds {
+			names = append(names, k.Resource.GroupResource().String())
+		}
+		switch {
+		case slices.ContainsFunc(kinds, in.Forbidden):
+			until = "kvnet may list " + strings.Join(names, ", ")
+			remedy = applyManifests
+		case len(kinds) == len(source.Kinds):
+		case len(kinds) > 0:
+			until = "Kubernetes has listed " + strings.Join(names, ", ")
+		case !in.Listed(source.FirewallPolicies) && lostPolicy(in) != "":
+			until = "FirewallPolicies can be listed, because a Port shows one"
+			remedy = applyManifests
+		default:
+			until = "the leader has stored what Kubernetes shows"
+			remedy = "check again in a minute"
+		}
+	}
+	return Refused{Object: "the restored store", Reason: "no rule or BGP route changes, and no router fails over, until " + until, Remedy: remedy}
+}
+
+// Correction returns nil, unless the store is a backup that is yet to be corrected. Then no switch should follow it
 // until the channel is closed. It must be called before Run.
 func (w *Watcher) Correction(ctx context.Context) <-chan struct{} {
 	notes, _ := readNotes(ctx, w.c.Store, w.c.Logger) // it fails only with ctx, which ends the caller too
 	if freshness, _ := freshnessOf(notes); !freshness.Restored {
 		return nil
 	}
-	if w.c.DB.Wait(ctx, state.Snapshot.Complete) != nil || !hasKubernetesObjects(w.c.DB.Snapshot().View) {
-		return nil
-	}
+	w.c.Logger.Info("the store was restored; the switches keep their rules until it has caught up")
 	w.holdsRules.Store(true)
 	return w.corrected
+}
+
+// usesKubernetes does not count an API configuration that has led to no object, such as one that was imported from ONOS.
+func (w *Watcher) usesKubernetes() bool {
+	_, err := clientConfig(w.c.Kubeconfig, nil)
+	return !errors.Is(err, errNoServer) || hasKubernetesObjects(w.c.DB.Snapshot().View)
 }
 
 func hasKubernetesObjects(db state.View) bool {
@@ -140,14 +196,20 @@ func (w *Watcher) release() {
 	pause.Wake(w.routesReleased)
 }
 
-// acceptBackup is for a leader without Kubernetes. If one is configured later, it no longer overrules the store.
+// acceptBackup is for a store that Kubernetes cannot correct. Statuses no longer overrule it afterwards.
 func (w *Watcher) acceptBackup(ctx context.Context) {
-	defer w.release()
 	notes, _ := readNotes(ctx, w.c.Store, w.c.Logger) // it fails only with ctx
-	if freshness, _ := freshnessOf(notes); !freshness.Restored {
-		return
+	freshness, _ := freshnessOf(notes)
+	for freshness.Restored && ctx.Err() == nil {
+		err := putNote(ctx, w.c.Store, w.c.Term, store.FreshnessNote, nil)
+		if err == nil {
+			break
+		}
+		if pause.For(ctx, time.Second) {
+			w.c.Logger.Warn("cannot store that the restore is complete; retrying", "error", err)
+		}
 	}
-	if err := putNote(ctx, w.c.Store, w.c.Term, store.FreshnessNote, nil); err != nil && ctx.Err() == nil {
-		w.c.Logger.Warn("cannot store that the restore is complete; the next leader tries again", "error", err)
+	if ctx.Err() == nil {
+		w.release()
 	}
 }

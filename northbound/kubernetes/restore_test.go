@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"kvnet/cluster/leader"
@@ -177,4 +179,57 @@ func TestAServiceSharesAReservedAddressOnceItsRouterHasIt(t *testing.T) {
 	l.apply("blue", serviceYAML("shared", "kvnet.io/share-address: router", "selector: {app: web}, ports: [{port: 81}]"))
 	l.apply("", example(t, "provider-network.yaml"))
 	l.wantStatus(team.KindService, "blue/shared", `"ip":"`+address)
+}
+
+func TestARestoreWaitsForAForbiddenKindButNotForAMissingOne(t *testing.T) {
+	l := newRestoreLab(t)
+	l.openStore(l.backUp())
+	s := newAPIServer(t)
+	s.old = true
+	var granted atomic.Bool
+	s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.URL.Query().Get("resourceVersion") == "0":
+			t.Errorf("%s accepts an outdated response", r.URL)
+			return false
+		case r.URL.Path == folder(source.ProviderViews):
+			s.status(w, http.StatusNotFound, "NotFound")
+		case r.URL.Path == folder(source.PortViews) && !granted.Load():
+			s.status(w, http.StatusForbidden, "Forbidden")
+		default:
+			return false
+		}
+		return true
+	}
+	w := newWatcher(s.kubeconfig())
+	w.Correction(t.Context())
+	runWithoutError(t, w.Run)
+	testenv.Until(t, "the report names the kind and the remedy", func() bool {
+		return slices.ContainsFunc(w.Report().Refused, func(r Refused) bool {
+			return strings.HasSuffix(r.Reason, "until kvnet may list ports.kvnet.io") && strings.Contains(r.Remedy, "roles")
+		})
+	})
+	granted.Store(true)
+	testenv.Until(t, "the store is corrected", func() bool { return newWatcher("").Correction(t.Context()) == nil })
+}
+
+func TestARestoreKeepsAllOfAVMWithInvalidAnnotationsInAnONOSStyleNetwork(t *testing.T) {
+	l := newRestoreLab(t)
+	var zone uint16
+	l.drawZone = func() uint16 {
+		zone++
+		return zone
+	}
+	backup := l.backUp()
+	l.set(appIn(t, "blue", 1, ""))
+	g := guest{name: "vm", network: "app", meta: `annotations: {securityGroups: '["web"]', interfaces: '[{"network":"app","allowedAddresses":["10.1.0.200"]}]'}`}
+	l.apply("blue", g.machine(), g.instance(runningOn("w1", macOf(1))))
+	g.meta = "annotations: {securityGroups: broken, interfaces: broken}"
+	l.apply("blue", g.machine())
+	l.converge()
+	want := l.holdings()
+	l.replaceStore(backup)
+	l.wantHoldings(want)
+	p := l.port("blue", "vm")
+	wantEqual(t, "the groups and allowed addresses", fmt.Sprint(p.SecurityGroups, p.AllowedAddresses), "[web] [10.1.0.200/32]")
 }

@@ -59,6 +59,7 @@ type session struct {
 	publisher *publisher
 	annotator *annotator
 	reporter  *reporter
+	reserver  *reserver
 
 	ledger  *claim.Ledger
 	writer  *writer
@@ -86,17 +87,19 @@ func newSession(c Config, objects *source.Cache, client dynamic.Interface, defin
 	s.stored, _ = c.DB.Subscribe()
 	s.tracker = follow.New(s.inputs, follow.Config[subject]{OfObject: subjectsOfObject, OfStored: subjectsOfStored, Queue: s.add})
 	s.writer = &writer{store: c.Store, term: c.Term, inputs: s.inputs, events: s.events}
-	s.ledger = claim.NewLedger(objects, s.writer.putNote)
+	s.reserver = &reserver{inputs: s.inputs, log: s.log, later: s.addAfter}
+	s.ledger = claim.NewLedger(s.inputs, s.writer.putNote, s.reserver.reviewLater)
+	s.reserver.ledger = s.ledger
 	s.writer.ledger = s.ledger
 	s.journal = &journal{
 		events: s.events, log: s.log, patience: patience, later: s.addAfter,
 		said: map[subject]failure{}, noted: map[subject]map[noteKey]time.Time{},
 	}
 	s.legacy = &legacyReconciler{tracker: s.tracker, writer: s.writer, crds: definitions}
-	s.ports = &portReconciler{tracker: s.tracker, inputs: s.inputs, ledger: s.ledger, writer: s.writer, crds: definitions, waiters: s.waiters}
+	s.ports = &portReconciler{tracker: s.tracker, inputs: s.inputs, ledger: s.ledger, writer: s.writer, reserver: s.reserver, crds: definitions, waiters: s.waiters}
 	s.teams = &teamReconciler{
 		tracker: s.tracker, writer: s.writer, crds: definitions, client: client, log: s.log, waiters: s.waiters,
-		reservations: s.ledger.Reservations, later: s.addAfter, outcomes: map[team.Ref]*outcome{},
+		reserver: s.reserver, later: s.addAfter, outcomes: map[team.Ref]*outcome{},
 	}
 	s.publisher = &publisher{
 		tracker: s.tracker, client: client, log: s.log, warning: rate.Sometimes{Interval: repetition},
@@ -236,6 +239,8 @@ func (s *session) reconcile(ctx context.Context, x subject) error {
 	case poolKind:
 		s.publisher.reconcilePool(x)
 		return nil
+	case reservationKind:
+		return s.reserver.review(ctx, x.key)
 	case allocatedKind:
 		return s.annotator.reconcile(ctx, x)
 	}

@@ -47,6 +47,9 @@ const (
 // poolKind is the kind of the subjects that count the usage of a ProviderNetwork's pool.
 const poolKind model.Kind = "pool of ProviderNetwork"
 
+// reservationKind is the kind of the subjects that review the reservations in a network, by its id.
+const reservationKind model.Kind = "reservations in network"
+
 type tracker = follow.Tracker[subject]
 
 // ref names the stored object of a subject, and its last result for state.View.ReadInput.

@@ -12,11 +12,8 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/pause"
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/firewall"
-	"kvnet/northbound/kubernetes/internal/reservation"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
@@ -24,16 +21,15 @@ import (
 
 // teamReconciler writes the translations of the kinds of kvnet.io and of Services.
 type teamReconciler struct {
-	tracker      *tracker
-	writer       *writer
-	crds         crds
-	client       dynamic.Interface
-	log          *slog.Logger
-	waiters      *addressWaiters
-	reservations *reservation.Table
+	tracker  *tracker
+	writer   *writer
+	crds     crds
+	client   dynamic.Interface
+	log      *slog.Logger
+	waiters  *addressWaiters
+	reserver *reserver
 	// later queues a subject after a time.
-	later          func(subject, time.Duration)
-	routesReleased chan<- struct{}
+	later func(subject, time.Duration)
 
 	mu       sync.Mutex
 	outcomes map[team.Ref]*outcome
@@ -132,16 +128,11 @@ func (t *teamReconciler) followReserved(in source.Input, o *source.Object, r tea
 // store writes a translation, keeps its outcome for the status, and returns its findings.
 func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.Object, result team.Result) error {
 	ref := o.Spec.Ref
-	starved, err := t.apply(ctx, in.DB.View, o, &result)
+	starved, err := t.apply(ctx, in, o, &result)
 	if err != nil {
 		return o.Finding(err)
 	}
-	if ref.Kind == team.KindProviderNetwork && in.DB.Network(ref.ID()) != nil {
-		if result.Expires, err = t.reservations.Returned(ctx, ref.ID(), time.Now()); err != nil {
-			return err
-		}
-		pause.Wake(t.routesReleased)
-	}
+	t.reserver.warnOfReservedRoutes(in, ref, &result)
 	if !result.Expires.IsZero() {
 		t.later(teamSubject(ref), time.Until(result.Expires))
 	}
@@ -161,13 +152,23 @@ func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.O
 
 // apply writes a translation, and adds to its problems what could not be allocated. starved is the
 // address that it waits for.
-func (t *teamReconciler) apply(ctx context.Context, db state.View, o *source.Object, r *team.Result) (starved awaited, err error) {
+func (t *teamReconciler) apply(ctx context.Context, in source.Input, o *source.Object, r *team.Result) (starved awaited, err error) {
 	if r.Keep {
 		return starved, nil
 	}
+	db := in.DB.View
 	for _, key := range o.Spec.Keys() {
 		// The version that the translation saw: a write fails if there is a later one.
 		old, next := db.Get(key.Kind, key.ID), r.Objects[key]
+		if err := t.reserver.beforeWrite(ctx, in, old, next); err != nil {
+			return starved, err
+		}
+		if kept, isGranted := t.writer.ledger.At(in).ReservedAddress(o, ""); !isGranted && replacesUnasked(next, kept) {
+			if p := team.NotGranted(kept); len(r.Problems) == 0 || *r.Problems[0] != *p {
+				r.Problems = slices.Insert(r.Problems, 0, p)
+			}
+			next = r.Fallbacks[key]
+		}
 		err := t.writer.allocateAsBefore(ctx, o, old, next)
 		if refused := (*store.AllocationError)(nil); errors.As(err, &refused) {
 			code := model.CodeAddressUnavailable
@@ -184,4 +185,12 @@ func (t *teamReconciler) apply(ctx context.Context, db state.View, o *source.Obj
 		}
 	}
 	return starved, nil
+}
+
+// replacesUnasked reports whether an object, which may be nil, would be allocated an address in place of a reserved one,
+// although its team has chosen neither another address nor another network.
+func replacesUnasked(next model.Object, reserved team.Claim) bool {
+	needed := team.ClaimOf(next)
+	f, isFloating := next.(*model.FloatingIP)
+	return reserved.HasValue() && !needed.HasValue() && (needed.Network == reserved.Network || isFloating && f.RouterName == "")
 }

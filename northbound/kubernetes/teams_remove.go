@@ -61,13 +61,9 @@ func (t *teamReconciler) remove(ctx context.Context, ref team.Ref, r removal) er
 	if err := t.crds.Defined(ctx, source.TeamKinds[ref.Kind]); err != nil {
 		return fmt.Errorf("is kept: %w", err)
 	}
-	db := t.writer.inputs.DB.Snapshot().View // with the addresses that were allocated during that question
-	if n := db.Network(ref.ID()); ref.Kind == team.KindProviderNetwork && n != nil {
-		switch err := t.reservations.Reserve(ctx, db, n); {
-		case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrNotLeader):
+	for _, w := range r.deletions {
+		if err := t.reserver.beforeWrite(ctx, t.writer.inputs.Latest(), w.Old, nil); err != nil {
 			return err
-		case err != nil: // a full store must still accept deletions
-			t.log.Warn("only this leader knows who had the addresses of a deleted network", "network", n.ID, "error", err)
 		}
 	}
 	for _, f := range r.detached {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -98,13 +99,15 @@ type Refused struct {
 	Warning bool
 	// Edit is the kubectl command that opens the object. It is empty if no object is at fault.
 	Edit string
+	// Remedy says what to do instead, if that is known.
+	Remedy string
 }
 
 // Report tells how the watch gets on.
 func (w *Watcher) Report() Report {
 	out := w.report()
 	if w.holdsRules.Load() {
-		out.Refused = append(out.Refused, Refused{Object: "the restored store", Reason: "no rule changes and no router fails over until Kubernetes has been read"})
+		out.Refused = append(out.Refused, w.awaitedCorrection())
 	}
 	return out
 }
@@ -118,7 +121,7 @@ func (w *Watcher) report() Report {
 		return Report{Reason: a.problem.Error()}
 	}
 	objects := a.session.inputs.Cache.Snapshot()
-	out := Report{Server: a.server, Refused: append(a.session.teams.missing(objects), a.session.journal.refused(objects)...)}
+	out := Report{Server: a.server, Refused: slices.Concat(a.session.teams.missing(objects), a.session.journal.refused(objects), a.session.reserver.report())}
 	out.Connected, out.Reason = a.session.informers.Status()
 	return out
 }
@@ -128,6 +131,9 @@ func (w *Watcher) report() Report {
 func (w *Watcher) Run(ctx context.Context) error {
 	if err := w.c.DB.Wait(ctx, state.Snapshot.Complete); err != nil {
 		return nil
+	}
+	if w.holdsRules.Load() && !w.usesKubernetes() {
+		w.acceptBackup(ctx)
 	}
 	for ctx.Err() == nil {
 		settings := w.c.DB.Snapshot().APIConfig()
@@ -182,7 +188,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 	options := source.Options{AnnotateNode: w.c.NodeRoles.annotate, DefaultLoadBalancer: w.c.DefaultLoadBalancer}
 	s.informers = source.NewInformers(api, s.inputs.Cache, options, w.c.Logger)
 	s.prepared = w.release
-	s.teams.routesReleased = w.routesReleased
+	s.reserver.routesReleased = w.routesReleased
 	w.now.Store(&attempt{server: config.Host, session: s})
 	return s.run(ctx)
 }

@@ -49,12 +49,11 @@ func (w *writer) allocateAsBefore(ctx context.Context, o *source.Object, old, ne
 	return err
 }
 
-// takeBackReserved gives an object the value that it had when its network was deleted, even outside of today's pools.
+// takeBackReserved gives an object the address whose grant has returned, even outside of today's pools.
 func (w *writer) takeBackReserved(ctx context.Context, in source.Input, o *source.Object, old, next model.Object) (returned bool, err error) {
 	claims := w.ledger.At(in)
-	former, ok := o.Allocated.For(next)
-	n := in.DB.Network(former.Network)
-	if !ok || n == nil || team.ClaimOf(old).HasValue() || !claims.HasReserved(o, former) {
+	former, isGranted := claims.ReservedAddress(o, "")
+	if !isGranted || former.Network != team.ClaimOf(next).Network || team.ClaimOf(old).HasValue() {
 		return false, nil
 	}
 	if f, ok := next.(*model.FloatingIP); ok && f.RouterName == "" && slices.ContainsFunc(claims.Claimants(former), func(other *source.Object) bool {
@@ -62,7 +61,7 @@ func (w *writer) takeBackReserved(ctx context.Context, in source.Input, o *sourc
 	}) {
 		return true, nil // it shared that Router's address, and must not get it first
 	}
-	how := store.Allocation{Restoring: decide.Usable(n, former.Address) || o.Allocated.FromFloatingPool}
+	how := store.Allocation{Restoring: decide.Usable(in.DB.Network(former.Network), former.Address)}
 	err = w.allocateWith(ctx, old, in.Translator().WithGrant(next, former), how)
 	return !errors.As(err, new(*store.AllocationError)), err
 }

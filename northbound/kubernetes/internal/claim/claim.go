@@ -25,25 +25,17 @@ var ErrOutranked = errors.New("it belongs to another object")
 type Ledger struct {
 	Reservations *reservation.Table
 	history      history
+	inputs       *source.Inputs
 }
 
-// NewLedger returns an empty Ledger. save is reservation.Table.Save.
-func NewLedger(objects *source.Cache, save func(ctx context.Context, name string, value any) error) *Ledger {
+// NewLedger returns an empty Ledger. save and added are as in reservation.Config.
+func NewLedger(inputs *source.Inputs, save func(ctx context.Context, name string, value any) error, added func(network string)) *Ledger {
+	wanted := func(v reservation.Value) bool { return isWanted(inputs.Latest(), v) }
 	return &Ledger{
-		Reservations: &reservation.Table{Save: save, Waits: func(uid, network string) bool { return waitsFor(objects.Snapshot(), uid, network) }},
+		Reservations: reservation.NewTable(reservation.Config{Save: save, Wanted: wanted, Added: added}),
 		history:      history{held: map[objectPath]heldClaims{}},
+		inputs:       inputs,
 	}
-}
-
-// waitsFor is reservation.Table.Waits. An annotation can only give a reservation up.
-func waitsFor(objects source.Snapshot, uid, network string) bool {
-	for _, k := range source.AnnotatedKinds {
-		if o := objects.ByUID(k, uid); o != nil {
-			claims := o.Allocated.Claims()
-			return len(claims) == 0 || slices.ContainsFunc(claims, func(c team.Claim) bool { return c.Network == network })
-		}
-	}
-	return !objects.Known(source.AnnotatedKinds...)
 }
 
 // Observe remembers the values that are stored for an object.
@@ -106,10 +98,10 @@ func (v View) IsOutranked(o *source.Object, c team.Claim) bool {
 	})
 }
 
-// CheckRequest refuses an address that another object held until its network was deleted. Otherwise a request
+// CheckRequest refuses an address that another object held until its network was edited or deleted. Otherwise a request
 // that has been waiting for it would race with the holder when the network returns.
 func (v View) CheckRequest(o *source.Object, c team.Claim) error {
-	reserved := &store.AllocationError{Network: c.Network, Reason: c.String() + " is reserved for the object that had it before the network was deleted"}
+	reserved := &store.AllocationError{Network: c.Network, Reason: c.String() + " is reserved for the object that had it before the network was edited or deleted"}
 	if v.isReserved(o, c) {
 		return reserved
 	}
@@ -163,12 +155,12 @@ func (v View) isReserved(o *source.Object, c team.Claim) bool {
 	return v.ledger.Reservations.Blocks(string(o.UID), v.in.DB.Network(c.Network), c.Prefix())
 }
 
-// HasReserved reports whether an object had a value when its ProviderNetwork was deleted.
+// HasReserved reports whether an object had a value when its grant ended.
 func (v View) HasReserved(o *source.Object, c team.Claim) bool {
 	return v.ledger.Reservations.Held(string(o.UID), c)
 }
 
-// IsMACReserved reports whether another VM had a MAC when its ProviderNetwork was deleted. allowedIn is as for Table.BlocksMAC.
+// IsMACReserved reports whether another VM had a MAC when its grant ended. allowedIn is as for Table.BlocksMAC.
 func (v View) IsMACReserved(vm *source.Object, mac model.MAC, allowedIn *model.Network) bool {
 	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac, allowedIn)
 }

@@ -18,7 +18,7 @@ func claimant(name, namespace string) string {
 
 func TestWhatTheLeaderHasSeenOutranksAnAnnotation(t *testing.T) {
 	c := sourcetest.New(t)
-	ledger := NewLedger(c.Cache, nil)
+	ledger := NewLedger(&c.Inputs, nil, nil)
 	value := team.Claim{Network: "lan", Address: netip.MustParseAddr("10.0.0.7")}
 	holder := c.Apply(claimant("holder", "blue"))
 	forger := c.Apply(claimant("forger", "blue"))

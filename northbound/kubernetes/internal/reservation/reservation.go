@@ -1,4 +1,5 @@
-// Package reservation keeps the addresses, prefixes and MACs of a deleted ProviderNetwork for the objects that had them.
+// Package reservation keeps the addresses, prefixes and MACs that a ProviderNetwork no longer grants for the objects that had them.
+// Package claim says which those are.
 package reservation
 
 import (
@@ -6,197 +7,208 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// Period is how long the reservations last after their network has returned.
+// Period is how long a reservation lasts after its grant has returned. The holder takes its value back meanwhile.
 const Period = time.Minute
 
-// notePrefix is followed by the id of the network.
-const notePrefix = "reservations/"
+// Use is what an object has a value for.
+type Use uint8
 
-// holders has the UIDs of the Kubernetes objects that had each value. An address is a prefix of full length.
-type holders[V netip.Prefix | model.MAC] map[V][]string
+// The uses. Allocated is for addresses, a Network's IPv6 prefix and a VM's allowed addresses.
+const (
+	Allocated Use = iota
+	Routed
+	PortMAC
+	AllowedMAC
+)
 
-func (h holders[V]) add(value V, uid string) {
-	var none V
-	if value != none && uid != "" && !slices.Contains(h[value], uid) {
-		h[value] = append(h[value], uid)
-	}
+// Value is something that an object has in a ProviderNetwork.
+type Value struct {
+	// Network is the id of the ProviderNetwork, and Holder the UID of the Kubernetes object.
+	Network, Holder string
+	Use             Use
+	// Prefix has its full length for an address.
+	Prefix netip.Prefix
+	MAC    model.MAC
+	// Interface is set for the address of a VM's port, unless v0.7.0 has reserved it.
+	Interface string
 }
 
-func (h holders[V]) addWaiting(earlier holders[V], waits func(uid string) bool) {
-	for value, uids := range earlier {
-		for _, uid := range uids {
-			if waits(uid) {
-				h.add(value, uid)
-			}
-		}
+func (v Value) String() string {
+	switch {
+	case v.Use == Routed:
+		return "routed prefix " + v.Prefix.String()
+	case v.Use != Allocated:
+		return "MAC " + v.MAC.String()
+	case v.Prefix.IsSingleIP():
+		return "address " + v.Prefix.Addr().String()
 	}
+	return "prefix " + v.Prefix.String()
 }
 
-// network is what was in use when a network was deleted. It is a stored format.
-type network struct {
-	PhysicalNetwork string                `json:"physicalNetwork"`
-	VLAN            uint16                `json:"vlan,omitempty"`
-	Allocated       holders[netip.Prefix] `json:"allocated,omitempty"`
-	Routed          holders[netip.Prefix] `json:"routed,omitempty"`
-	MACs            holders[model.MAC]    `json:"macs,omitempty"`
-	// AllowedMACs are those of MACs that were no port's own.
-	AllowedMACs holders[model.MAC] `json:"allowedMacs,omitempty"`
-
-	// returned is when this leader first saw the network again.
-	returned time.Time
-}
-
-func newNetwork(physicalNetwork string, vlan uint16) *network {
-	return &network{
-		PhysicalNetwork: physicalNetwork, VLAN: vlan, Allocated: holders[netip.Prefix]{}, Routed: holders[netip.Prefix]{},
-		MACs: holders[model.MAC]{}, AllowedMACs: holders[model.MAC]{},
-	}
-}
-
-func (n *network) isEmpty() bool { return len(n.Allocated) == 0 && len(n.MACs) == 0 }
-
-func inUse(db state.View, n *model.Network) *network {
-	out := newNetwork(n.PhysicalNetwork, n.VLAN())
-	add := func(c team.Claim, holder model.Origin) {
-		if c.Network == n.ID {
-			out.Allocated.add(c.Prefix(), holder.UID)
-		}
-	}
-	for p := range db.PortsByNetwork(n.ID) {
-		add(team.Claim{Network: n.ID, Address: p.IP}, p.Origin)
-		out.MACs.add(p.MAC, p.Origin.UID)
-		for _, mac := range p.AllowedMACs {
-			out.MACs.add(mac, p.Origin.UID)
-			out.AllowedMACs.add(mac, p.Origin.UID)
-		}
-		for _, granted := range p.AllowedAddresses {
-			out.Allocated.add(granted, p.Origin.UID)
-		}
-	}
-	for f := range db.FloatingIPs() {
-		add(team.ClaimOf(f), f.Origin)
-	}
-	for other := range db.Networks() {
-		add(team.ClaimOf(other), other.Origin)
-	}
-	for r := range db.RoutersByExternal(n.ID) {
-		add(team.ClaimOf(r), r.Origin)
-		if st := db.RouterStatus(r.Name); st != nil {
-			for _, p := range st.Routed {
-				out.Routed.add(p, r.Origin.UID)
-			}
-		}
-	}
-	return out
-}
-
-// Table has the reservations of all deleted networks. Calls that change those of one network must not overlap.
-type Table struct {
+// Config connects a Table.
+type Config struct {
 	// Save stores a note for later leaders, or deletes it for nil.
 	Save func(ctx context.Context, name string, value any) error
-	// Waits reports whether an object still exists, and has not moved on from a network.
-	Waits func(uid, network string) bool
-
-	mu       sync.Mutex
-	networks map[string]*network
+	// Wanted reports whether the holder of a value still exists, and has not given it up.
+	Wanted func(Value) bool
+	// Added is told of a network with new reservations. Review must then be called for it until it has none.
+	Added func(network string)
 }
+
+// Table has the reservations of all networks. It is safe for concurrent use.
+type Table struct {
+	c Config
+	// writer orders the writes of notes. Readers do not wait for it.
+	writer   *semaphore.Weighted
+	networks atomic.Pointer[map[string]*network]
+}
+
+// NewTable returns an empty Table.
+func NewTable(c Config) *Table {
+	t := &Table{c: c, writer: semaphore.NewWeighted(1)}
+	t.networks.Store(&map[string]*network{})
+	return t
+}
+
+func (t *Table) all() map[string]*network { return *t.networks.Load() }
 
 func (t *Table) set(id string, n *network) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.networks == nil {
-		t.networks = map[string]*network{}
+	next := maps.Clone(t.all())
+	next[id] = n
+	if len(n.grantedSince) == 0 && !n.unsaved {
+		delete(next, id)
 	}
-	t.networks[id] = n
-	if n == nil {
-		delete(t.networks, id)
-	}
+	t.networks.Store(&next)
 }
 
-func (t *Table) get(id string) *network {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.networks[id]
-}
-
-// Load takes in the notes of earlier leaders, and deletes those for which nobody waits.
-func (t *Table) Load(ctx context.Context, notes map[string]json.RawMessage) error {
+// Load takes in the notes of earlier leaders. It must precede all changes.
+func (t *Table) Load(notes map[string]json.RawMessage) error {
 	var errs []error
 	for name, raw := range notes {
 		id, ok := strings.CutPrefix(name, notePrefix)
 		if !ok {
 			continue
 		}
-		var saved network
+		var saved note
 		if err := json.Unmarshal(raw, &saved); err != nil {
 			errs = append(errs, fmt.Errorf("read note %q: %w", name, err))
 			continue
 		}
-		n := newNetwork(saved.PhysicalNetwork, saved.VLAN)
-		t.addWaiting(id, n, &saved)
-		if n.isEmpty() {
-			errs = append(errs, t.Save(ctx, name, nil))
-		} else {
-			t.set(id, n)
-		}
+		t.set(id, newNetwork(saved.PhysicalNetwork, saved.VLAN, saved.values(id)))
+		t.c.Added(id)
 	}
 	return errors.Join(errs...)
 }
 
-// addWaiting adds to n those earlier holders that still wait.
-func (t *Table) addWaiting(id string, n, earlier *network) {
-	waits := func(uid string) bool { return t.Waits(uid, id) }
-	n.Allocated.addWaiting(earlier.Allocated, waits)
-	n.Routed.addWaiting(earlier.Routed, waits)
-	n.MACs.addWaiting(earlier.MACs, waits)
-	n.AllowedMACs.addWaiting(earlier.AllowedMACs, waits)
-}
-
-// Reserve notes what is in use in a network that is about to be deleted. After an error, only this leader knows it.
-func (t *Table) Reserve(ctx context.Context, db state.View, deleted *model.Network) error {
-	n := inUse(db, deleted)
-	if earlier := t.get(deleted.ID); earlier != nil {
-		t.addWaiting(deleted.ID, n, earlier)
-	}
-	if n.isEmpty() {
+// Reserve adds values of a network that have lost their grant. After an error, only this leader knows them.
+func (t *Table) Reserve(ctx context.Context, in *model.Network, values []Value) error {
+	if t.Has(values) {
 		return nil
 	}
-	t.set(deleted.ID, n)
-	return t.Save(ctx, notePrefix+deleted.ID, n)
+	defer t.c.Added(in.ID)
+	return t.update(ctx, in, func(reserved grantTimes) {
+		for _, v := range values {
+			reserved[v] = time.Time{}
+		}
+	})
 }
 
-// Returned says that a network exists. It must be called again at ends, unless that is zero.
-func (t *Table) Returned(ctx context.Context, id string, now time.Time) (ends time.Time, err error) {
-	n := t.get(id)
-	if n == nil {
-		return time.Time{}, nil
-	}
-	if n.returned.IsZero() {
-		n.returned = now
-	}
-	if ends = n.returned.Add(Period); now.Before(ends) {
-		return ends, nil
-	}
-	if err = t.Save(ctx, notePrefix+id, nil); err == nil {
-		t.set(id, nil)
-	}
-	return time.Time{}, err
+// Has reports whether Reserve would have nothing to do.
+func (t *Table) Has(values []Value) bool {
+	return !slices.ContainsFunc(values, func(v Value) bool {
+		n := t.all()[v.Network]
+		if n == nil || n.unsaved {
+			return true
+		}
+		since, ok := n.grantedSince[v]
+		return !ok || !since.IsZero()
+	})
 }
 
-// Held reports whether an object had a value when its network was deleted.
+// Review ends the reservations of a network that were given up, and those whose grant has been back for Period.
+// ungranted selects among the values of one holder.
+func (t *Table) Review(ctx context.Context, id string, now time.Time, ungranted func([]Value) []Value) (remain bool, err error) {
+	if t.all()[id] == nil {
+		return false, nil
+	}
+	err = t.update(ctx, &model.Network{ID: id}, func(reserved grantTimes) {
+		for _, values := range reserved.byHolder() {
+			waiting := ungranted(values)
+			for _, v := range values {
+				switch since := reserved[v]; {
+				case slices.Contains(waiting, v):
+					reserved[v] = time.Time{}
+				case since.IsZero():
+					reserved[v] = now
+				case now.Sub(since) >= Period:
+					delete(reserved, v)
+				}
+			}
+		}
+	})
+	return t.all()[id] != nil, err
+}
+
+// update edits the reservations that are still wanted. They stay on the wire that the network had at the first of them.
+func (t *Table) update(ctx context.Context, in *model.Network, edit func(grantTimes)) error {
+	if err := t.writer.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer t.writer.Release(1)
+	old := t.all()[in.ID]
+	if old == nil {
+		old = newNetwork(in.PhysicalNetwork, in.VLAN(), grantTimes{})
+	}
+	reserved := maps.Clone(old.grantedSince)
+	maps.DeleteFunc(reserved, func(v Value, _ time.Time) bool { return !t.c.Wanted(v) })
+	edit(reserved)
+	next := newNetwork(old.PhysicalNetwork, old.VLAN, reserved)
+	var err error
+	switch {
+	case len(reserved) == 0:
+		err = t.c.Save(ctx, notePrefix+in.ID, nil)
+	case old.unsaved || !maps.EqualFunc(reserved, old.grantedSince, func(_, _ time.Time) bool { return true }):
+		err = t.c.Save(ctx, notePrefix+in.ID, next.note)
+	}
+	next.unsaved = err != nil
+	t.set(in.ID, next)
+	return err
+}
+
+// Holders returns the UIDs of the objects with reservations.
+func (t *Table) Holders() (uids []string) {
+	for _, n := range t.all() {
+		uids = slices.AppendSeq(uids, maps.Keys(n.byHolder))
+	}
+	slices.Sort(uids)
+	return slices.Compact(uids)
+}
+
+// Of returns what is reserved for an object.
+func (t *Table) Of(uid string) (values []Value) {
+	for _, n := range t.all() {
+		values = append(values, n.byHolder[uid]...)
+	}
+	slices.SortFunc(values, compare)
+	return slices.DeleteFunc(values, func(v Value) bool { return !t.c.Wanted(v) })
+}
+
+// Held reports whether an object had a value when its grant ended.
 func (t *Table) Held(uid string, c team.Claim) bool {
-	n := t.get(c.Network)
+	n := t.all()[c.Network]
 	return n != nil && slices.Contains(n.Allocated[c.Prefix()], uid)
 }
 
@@ -205,10 +217,8 @@ func (t *Table) Blocks(uid string, in *model.Network, value netip.Prefix) bool {
 	if in == nil || in.Type.IsTunnel() {
 		return false
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, n := range t.networks {
-		if n.sharesWire(id, in) && t.othersWait(uid, id, n.Allocated[value]) {
+	for id, n := range t.all() {
+		if n.sharesWire(id, in) && t.isKeptFrom(uid, n, n.Allocated[value], Value{Prefix: value}) {
 			return true
 		}
 	}
@@ -221,14 +231,12 @@ func (n *network) sharesWire(id string, other *model.Network) bool {
 
 // BlocksAnyOf reports whether a part of a prefix is kept from a VM on the wire of a network.
 func (t *Table) BlocksAnyOf(uid string, in *model.Network, prefix netip.Prefix) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, n := range t.networks {
+	for id, n := range t.all() {
 		if !n.sharesWire(id, in) || slices.Contains(n.Allocated[prefix], uid) {
 			continue
 		}
 		for value, holders := range n.Allocated {
-			if value.Overlaps(prefix) && t.othersWait(uid, id, holders) {
+			if value.Overlaps(prefix) && t.isKeptFrom(uid, n, holders, Value{Prefix: value}) {
 				return true
 			}
 		}
@@ -238,11 +246,9 @@ func (t *Table) BlocksAnyOf(uid string, in *model.Network, prefix netip.Prefix) 
 
 // BlocksMAC reports whether a MAC is kept for another VM. allowedIn is the network in which it is to be an allowed MAC, or nil for a port's own.
 func (t *Table) BlocksMAC(uid string, mac model.MAC, allowedIn *model.Network) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, n := range t.networks {
+	for id, n := range t.all() {
 		isApart := allowedIn != nil && len(n.AllowedMACs[mac]) > 0 && !n.sharesWire(id, allowedIn)
-		if !isApart && t.othersWait(uid, id, n.MACs[mac]) {
+		if !isApart && t.isKeptFrom(uid, n, n.MACs[mac], Value{MAC: mac}) {
 			return true
 		}
 	}
@@ -251,10 +257,9 @@ func (t *Table) BlocksMAC(uid string, mac model.MAC, allowedIn *model.Network) b
 
 // BlocksRoute reports whether a router must not begin to route a prefix.
 func (t *Table) BlocksRoute(r *model.Router, p netip.Prefix) bool {
-	id := team.ClaimOf(r).Network
-	if n := t.get(id); n != nil {
+	for _, n := range t.all() { // a prefix has one router in all networks
 		for routed, holders := range n.Routed {
-			if routed.Overlaps(p) && t.othersWait(r.Origin.UID, id, holders) {
+			if routed.Overlaps(p) && t.isKeptFrom(r.Origin.UID, n, holders, Value{Prefix: routed}) {
 				return true
 			}
 		}
@@ -262,6 +267,8 @@ func (t *Table) BlocksRoute(r *model.Router, p netip.Prefix) bool {
 	return false
 }
 
-func (t *Table) othersWait(uid, id string, holders []string) bool {
-	return !slices.Contains(holders, uid) && slices.ContainsFunc(holders, func(holder string) bool { return t.Waits(holder, id) })
+// isKeptFrom reports whether an object is not among the holders of a prefix or MAC, and one of those still wants it.
+func (t *Table) isKeptFrom(uid string, n *network, holders []string, like Value) bool {
+	isWanted := func(v Value) bool { return v.Prefix == like.Prefix && v.MAC == like.MAC && t.c.Wanted(v) }
+	return !slices.Contains(holders, uid) && slices.ContainsFunc(holders, func(holder string) bool { return slices.ContainsFunc(n.byHolder[holder], isWanted) })
 }

@@ -99,8 +99,8 @@ func (c *Cache) SetListed(k *Kind, listed bool) {
 	c.setListing(k, func(t *table) { t.listed = listed })
 }
 
-func (c *Cache) setAbsent(k *Kind, absent bool) {
-	c.setListing(k, func(t *table) { t.absent = absent })
+func (c *Cache) setAbsence(k *Kind, why absence) {
+	c.setListing(k, func(t *table) { t.absence = why })
 }
 
 func (c *Cache) setListing(k *Kind, set func(*table)) {

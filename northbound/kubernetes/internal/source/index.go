@@ -85,8 +85,9 @@ type table struct {
 	objects *btree.Map[string, *Object] // by path
 	// index has the path of an object under each of its keys, followed by that path.
 	index *btree.Map[string, string]
-	// listed says that the first list has arrived, and absent that the cluster lacks the kind or hides it from kvnet.
-	listed, absent bool
+	// listed says that the first list has arrived.
+	listed  bool
+	absence absence
 }
 
 func newTable() table {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/go-logr/logr"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
@@ -38,12 +40,17 @@ func NewInformers(client rest.Interface, into *Cache, options Options, log *slog
 // Status reports whether the API server can be read, and if not, why.
 func (i *Informers) Status() (ok bool, reason string) { return i.reach.status() }
 
+// listBackoff ends at 2 s, with its jitter. With client-go's minute, a VM could arrive long before its FirewallPolicy after an outage.
+var listBackoff = wait.Backoff{Duration: 400 * time.Millisecond, Factor: 2, Steps: 3, Cap: 1600 * time.Millisecond, Jitter: 0.25}
+
 // Run watches until ctx is done.
 func (i *Informers) Run(ctx context.Context) {
 	silent := klog.NewContext(ctx, logr.Discard()) // reach logs what client-go would
 	var all sync.WaitGroup
 	for _, k := range Kinds {
-		reflector := cache.NewReflectorWithOptions(i.listWatcher(k), nil, kindStore{i.cache, k}, cache.ReflectorOptions{TypeDescription: k.Name, Logger: new(logr.Discard())})
+		reflector := cache.NewReflectorWithOptions(i.listWatcher(k), nil, kindStore{i.cache, k}, cache.ReflectorOptions{
+			TypeDescription: k.Name, Logger: new(logr.Discard()), Backoff: new(listBackoff),
+		})
 		all.Go(func() { reflector.RunWithContext(silent) })
 	}
 	all.Wait()
@@ -55,7 +62,7 @@ func (i *Informers) listWatcher(k *Kind) cache.ListerWatcher {
 		parse: func(raw []byte) (*Object, error) { return i.parse(k, raw) },
 		answered: func(err error) {
 			i.reach.answered(k, err)
-			i.cache.setAbsent(k, i.reach.absent(k))
+			i.cache.setAbsence(k, i.reach.absence(k))
 		},
 	}
 	return &cache.ListWatch{ListWithContextFunc: l.list, WatchFuncWithContext: l.watch}

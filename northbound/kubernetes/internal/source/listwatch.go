@@ -48,6 +48,10 @@ func (l listWatcher) request(o metav1.ListOptions) *rest.Request {
 
 func (l listWatcher) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Object, err error) {
 	defer func() { l.answered(err) }()
+	if o.ResourceVersion == "0" { // which allows a list of any age
+		o.ResourceVersion = ""
+		o.Limit = 0 // or the API server reads the pages from etcd, and not from its cache
+	}
 	result := l.request(o).Do(ctx)
 	body, err := result.Raw()
 	if err != nil {

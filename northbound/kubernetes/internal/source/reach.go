@@ -30,13 +30,16 @@ func (r *reach) answered(k *Kind, err error) {
 	// An installation need not grant the rights that the kinds of teams need.
 	if apierrors.IsNotFound(err) || k.parse != nil && apierrors.IsForbidden(err) {
 		switch {
-		case r.fault[k] == notDefined:
+		case absences[r.fault[k]] != present:
 		case k.ifAbsent != "":
 			r.log.Warn(k.ifAbsent, "kind", k.OriginKind())
 		default:
 			r.log.Info("a Kubernetes resource is missing or forbidden; waiting for it", "kind", k.OriginKind())
 		}
 		r.fault[k], r.asked = notDefined, true
+		if apierrors.IsForbidden(err) {
+			r.fault[k] = notGranted
+		}
 		return
 	}
 	before := r.problem()
@@ -58,11 +61,22 @@ func (r *reach) answered(k *Kind, err error) {
 	}
 }
 
-// absent reports whether the last answer said that there is no such kind.
-func (r *reach) absent(k *Kind) bool {
+// absence is why a kind has no list although the API server responds.
+type absence uint8
+
+const (
+	present absence = iota
+	undefined
+	forbidden
+)
+
+var absences = map[string]absence{notDefined: undefined, notGranted: forbidden}
+
+// absence returns what the last response said about a kind.
+func (r *reach) absence(k *Kind) absence {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.fault[k] == notDefined
+	return absences[r.fault[k]]
 }
 
 // askedAnew reports whether client-go asks in another way, or in a moment, after such an answer.
@@ -70,13 +84,16 @@ func askedAnew(err error) bool {
 	return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.IsInvalid(err) || apierrors.IsTooManyRequests(err)
 }
 
-// notDefined is no problem: a cluster needs only the kinds that it uses.
-const notDefined = "not defined"
+// These faults are no problem: a cluster needs only the kinds that it uses.
+const (
+	notDefined = "not defined"
+	notGranted = "not granted"
+)
 
 // problem is why the API server can't be read, or empty. It is called with r.mu held.
 func (r *reach) problem() string {
 	for _, k := range Kinds {
-		if f := r.fault[k]; f != "" && f != notDefined {
+		if f := r.fault[k]; f != "" && absences[f] == present {
 			return f
 		}
 	}

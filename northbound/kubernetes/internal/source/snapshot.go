@@ -90,7 +90,10 @@ func (s Snapshot) Listed(kinds ...*Kind) bool {
 }
 
 // Absent reports whether the cluster lacks a kind, or does not let kvnet read an optional one.
-func (s Snapshot) Absent(k *Kind) bool { return s.read(k, byListing, "").absent }
+func (s Snapshot) Absent(k *Kind) bool { return s.read(k, byListing, "").absence != present }
+
+// Forbidden reports whether a kind is absent only for lack of rights. An API server that starts says so of all kinds.
+func (s Snapshot) Forbidden(k *Kind) bool { return s.read(k, byListing, "").absence == forbidden }
 
 // Known reports whether each kind is listed or absent.
 func (s Snapshot) Known(kinds ...*Kind) bool {

@@ -117,11 +117,9 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 		return
 	}
 	switch stays := next.NetworkName == old.NetworkName; {
-	case stays && t.hasLeftFloatingPool(o, old):
-		// The pool may be mistyped, so the address stays the object's. It is no longer granted, so it carries no traffic.
-		r.Problems = slices.Insert(r.Problems, 0, problem(model.CodeAddressUnavailable,
-			"address %s is no longer in the floatingPool of ProviderNetwork %s, and works again when it is; for another one, request it or create the object again",
-			old.FloatingIP, nameOf(old.NetworkName)))
+	case stays && old.Origin.UID == string(o.UID) && t.isOutsideNetwork(old):
+		// Unlike a port or a router, a floating IP can be stored without traffic. So its status goes on showing the address.
+		r.Problems = slices.Insert(r.Problems, 0, NotGranted(ClaimOf(old)))
 		if old.ShareKey == shareKey && (!requested.IsValid() || requested == old.FloatingIP) {
 			r.store(Detached(old))
 			return
@@ -155,20 +153,14 @@ func (t Translator) hasUsableAddress(f *model.FloatingIP) bool {
 	return decide.Usable(n, f.FloatingIP) || n.FloatingPool.Contains(f.FloatingIP)
 }
 
-// hasLeftFloatingPool tells a change of the floatingPool from one of the network's prefix.
-func (t Translator) hasLeftFloatingPool(o *Object, f *model.FloatingIP) bool {
+// isOutsideNetwork reports whether the address of a floating IP is in neither the prefix nor the floatingPool.
+func (t Translator) isOutsideNetwork(f *model.FloatingIP) bool {
 	n := t.DB.Network(f.NetworkName)
-	switch {
-	case t.hasUsableAddress(f) || n.Prefix().Contains(f.FloatingIP) || f.Origin.UID != string(o.UID):
-		return false
-	case o.Allocated.External == ClaimOf(f):
-		return o.Allocated.FromFloatingPool
-	}
-	return n.HasFloatingPool()
+	return !n.IsNodeEgress() && !n.Prefix().Contains(f.FloatingIP) && !n.FloatingPool.Contains(f.FloatingIP)
 }
 
 // dropUnusable says why an object is not stored: its network has another prefix or gateway now. The deletion
-// leads to another translation, which asks for an address as for a new object.
+// leads to another translation, which asks for an address unless this one is reserved for the object.
 func (r *Result) dropUnusable(ip netip.Addr, network string) {
 	r.fail(model.CodeAddressUnavailable, "address %s is no longer usable in network %s", ip, network)
 }

@@ -22,6 +22,9 @@ type Shown struct {
 	HasIPv6 bool
 	// Routed are the prefixes that a Router routes without NAT.
 	Routed []netip.Prefix
+	// Zone is the conntrack zone of a network or Router. CombinedZone and Gateway are as in model.RouterStatus.
+	Zone, CombinedZone uint16
+	Gateway            string
 }
 
 // ReadShown is the reverse of Status. port is the Port of a Service, or zero. The result is zero if nothing is shown.
@@ -35,6 +38,7 @@ func (t Translator) ReadShown(o *Object, status []byte, port PortStatus) Shown {
 		n := decode[NetworkStatus](status)
 		s.MTU = orZero(n.MTU)
 		s.Segment = orZero(n.SegmentID)
+		s.Zone = n.ConntrackZone
 		s.HasIPv6 = n.CIDR6 != nil
 		if spec.DHCPOptions.HostName == nil {
 			s.HostName = orZero(n.DHCPHostName)
@@ -46,10 +50,17 @@ func (t Translator) ReadShown(o *Object, status []byte, port PortStatus) Shown {
 			s.External = prefix
 		}
 	case *ProviderNetworkSpec:
-		s.MTU = orZero(decode[NetworkStatus](status).MTU)
+		n := decode[NetworkStatus](status)
+		s.MTU = orZero(n.MTU)
+		s.Zone = n.ConntrackZone
 	case *RouterSpec:
 		r := decode[RouterStatus](status)
 		s.RouterMAC = orZero(r.MAC)
+		s.Gateway = orZero(r.GatewayNode)
+		var zones [2]uint16
+		copy(zones[:], r.ConntrackZones)
+		s.Zone = zones[0]
+		s.CombinedZone = zones[1]
 		for _, route := range r.UpstreamRoutes {
 			s.Routed = append(s.Routed, route.Destination)
 		}

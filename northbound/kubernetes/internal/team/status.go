@@ -2,9 +2,11 @@ package team
 
 import (
 	"net/netip"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -56,6 +58,8 @@ type NetworkStatus struct {
 	CommonStatus `json:",inline"`
 	// The VXLAN or VLAN id.
 	SegmentID *uint32 `json:"segmentID"`
+	// The conntrack zone of the VMs' connections.
+	ConntrackZone uint16 `json:"conntrackZone,omitempty"`
 	// The MTU of VMs.
 	MTU *int32 `json:"mtu"`
 	// The gateway address.
@@ -121,6 +125,9 @@ type RouterStatus struct {
 	// The node that serves the router.
 	// +kubebuilder:validation:MaxLength=253
 	GatewayNode *string `json:"gatewayNode"`
+	// The conntrack zone of SNAT, and the one on combined nodes if that does not follow from it.
+	// +kubebuilder:validation:MaxItems=2
+	ConntrackZones []uint16 `json:"conntrackZones,omitempty"`
 }
 
 // UpstreamRoute is a route to a Router, of either family.
@@ -195,6 +202,7 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, new(Pool(n.IPPool))
 			s.CIDR6, s.GatewayIP6 = orNil(n.CIDR6), orNil(n.Gateway6())
 			s.PoolUsage, s.DHCPHostName = []PoolUsage{UsageOf(db, n)}, orNil(n.DHCPOptions.HostName)
+			s.ConntrackZone = handlers.ZoneOf(db, id)
 			s.DNSDomain = orNil(n.DNSDomain)
 			s.DNSServers = append(n.DNSServers4(), n.DNSServers6()...)
 		}
@@ -214,6 +222,7 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 			}
 			if st := db.RouterStatus(id); st != nil {
 				s.GatewayNode = orNil(st.Gateway)
+				s.ConntrackZones = slices.DeleteFunc([]uint16{st.Zone, st.CombinedZone}, func(zone uint16) bool { return zone == 0 })
 			}
 		}
 		return s

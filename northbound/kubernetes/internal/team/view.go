@@ -85,6 +85,8 @@ type PortStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
 	GrantedAddresses []netip.Prefix `json:"grantedAddresses,omitempty"`
+	// In an ONOS-style network, which has no status: the conntrack zone of the VM's connections.
+	ConntrackZone uint16 `json:"conntrackZone,omitempty"`
 	// The node that runs the VM.
 	// +kubebuilder:validation:MaxLength=253
 	Node string `json:"node,omitempty"`

@@ -173,9 +173,9 @@ func (r *request) replacesUnusable(n *model.Network, next *model.Port, allocated
 func (r *request) addressesOf() source.Addressing {
 	vm, current := r.vm.VM, r.current()
 	asked := r.asked
-	if r.restoring { // what else it requests may be another's
-		granted, _ := grantedAddresses(r.in, r.vm, r.attachment, r.shown.Allowed, nil)
-		return source.Addressing{IP: asked.IP, MACs: r.shown.MACs, Allowed: r.exclusiveOnWire(granted)}
+	if r.restoring {
+		granted, _ := grantedAddresses(r.in, r.vm, r.attachment, asked.Allowed, nil)
+		return source.Addressing{IP: asked.IP, MACs: asked.MACs, Allowed: r.exclusiveOnWire(granted)}
 	}
 	allowed, refused := grantedAddresses(r.in, r.vm, r.attachment, asked.Allowed, current)
 	for _, p := range refused {
@@ -206,6 +206,10 @@ func (r *request) addressesOf() source.Addressing {
 func (r *request) requestFormerAddress(next *model.Port) {
 	former := team.Claim{Network: r.former.Network, Address: r.former.Address}
 	requested := next.IP.IsValid() && !r.restoring // a running guest may not have the address of its spec yet
+	if kept, _ := r.claims.ReservedAddress(r.vm, r.Name); kept.Network == next.NetworkID && !r.restoring {
+		former = kept
+		requested = requested && !r.vm.VM.Running
+	}
 	if r.current() != nil || requested || !former.HasValue() || former.Network != next.NetworkID {
 		return
 	}

@@ -46,7 +46,7 @@ func (r *request) wouldChange(p *model.Port) bool {
 // lists, and nothing tells such an old entry from a new one.
 func (r *request) sharesFromNextStart(mac model.MAC) bool {
 	current := r.current()
-	if current == nil || r.vm.IsStarted() && r.vm.VM.IsNewStart(current.InterfaceIDs) || r.in.DB.PortWithMAC(mac) == nil {
+	if current == nil || r.vm.IsStarted() && r.vm.VM.IsNewStart(current.InterfaceIDs) || r.in.DB.PortWithMAC(mac) == nil || r.claims.HasReservedMAC(r.vm, mac) {
 		return false
 	}
 	if r.vm.IsStarted() {

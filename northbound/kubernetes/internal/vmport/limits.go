@@ -14,12 +14,16 @@ import (
 
 // exceedsLimits reports whether the interface gets no new port. The VM's own warning says so, once.
 func (r *request) exceedsLimits() bool {
-	return r.old == nil && (len(r.vm.VM.Interfaces) > source.MaxInterfaces || len(r.Name) > source.MaxInterfaceName)
+	return r.old == nil && !r.restoring && (len(r.vm.VM.Interfaces) > source.MaxInterfaces || len(r.Name) > source.MaxInterfaceName)
 }
 
 // applyLimits replaces what a VM asks for by what its port has, where that is invalid or too large. So the port keeps
 // following its VM in all else. After an error the interface can have no port.
 func (r *request) applyLimits() error {
+	if r.restoring {
+		r.askForShown()
+		return nil
+	}
 	var addressErr, groupErr error
 	r.asked, addressErr = r.usableAddresses()
 	r.groups, groupErr = r.usableGroups()

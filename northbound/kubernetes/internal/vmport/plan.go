@@ -30,6 +30,8 @@ type Claims interface {
 	IsOutranked(*source.Object, team.Claim) bool
 	CheckRequest(*source.Object, team.Claim) error
 	HasReserved(*source.Object, team.Claim) bool
+	HasReservedMAC(*source.Object, model.MAC) bool
+	ReservedAddress(vm *source.Object, iface string) (address team.Claim, isGranted bool)
 	IsMACReserved(*source.Object, model.MAC, *model.Network) bool
 	IsPrefixReserved(*source.Object, netip.Prefix, *model.Network) bool
 	OtherHolders(*source.Object, team.Claim) []*source.Object

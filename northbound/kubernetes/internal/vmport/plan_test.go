@@ -49,7 +49,7 @@ func (l *lab) start(annotations string, interfaces ...string) *source.Object {
 func (l *lab) decide(task Task) Plan {
 	task.Key = "blue/vm"
 	in := l.Latest()
-	claims := claim.NewLedger(l.Cache, nil).At(in)
+	claims := claim.NewLedger(&l.Inputs, nil, nil).At(in)
 	plan := Decide(in, claims, task)
 	if again := Decide(in, claims, task); !reflect.DeepEqual(plan, again) {
 		l.t.Errorf("one input gives two plans:\n%+v\n%+v", plan, again)

@@ -37,8 +37,8 @@ type request struct {
 	// former is what the interface has had. restoring says that its Port shows that, and not only the VM's annotation.
 	former    team.Interface
 	restoring bool
-	// shown has the allowed MACs and granted addresses that the Port shows.
-	shown source.Addressing
+	// shown is that Port.
+	shown team.PortStatus
 
 	// notes say what the VM asks for and does not get, although it has a port.
 	notes []error
@@ -130,6 +130,9 @@ func (r *request) decide() (*model.Port, error) {
 	}
 	if err := r.settleAddress(next); err != nil {
 		return nil, noPort(err)
+	}
+	if kept, isGranted := r.claims.ReservedAddress(r.vm, r.Name); next.AwaitsIP() && kept.Network == next.NetworkID && !isGranted {
+		return nil, noPort(fmt.Errorf("its address %s stays reserved until it requests another ipAddress, but is not usable in ProviderNetwork %s", kept.Address, r.Network))
 	}
 	r.noteObstacles(next)
 	r.noteClosedInterface(next)

@@ -19,7 +19,7 @@ func (r *request) restoreShown() bool {
 	r.restoring = true
 	r.former.Network = r.attachment.network
 	r.former.Address = shown.Address()
-	r.shown = source.Addressing{MACs: shown.AllowedMACs, Allowed: shown.GrantedAddresses}
+	r.shown = shown
 	if !shown.MAC.IsZero() { // releases up to v0.5.0 show none for a stopped VM
 		r.former.MAC = shown.MAC
 		r.former.MACRequested = false
@@ -28,6 +28,27 @@ func (r *request) restoreShown() bool {
 		}
 	}
 	return true
+}
+
+// askForShown replaces the VM's requests, which may be invalid or refused by now, by what its Port shows.
+func (r *request) askForShown() {
+	vm := r.vm.VM
+	asked := source.Addressing{MACs: r.shown.AllowedMACs, Allowed: r.shown.GrantedAddresses, Bandwidth: r.asked.Bandwidth}
+	if r.asked.IP == r.former.Address.String() {
+		asked.IP = r.asked.IP
+	}
+	// No Port shows these. An unreadable annotation will not bring them back, but the instance has its own.
+	started := vm.Started.For(r.entry)
+	if vm.Unreadable(r.entry) || r.asked.KeepsBandwidth {
+		asked.Bandwidth = started.Bandwidth
+	}
+	if vm.Unreadable(r.entry) && !team.IsProvider(r.attachment.network) && len(started.Allowed) <= model.MaxAllowedAddresses {
+		asked.Allowed = r.availableAllowed(started.Allowed)
+	}
+	r.asked = asked
+	if r.attachment.legacy {
+		r.groups = r.shown.SecurityGroups
+	}
 }
 
 // returnToNetwork undoes a change of networkName that has not taken effect yet, if the VM may still use the former network.

@@ -32,7 +32,7 @@ func (r *request) exclusiveOnWire(granted []netip.Prefix) []netip.Prefix {
 		case ofOlder.OverlapsPrefix(p), !isStored && ofAll.OverlapsPrefix(p):
 			why = "is in use by a VM in another namespace or network"
 		case !isStored && !r.restoring && r.claims.IsPrefixReserved(r.vm, p, n):
-			why = "is reserved for the object that had it before the network was deleted"
+			why = "is reserved for the object that had it before the network was edited or deleted"
 		case p.IsSingleIP():
 			why = r.whyNotFree(n, wire, p)
 		case slices.ContainsFunc(wire, func(id string) bool { return assignsFrom(r.in.DB.Network(id), p) }):
