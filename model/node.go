@@ -150,6 +150,8 @@ type NodeStatus struct {
 	// to a port or is among Unbound.
 	InterfacesKnown bool               `json:"interfacesKnown,omitempty"`
 	Unbound         []UnboundInterface `json:"unbound,omitempty"`
+	// Unconfirmed says that the port bindings on the node, and all else that its OVSDB has told, come from a backup.
+	Unconfirmed bool `json:"unconfirmed,omitempty" rules:"-" since:"21"`
 	// PluginInterfaces says that br-int has interfaces of kvnet's CNI plugin. They are never among Unbound.
 	PluginInterfaces bool `json:"pluginInterfaces,omitempty"`
 	// OnlyExternalUplink says that a gateway's br-int had no uplink but the external one when it was last connected.

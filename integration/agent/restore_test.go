@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
@@ -131,4 +133,45 @@ func TestCheckNamesServersThatHaveAllMoved(t *testing.T) {
 		s.must(m.Launch())
 	}
 	s.waitFindings("s2 has moved from 192.0.2.202:2380 to 192.0.2.202:2381", 1)
+}
+
+func TestDeletingANodeEndsTheWaitForItsHost(t *testing.T) {
+	harness.Long(t)
+	s := newReuseSite(t, 0)
+	s.addTenant(1)
+	restore := s.backUp()
+	s.cutControl(w2)
+	restore()
+	s.waitComplete(w1)
+	s.must(contains(s.waitFindings(unreadHost, 1)[0].Cure, "kvnet delete node w2"))
+	s.Must(s.ctx, http.MethodDelete, server.NodePath+"/"+w2, nil)
+	s.waitFindings(unreadHost, 0)
+	s.addGuests(s.addVLAN("later", 20), 10, w1)
+}
+
+func TestAgentsWaitUntilABackupIsCorrected(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+	s.startAgents(s.nodes())
+	s.waitComplete(s.nodes()...)
+	red := s.addTenant(1)
+	s.Must(s.ctx, http.MethodPost, "/onos/kubevirtnode/api-config", testbed.Object{"scheme": "HTTP", "ipAddress": "127.0.0.1", "port": 1})
+	s.setNamespaces(map[string][]tenant{"red": {red}}) // by a restore
+	s.waitFindings("until Kubernetes has been read", 1)
+	s.eventually("all switches connect", func() error { return s.allSwitchesConnected(s.Server) })
+	settings := s.agents[w1].path("agent/settings.json")
+	const provisional = `"provisional":true`
+	s.waitLog(settings, provisional)
+	time.Sleep(time.Second) // in which a connected switch ends that for any other store
+	s.waitLog(settings, provisional)
+
+	s.Must(s.ctx, http.MethodDelete, "/onos/kubevirtnode/api-config/"+url.PathEscape("http://127.0.0.1:1"), nil)
+	s.eventually("final settings", func() error {
+		text, err := os.ReadFile(settings)
+		if strings.Contains(string(text), provisional) {
+			return errors.New("they are provisional")
+		}
+		return err
+	})
 }

@@ -243,6 +243,27 @@ func restoreAfter(event func(*workloadSite)) func(*workloadSite) {
 	}
 }
 
+// restoreWithout restores a backup while w1 is cut off. Two of the three VMs that it has there have left since.
+func restoreWithout(cut func(s *site, node string) (reconnect func())) []step {
+	var restore, reconnect func()
+	return []step{
+		{"the migrations since the backup", func(s *workloadSite) {
+			restore = s.backUp()
+			s.migrate(s.consumer, s.appliance)
+		}, handover},
+		{"the restore", func(s *workloadSite) {
+			reconnect = cut(s.site, w1)
+			restore()
+			time.Sleep(40 * time.Second) // longer than a leader waits for any bridge or port
+		}, noLoss},
+		{"the node's return", func(s *workloadSite) {
+			reconnect()
+			s.waitFindings(unreadHost, 0)
+			s.waitManaged()
+		}, noLoss},
+	}
+}
+
 func nothing(*workloadSite) { time.Sleep(time.Second) }
 
 // stayIdle outlasts the five minutes for which routers keep a neighbour, and conntrack a connection with unacknowledged data.

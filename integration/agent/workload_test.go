@@ -107,6 +107,8 @@ var disturbances = []disturbance{
 		{"that of a current backup", restoreAfter(nothing), noLoss},
 		{"that of one from before a migration", restoreAfter(migrateTogether), handover},
 	}},
+	{name: "restore without a node", nodes: oneGateway, steps: restoreWithout((*site).cutControl)},
+	{name: "restore without an OVSDB", nodes: oneGateway, steps: restoreWithout((*site).cutOVSDB)},
 
 	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLeader}}, lasting: noLeader},
 	{name: "no leader for a while", nodes: oneGateway, steps: []step{

@@ -51,7 +51,17 @@ func (w wrapping) isFragment() bool   { return w == firstFragment || w.hidesMess
 // mayBeLost reports whether a permitted frame need not arrive. Conntrack may keep a fragment and wait for the rest.
 // Linux takes an atomic fragment for a first one, although ovs-vswitchd does not, so it can match the megaflow that
 // has dropped its sender's real fragments.
-func (w wrapping) mayBeLost() bool { return w.isFragment() || w == atomicFragment && ovs.InKernel() }
+func (w wrapping) mayBeLost(senderLostFragments bool) bool {
+	return w.isFragment() || w == atomicFragment && ovs.InKernel() && senderLostFragments
+}
+
+// sender names where the frame enters.
+func (f frame) sender() string {
+	if p := cmp.Or(f.vm, f.pod); p != nil {
+		return p.name
+	}
+	return f.lan
+}
 
 // message6 has the fields of a frame that only IPv6 uses.
 type message6 struct {

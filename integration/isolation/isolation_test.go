@@ -134,7 +134,10 @@ func (w *world) check(d dice, drawn *topology, draw func(dice, *topology) *draft
 	differences, errorsSeen := 0, 0
 	for i, f := range drafts {
 		expected, seen := drawn.expect(f.frame), w.wire.receptions(ids[i])
-		if f.wrapping.mayBeLost() {
+		if f.wrapping.isFragment() && len(seen) == 0 {
+			w.lostFragments = append(w.lostFragments, f.sender())
+		}
+		if f.wrapping.mayBeLost(slices.Contains(w.lostFragments, f.sender())) {
 			expected = without(expected, without(expected, seen))
 		}
 		total.add(f, expected, seen)

@@ -26,6 +26,8 @@ type world struct {
 	markers  []marker
 	wire     *wire
 	create   func(kind string, body object)
+	// lostFragments has the senders of the fragments that have arrived nowhere.
+	lostFragments []string
 }
 
 func (t *topology) hosts() lab.BareConfig {

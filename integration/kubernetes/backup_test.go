@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"testing"
 	"time"
 
@@ -37,19 +36,20 @@ func pingSteadily(t *testing.T, from *netns.NS, to netip.Addr) (requireNoLoss fu
 func TestAnOutdatedBackupLosesNoPingOfLaterVMs(t *testing.T) {
 	ctx := harness.Context(t, 10*time.Minute)
 	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
+	for _, node := range k.NodeBody().Nodes { // a userspace switch loses packets while a new VM's links appear
+		harness.UseStaticTunnelRoutes(ctx, t, k.Node(node.Hostname))
+	}
 	k.must(t, ctx, "kubectl apply -f ../../deploy/examples/provider-network.yaml")
 	team := k.newTenant(ctx, t, "blue")
 	team.create("web-1", "app", "", "Always")
 	team.stored("/floating-ip/blue%2Fweb-1", "10.10.0.")
 	team.kubectl("wait --for condition=Ready krouter/edge")
-	s := k.Servers[0]
-	kvnet := fmt.Sprintf("KVNET_URL=http://%s KVNET_PASSWORD=rocks %s ", s.REST, s.Binary)
-	backup := t.TempDir() + "/backup"
-	k.must(t, ctx, kvnet+"cluster backup - >"+backup)
+	restore := k.backUp(ctx, t)
+	ports := t.TempDir() + "/ports"
 
 	team.kubectl("delete virtualmachine web-1")
 	testenv.Within(t, limit, "the port is gone", func() error { // kvnet deletes nothing in the first minute of a CRD
-		_, err := k.Sh(ctx, kvnet+"get ports >"+backup+".ports; ! grep web-1 "+backup+".ports")
+		_, err := k.Sh(ctx, k.clientCommand()+"get ports >"+ports+"; ! grep web-1 "+ports)
 		return err
 	})
 	team.apply("---\n" + namespacedManifest("SecurityGroup", "blue", "ping", "vmSelector: {}, ingress: [{protocol: ICMP}]"))
@@ -73,13 +73,7 @@ func TestAnOutdatedBackupLosesNoPingOfLaterVMs(t *testing.T) {
 	}
 	before := marks()
 
-	if err := errors.Join(s.Stop(), os.RemoveAll(s.DataDir())); err != nil {
-		t.Fatal(err)
-	}
-	k.must(t, ctx, fmt.Sprintf("%s cluster restore %s --data-dir %s --name %s", s.Binary, backup, s.DataDir(), s.Name))
-	if err := s.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	restore()
 	// Its rules show that all switches follow the restored store.
 	last := team.create("web-3", "app", "", "Always")
 	boot(ctx, t, last, "w2")

@@ -38,12 +38,12 @@ func Place(db state.Snapshot, p *model.Port) *model.PortStatus {
 		}
 	}
 	known = append(known, model.Plug{DeviceID: p.DeviceID})
-	if n := db.NodeByIntegration(st.DeviceID); n != nil && db.Host(n.Hostname) == nil {
+	if n := db.NodeByIntegration(st.DeviceID); n != nil && db.Host(n.Hostname) == nil && !isUnconfirmed(db, n) {
 		return old // the host may have the VM, and this leader hasn't heard of it yet
 	}
 	plugs := slices.Collect(plugsOf(db, p))
 	for _, x := range known {
-		if !slices.ContainsFunc(plugs, func(y plug) bool { return x.DeviceID == y.DeviceID }) {
+		if !slices.ContainsFunc(plugs, func(y plug) bool { return x.DeviceID == y.DeviceID }) && !hasLeft(db, p, x.DeviceID) {
 			plugs = append(plugs, unseen(db, x)...)
 		}
 	}

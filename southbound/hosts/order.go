@@ -32,7 +32,7 @@ func newOrder(db state.Snapshot) order {
 	var nodes []*model.Node
 	for n := range db.Nodes() {
 		// If new nodes took turns, their ports would be bound and planned a few at a time, which costs much more.
-		if st := db.NodeStatus(n.Hostname); !n.IsGateway() && st.Operable() && st.InterfacesKnown && st.InitRequest == n.InitRequest {
+		if st := db.NodeStatus(n.Hostname); !n.IsGateway() && st.Operable() && st.InterfacesKnown && !st.Unconfirmed && st.InitRequest == n.InitRequest {
 			nodes = append(nodes, n)
 		}
 	}

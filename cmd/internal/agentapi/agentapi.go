@@ -86,7 +86,8 @@ type Settings struct {
 	// Respond is zero from servers up to v0.7.0, whose check would report the agent's lease.
 	Respond Respond `json:"respond,omitzero"`
 
-	// Provisional says that no switch has accepted the server's store yet. It may be the wrong one, or partly rebuilt.
+	// Provisional says that no switch has accepted the server's store yet, or that Kubernetes has yet to correct it after a restore.
+	// It may be the wrong one, outdated, or partly rebuilt.
 	Provisional bool `json:"provisional,omitempty"`
 }
 

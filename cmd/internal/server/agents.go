@@ -48,8 +48,9 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		Settings: agentapi.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
 		},
-		TunnelPorts:  s.c.TunnelPorts,
-		StoreCreated: func(ctx context.Context) (time.Time, error) { return s.node.Store().Created(ctx) },
+		CheckCorrected: s.checkCorrected,
+		TunnelPorts:    s.c.TunnelPorts,
+		StoreCreated:   func(ctx context.Context) (time.Time, error) { return s.node.Store().Created(ctx) },
 	}
 	if config.Authority, err = pki.NewAuthority(key); err != nil {
 		return nil, err

@@ -15,6 +15,8 @@ import (
 
 const catchUpTimeout = 5 * time.Second
 
+var errStoreNotOpen = errors.New("its store is not open yet")
+
 // routeAuthority decides whether this server's state may be announced by BGP.
 type routeAuthority struct {
 	s *server
@@ -27,6 +29,9 @@ func (a *routeAuthority) confirm(ctx context.Context) error {
 	// The switches are read first, so that the store has every term that they know.
 	before := a.s.db.Snapshot()
 	if err := a.s.catchUp(ctx); err != nil {
+		return err
+	}
+	if err := a.s.checkCorrected(ctx); err != nil {
 		return err
 	}
 	st := a.s.node.Store()
@@ -50,7 +55,7 @@ func (a *routeAuthority) confirm(ctx context.Context) error {
 // catchUp waits until the snapshot has all that a quorum has stored.
 func (s *server) catchUp(ctx context.Context) error {
 	if s.node.Store() == nil {
-		return errors.New("its store is not open yet")
+		return errStoreNotOpen
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout+s.node.Grace())
 	defer cancel()

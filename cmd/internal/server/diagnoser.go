@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -79,8 +80,9 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	}
 	out = append(out, d.checkKubernetes(l.kubernetes.Report())...)
 	if !l.engine.Planned() {
-		return append(out, unchecked(errPlanning, "check again in a minute; after a restore, the leader first reads Kubernetes and the hosts"))
+		return append(out, unchecked(errPlanning, "check again in a minute; after a restore, the leader first reads Kubernetes"))
 	}
+	out = append(out, l.gate.findings()...)
 	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
 		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores, FieldName: l.kubernetes.FieldName}
 	if probe {
@@ -99,7 +101,7 @@ func (d diagnoser) checkKubernetes(k kubernetes.Report) (out []api.Finding) {
 			Cure: "check the API server with kubectl get --raw /readyz, and the servers' --kubeconfig or the api-config"})
 	}
 	for _, r := range k.Refused {
-		remedy := "fix the cause; kvnet retries by itself"
+		remedy := cmp.Or(r.Remedy, "fix the cause; kvnet retries by itself")
 		if r.Edit != "" {
 			remedy = "correct the object, or what the message says it needs: " + r.Edit
 		}

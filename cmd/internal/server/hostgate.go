@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -29,6 +31,8 @@ type hostGate struct {
 	s       *server
 	engine  *reconcile.Engine
 	waiting sync.WaitGroup
+	// unread has the hosts that had not been read when the term began.
+	unread map[string]bool
 
 	mu sync.Mutex
 	// held ends the wait of each session. It is nil after close.
@@ -36,7 +40,12 @@ type hostGate struct {
 }
 
 func newHostGate(s *server, engine *reconcile.Engine) *hostGate {
-	return &hostGate{s: s, engine: engine, held: map[*openflow.Session]context.CancelFunc{}}
+	g := &hostGate{s: s, engine: engine, unread: map[string]bool{}, held: map[*openflow.Session]context.CancelFunc{}}
+	db := s.db.Snapshot()
+	for n := range db.Nodes() {
+		g.unread[n.Hostname] = !wasRead(db, n)
+	}
+	return g
 }
 
 func (g *hostGate) close() {
@@ -52,8 +61,8 @@ func (g *hostGate) close() {
 func (g *hostGate) masterUp(x *openflow.Session) {
 	db := g.s.db.Snapshot()
 	n := nodeOfSession(db, x)
-	// A node that has yet to come up may have been read so recently that the engine does not know.
-	if !g.s.readsHost(n) || wasRead(db, n) && db.NodeState(n.Hostname) != model.NodeInit {
+	// A node that was unread, or has yet to come up, may have been read so recently that the engine does not know.
+	if !g.s.readsHost(n) || wasRead(db, n) && !g.unread[n.Hostname] && db.NodeState(n.Hostname) != model.NodeInit {
 		g.engine.MasterUp(x)
 		return
 	}
@@ -113,9 +122,13 @@ func (g *hostGate) wait(ctx context.Context, n *model.Node, x *openflow.Session)
 	}
 }
 
-// isProtected reports whether a switch, or another of its node, has rules that need the host's OVSDB.
+// isProtected reports whether a switch, or another of its node, has or would get rules that need the host's OVSDB.
 // A node may have hundreds of per-network bridges, so those do not read each other.
 func (g *hostGate) isProtected(ctx context.Context, n *model.Node, x *openflow.Session) (bool, error) {
+	// After a reboot the switch has no rules, and another tenant's VM may have the interface that a backup names.
+	if hasBindings(g.s.db.Snapshot(), n) {
+		return true, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
 	perNetwork := !slices.Contains(state.NodeBridges(n), x.DPID())
@@ -150,7 +163,39 @@ func (s *server) readsHost(n *model.Node) bool { return s.c.ManageBridges && n !
 
 func wasRead(db state.Snapshot, n *model.Node) bool {
 	st := db.NodeStatus(n.Hostname)
-	return st != nil && st.InterfacesKnown
+	return st != nil && st.InterfacesKnown && !st.Unconfirmed
+}
+
+func hasBindings(db state.Snapshot, n *model.Node) bool {
+	isOnNode := func(x model.Plug) bool { return x.DeviceID == n.IntegrationBridge && x.Interface != "" }
+	for key := range db.PortStatusesByDevice(n.IntegrationDPID()) {
+		if st, ok := db.Get(model.KindPortStatus, key).(*model.PortStatus); ok && slices.ContainsFunc(st.Plugs(), isOnNode) {
+			return true
+		}
+	}
+	return false
+}
+
+// findings names the hosts that keep their rules.
+func (g *hostGate) findings() (out []api.Finding) {
+	db := g.s.db.Snapshot()
+	g.mu.Lock()
+	held := maps.Clone(g.held)
+	g.mu.Unlock()
+	for n := range db.Nodes() {
+		if !g.s.readsHost(n) || wasRead(db, n) || !g.unread[n.Hostname] && db.Survey() == nil {
+			continue
+		}
+		if held[g.s.of.Session(n.IntegrationDPID())] != nil || hasBindings(db, n) {
+			out = append(out, api.Finding{
+				Severity: api.SeverityProblem, Check: "cluster", Subject: "node " + n.Hostname,
+				Found:   "its OVSDB has not been read since the store was restored or rebuilt",
+				Affects: "all changes to the node's VMs and routers", Action: "it leaves the node's rules as they are",
+				Cure: "let the servers reach its OVSDB; if the node is gone for good, delete it in Kubernetes, or run kvnet delete node " + n.Hostname,
+			})
+		}
+	}
+	return out
 }
 
 // unreadHosts warns of the hosts that an adoption cannot complete.

@@ -83,6 +83,11 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		Connections:         s.connections,
 		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 	corrected := watcher.Correction(ctx)
+	if corrected != nil {
+		if err := s.markHostsUnconfirmed(ctx, t); err != nil {
+			return err
+		}
+	}
 	// The decider and the services call each other, but not before they run.
 	var services all.Term
 	decider := leader.NewDecider(leader.DeciderConfig{
@@ -117,11 +122,10 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	parts := []part{
 		{"reconcile switch rules", func(ctx context.Context) error {
 			if corrected != nil {
-				s.awaitBindings(ctx)
+				s.awaitDecisions(ctx)
 			}
 			return planner.run(ctx)
 		}},
-		{"update object status", decider.Run},
 		{"end hold-downs", func(ctx context.Context) error {
 			engine.EndHoldDowns(ctx, func(ctx context.Context, holds []*model.HoldDown) (int64, error) {
 				return s.node.Store().EndHoldDowns(ctx, t, holds)
@@ -132,13 +136,15 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		{"read counters of switches", counters.Run},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
 	}
-	// The watcher needs the policy, which only the decider can add to a backup from the first release.
-	if corrected != nil && s.db.Snapshot().Policy() != nil {
-		s.log.Info("the store was restored; the switches keep their rules until Kubernetes has been read")
-		for i, p := range parts {
-			parts[i] = p.after(corrected, nil)
-		}
+	for i, p := range parts {
+		parts[i] = p.after(corrected, nil)
 	}
+	decisions := part{"update object status", decider.Run}
+	// The watcher needs the policy, which only the decider can add to a backup from the first release.
+	if s.db.Snapshot().Policy() != nil {
+		decisions = decisions.after(corrected, nil)
+	}
+	parts = append(parts, decisions)
 	for _, l := range services.Loops {
 		parts = append(parts, part{l.Does, l.Run}.after(corrected, time.After(serviceTimeout)))
 	}

@@ -2,24 +2,75 @@ package server
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"time"
 
+	"kvnet/cluster/store"
 	"kvnet/internal/pause"
-	"kvnet/model/decide"
-	"kvnet/model/state"
 )
 
-// After a restore, the switches have newer rules than the store. They keep them until Kubernetes has corrected the
-// objects, and the leader has found their VMs on the hosts.
+// After a restore, the switches, the BGP peers and the agents know more than the store. Two stored facts say how far it
+// has caught up, and no timeout replaces either:
+//
+//   - store.Freshness says whether Kubernetes has corrected the objects. Rules, BGP and agents wait for that.
+//   - model.NodeStatus.Unconfirmed says that a host has not been read. Only its own rules wait for that (hostgate.go).
 
 const (
 	// serviceTimeout bounds the wait of DHCP and the other services. For most guests, the backup is better than no response.
 	serviceTimeout = 5 * time.Second
-	// bindingTimeout bounds the wait for hosts that cannot be read. Agents may back off for long while no server runs.
-	bindingTimeout = 30 * time.Second
 	// decisionPause is how long the store must not change, because some decisions follow from others.
 	decisionPause = 500 * time.Millisecond
+	// decisionTimeout is for a store that clients keep changing.
+	decisionTimeout = 10 * time.Second
 )
+
+var errUncorrected = errors.New("its store was restored, and Kubernetes has not corrected it yet")
+
+// checkCorrected returns nil if later snapshots have all corrections of a restored store. Any server may call it.
+func (s *server) checkCorrected(ctx context.Context) error {
+	if s.corrected.Load() { // a restore needs a restart
+		return nil
+	}
+	if s.node.Store() == nil {
+		return errStoreNotOpen
+	}
+	notes, err := s.node.Store().Notes(ctx)
+	if err != nil {
+		return err
+	}
+	var freshness store.Freshness
+	if json.Unmarshal(notes[store.FreshnessNote], &freshness) == nil && freshness.Restored {
+		return errUncorrected
+	}
+	if err := s.catchUp(ctx); err != nil {
+		return err
+	}
+	s.corrected.Store(true)
+	return nil
+}
+
+// markHostsUnconfirmed must precede the correction, after which no leader knows that the store was restored.
+func (s *server) markHostsUnconfirmed(ctx context.Context, t store.Term) error {
+	if err := s.catchUp(ctx); err != nil {
+		return fmt.Errorf("read the restored store: %w", err)
+	}
+	db := s.db.Snapshot()
+	var decisions []store.Decision
+	for old := range db.NodeStatuses() {
+		if s.readsHost(db.Node(old.Hostname)) && !old.Unconfirmed {
+			next := *old
+			next.Unconfirmed = true
+			decisions = append(decisions, store.Decision{Old: old, New: &next})
+		}
+	}
+	revision, err := s.node.Store().Decide(ctx, t, decisions)
+	if err != nil {
+		return fmt.Errorf("mark the hosts of the restored store as unread: %w", err)
+	}
+	return s.db.WaitRevision(ctx, revision)
+}
 
 // after delays a part until start is closed, or until a timeout. Either may be nil, for none.
 func (p part) after(start <-chan struct{}, timeout <-chan time.Time) part {
@@ -37,31 +88,15 @@ func (p part) after(start <-chan struct{}, timeout <-chan time.Time) part {
 	}}
 }
 
-// awaitBindings waits until the leader has decided what the rules of the corrected objects need.
-func (s *server) awaitBindings(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, bindingTimeout)
+// awaitDecisions gives the leader time to decide what the corrected objects lack, such as the MAC of a next hop.
+// Their installed rules would otherwise be withdrawn for a moment.
+func (s *server) awaitDecisions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, decisionTimeout)
 	defer cancel()
-	for before := s.db.Snapshot(); pause.For(ctx, decisionPause); {
-		db := s.db.Snapshot()
-		if db.Revision() == before.Revision() && (!s.c.ManageBridges || portsAreBound(db)) {
+	for {
+		before := s.db.Snapshot().Revision()
+		if !pause.For(ctx, decisionPause) || s.db.Snapshot().Revision() == before {
 			return
 		}
-		before = db
 	}
-}
-
-// portsAreBound reports whether all hosts have been read, and the ports are bound to the interfaces there.
-func portsAreBound(db state.Snapshot) bool {
-	for n := range db.Nodes() {
-		if h := db.Host(n.Hostname); h == nil || !h.Managed && !h.Unsupported || h.Managed && !decide.Heard(db, n) {
-			return false
-		}
-	}
-	for p := range db.Ports() {
-		stored := db.PortStatus(p)
-		if want := decide.Place(db, p); want != nil && (stored == nil || stored.Interface != want.Interface) {
-			return false
-		}
-	}
-	return true
 }

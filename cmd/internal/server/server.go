@@ -62,6 +62,8 @@ type server struct {
 	// metRestarted: a restarted switch with rules of kvnet has come before the store
 	// held an object.
 	metRestarted atomic.Bool
+	// corrected says that checkCorrected has succeeded.
+	corrected atomic.Bool
 
 	roles  sync.Mutex
 	master bool // what the switches were asked for last

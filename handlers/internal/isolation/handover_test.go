@@ -40,7 +40,6 @@ type handover struct {
 	engine    *reconcile.Engine
 	lag       map[model.DPID]time.Duration
 	downUntil map[model.DPID]time.Time
-	restored  bool // and not all switches have followed yet
 	bundles   int
 	crossings []string
 }
@@ -251,7 +250,6 @@ func (h *handover) restore(backup []model.Object) {
 	h.change(func(state.Snapshot) {
 		h.replace(backup)
 		h.Put(&model.HoldDown{Identifier: model.HoldDownSurvey})
-		h.restored = true
 	})
 	h.elect()
 }
@@ -333,7 +331,7 @@ func (h *handover) assignZone(db state.Snapshot, tenant string, zone uint16) {
 	for o := range db.Objects(model.KindHoldDown) {
 		taken = taken || o.(*model.HoldDown).RouterZone == zone
 	}
-	if taken || h.restored {
+	if taken || db.Survey() != nil {
 		return
 	}
 	for d, s := range h.switches {
@@ -414,5 +412,4 @@ func (h *handover) heal() {
 		h.refuse(n.Hostname, nil)
 	}
 	time.Sleep(2 * time.Minute)
-	h.change(func(state.Snapshot) { h.restored = false })
 }

@@ -82,7 +82,7 @@ func (h *handover) traceFromOutside() {
 func (h *handover) crossed() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.restored { // a backup does not know who had an address since
+	if h.DB.Snapshot().Survey() == nil { // until then, a gateway may have an address for a holder that the backup lacks
 		h.traceFromOutside()
 	}
 	return h.crossings

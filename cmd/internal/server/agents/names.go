@@ -14,8 +14,8 @@ import (
 // namesDelay combines a burst of changes into one line.
 const namesDelay = 50 * time.Millisecond
 
-// errProvisional keeps an empty or partly rebuilt store from erasing the names of VMs that still run.
-var errProvisional = &statusError{http.StatusServiceUnavailable, errors.New("no switch has accepted the server's store yet")}
+// errProvisional keeps an empty, outdated or partly rebuilt store from erasing the names of VMs that still run.
+var errProvisional = &statusError{http.StatusServiceUnavailable, errors.New("no switch has accepted the server's store yet, or it is being restored")}
 
 // serveNames streams until the agent hangs up, its certificate no longer counts, or the server loses its quorum.
 func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {

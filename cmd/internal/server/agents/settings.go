@@ -35,7 +35,12 @@ func (s *Service) watchState(ctx context.Context) {
 	var changes []model.Change
 	provisional := true
 	for {
-		provisional = provisional && !hasOwnSwitch(snap)
+		if provisional && hasOwnSwitch(snap) && s.c.CheckCorrected(ctx) == nil {
+			provisional = false
+			var corrections []model.Change
+			snap, corrections = sub.Take()
+			changes = append(changes, corrections...)
+		}
 		if snap.Complete() {
 			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
 			s.respond.update(snap.View, changes)
@@ -52,8 +57,8 @@ func (s *Service) watchState(ctx context.Context) {
 		if !pause.For(ctx, batchDelay) {
 			return
 		}
-		if s.shared.Load() == nil {
-			snap, changes = sub.Take() // an empty store completes without a change
+		if s.shared.Load() == nil || provisional && hasOwnSwitch(snap) {
+			snap, changes = sub.Take() // an empty store completes without a change, and so does a correction
 			continue
 		}
 		var err error
