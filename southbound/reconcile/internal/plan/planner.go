@@ -96,7 +96,7 @@ func (p *Planner) Update(snap state.Snapshot, changes []model.Change) Publicatio
 	before := p.snap
 	p.snap = snap
 	var jobs []*job
-	for _, s := range p.split(before, changes) {
+	for _, s := range p.batchFailovers(p.split(before, changes)) {
 		if j := p.enqueue(s.units, s.urgency, s.origin); j != nil && len(s.changes) > 0 {
 			jobs = append(jobs, j)
 		}

@@ -22,6 +22,8 @@ type share struct {
 	urgency urgency
 	changes []model.Change
 	units   []*unit
+	// ownUnits counts those that belong to the team, and not to a node or an administrator.
+	ownUnits int
 }
 
 // keepsForeignUnits reports whether the share's changes are published together with all their effects on teams.
@@ -83,6 +85,7 @@ func (x *splitter) assignToTeams(units []*unit, kindOf func(*unit) model.Kind, a
 		assigned[u] = true
 		s := x.shareOf(origin{namespace: namespace})
 		s.units = append(s.units, u)
+		s.ownUnits++
 	}
 	return others
 }
