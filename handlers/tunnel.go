@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"kvnet/handlers/internal/waitfor"
@@ -84,9 +85,9 @@ func (t Tunnel) ToPlaces(db state.View, from string, places []Place) (out []flow
 // ToEndpoints is ToPlaces for all workers with a port of the network.
 func (t Tunnel) ToEndpoints(db state.View, from string) (out []flow.Action) {
 	destinations := endpointDestinations.Of(db, t.Network)
-	for i, e := range EndpointsOf(db, t.Network) {
-		if e.Worker != from {
-			out = t.appendOutput(out, destinations[i], len(destinations))
+	for _, d := range destinations {
+		if d.worker != from {
+			out = t.appendOutput(out, d.action, len(destinations))
 		}
 	}
 	return out
@@ -105,14 +106,44 @@ func (t Tunnel) appendOutput(out []flow.Action, to flow.Action, most int) []flow
 
 // endpointDestinations are the tunnelDestinations of a network's endpoints. Without this fact, each of its flood lists
 // would record a read for each worker.
-var endpointDestinations = state.NewFact(func(db state.View, network string) []flow.Action {
-	endpoints := EndpointsOf(db, network)
-	out := make([]flow.Action, len(endpoints))
-	for i, e := range endpoints {
-		out[i] = tunnelDestinations.Of(db, e.Worker)
+var endpointDestinations = state.NewFact(func(db state.View, network string) (out []endpointDestination) {
+	var names []string
+	for _, e := range EndpointsOf(db, network) {
+		names = append(names, e.Worker)
+	}
+	// After a restore, a worker that has not been read still serves VMs whose ports the store has yet to bind.
+	if db.Survey() != nil {
+		names = append(names, workersWithPorts(db, network)...)
+		slices.Sort(names)
+	}
+	for _, name := range slices.Compact(names) {
+		out = append(out, endpointDestination{name, tunnelDestinations.Of(db, name)})
 	}
 	return out
 })
+
+type endpointDestination struct {
+	worker string
+	action flow.Action
+}
+
+// workersWithPorts returns the workers with a port of a network, bound or not, some more than once.
+func workersWithPorts(db state.View, network string) (names []string) {
+	if isLarge.Of(db, network) {
+		for _, w := range workers.Of(db, struct{}{}) {
+			if hasLocalPort(db, networkOnNode{network, w.hostname}) {
+				names = append(names, w.hostname)
+			}
+		}
+		return names
+	}
+	for p := range db.PortsByNetwork(network) {
+		if name := PlaceOf(db, p).Worker; name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 // tunnelDestinations are the actions that address a tunnel packet to a node; nil without an IPv4 data
 // address. All flood lists share them.

@@ -142,6 +142,10 @@ spec:
                   type: object
                 maxItems: 10
                 type: array
+              conntrackZone:
+                description: 'In an ONOS-style network, which has no status: the conntrack
+                  zone of the VM''s connections.'
+                type: integer
               declinedAddresses:
                 description: The addresses that the VM has declined by DHCP, because
                   another machine in the network uses them.

@@ -544,6 +544,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              conntrackZone:
+                description: The conntrack zone of the VMs' connections.
+                type: integer
               dhcpHostName:
                 description: True if DHCP gives VMs their host names.
                 type: boolean

@@ -101,7 +101,7 @@ func TestOnlyAFewPluginsWaitForAMAC(t *testing.T) {
 
 func TestTwentyLaunchersStartTogether(t *testing.T) {
 	testenv.Alone(t)
-	w := newWorker(t)
+	w := startWorker(t)
 	w.add(w.newPod("first"))
 	w.sh(leaderAssignsMACs)
 	w.respondToAll("none")

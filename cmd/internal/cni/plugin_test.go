@@ -55,6 +55,11 @@ type worker struct {
 func newWorker(t *testing.T) *worker {
 	t.Helper()
 	t.Parallel()
+	return startWorker(t)
+}
+
+func startWorker(t *testing.T) *worker {
+	t.Helper()
 	w := &worker{lab: harness.Lab(t), t: t, ctx: harness.Context(t, 5*time.Minute)}
 	var err error
 	w.Node, err = w.lab.AddNode(w.ctx, "w1")

@@ -9,6 +9,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
+	"kvnet/model/state"
 )
 
 // After a restore, the switches, the BGP peers and the agents know more than the store. Two stored facts say how far it
@@ -22,6 +23,8 @@ const (
 	serviceTimeout = 5 * time.Second
 	// decisionPause is how long the store must not change, because some decisions follow from others.
 	decisionPause = 500 * time.Millisecond
+	// nextHopTimeout is for an upstream router that does not respond.
+	nextHopTimeout = 3 * time.Second
 	// decisionTimeout is for a store that clients keep changing.
 	decisionTimeout = 10 * time.Second
 )
@@ -93,10 +96,22 @@ func (p part) after(start <-chan struct{}, timeout <-chan time.Time) part {
 func (s *server) awaitDecisions(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, decisionTimeout)
 	defer cancel()
-	for {
+	for began := time.Now(); ; {
 		before := s.db.Snapshot().Revision()
-		if !pause.For(ctx, decisionPause) || s.db.Snapshot().Revision() == before {
+		if !pause.For(ctx, decisionPause) {
+			return
+		}
+		if db := s.db.Snapshot(); db.Revision() == before && (knowsNextHops(db) || time.Since(began) > nextHopTimeout) {
 			return
 		}
 	}
+}
+
+func knowsNextHops(db state.Snapshot) bool {
+	for st := range db.RouterStatuses() {
+		if st.Gateway != "" && st.PeerIP.IsValid() && st.PeerMAC.IsZero() {
+			return false
+		}
+	}
+	return true
 }

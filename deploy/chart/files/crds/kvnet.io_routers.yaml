@@ -220,6 +220,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              conntrackZones:
+                description: The conntrack zone of SNAT, and the one on combined nodes
+                  if that does not follow from it.
+                items:
+                  type: integer
+                maxItems: 2
+                type: array
               externalAddress:
                 description: The SNAT address.
                 format: ipv4

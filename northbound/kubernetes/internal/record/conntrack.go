@@ -57,19 +57,24 @@ func (r Records) routerZones(db state.View) (decisions []store.Decision) {
 	taken := map[uint16]bool{}
 	isTaken := func(zone uint16) bool { return zone != 0 && taken[model.ZoneNumber(zone)] }
 	wanted := map[string]model.RouterStatus{}
+	showsZone := map[string]bool{}
 	for router := range db.Routers() {
 		ref, ok := team.RefOf(team.Key{Kind: model.KindRouter, ID: router.Name})
 		shown := r.Objects[ref]
-		if !ok || !ref.Owns(router) || shown.Zone == 0 || isTaken(shown.Zone) || isTaken(shown.CombinedZone) {
+		if !ok || !ref.Owns(router) || shown.IsZero() || isTaken(shown.Zone) || isTaken(shown.CombinedZone) {
 			continue
 		}
 		taken[model.ZoneNumber(shown.Zone)] = true
 		taken[model.ZoneNumber(shown.CombinedZone)] = true
+		showsZone[router.Name] = shown.Zone != 0
 		wanted[router.Name] = shownRouter(db, router, shown)
 	}
 	for old := range db.RouterStatuses() {
-		if _, isShown := wanted[old.Name]; !isShown && (isTaken(old.Zone) || isTaken(old.CombinedZone)) {
-			next := *old
+		next, ok := wanted[old.Name]
+		if !ok {
+			next = *old
+		}
+		if !showsZone[old.Name] && (isTaken(next.Zone) || isTaken(next.CombinedZone)) {
 			next.Zone = 0
 			next.CombinedZone = 0
 			wanted[old.Name] = next
@@ -86,8 +91,10 @@ func (r Records) routerZones(db state.View) (decisions []store.Decision) {
 
 func shownRouter(db state.View, r *model.Router, shown team.Shown) model.RouterStatus {
 	next := *cmp.Or(db.RouterStatus(r.Name), &model.RouterStatus{Name: r.Name, Life: r.Created})
-	next.Zone = shown.Zone
-	next.CombinedZone = shown.CombinedZone
+	if shown.Zone != 0 { // v0.7.0 shows none
+		next.Zone = shown.Zone
+		next.CombinedZone = shown.CombinedZone
+	}
 	if n := db.Node(shown.Gateway); n != nil && n.IsGateway() && next.Gateway != shown.Gateway {
 		next.Gateway = shown.Gateway
 		next.Moves++
