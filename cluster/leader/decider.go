@@ -57,6 +57,8 @@ type DeciderConfig struct {
 	// gateway and router, and a channel that is closed when that changes. Nil: they
 	// are not asked.
 	Answers func() (map[string]map[string]decide.Answer, <-chan struct{})
+	// HostResponds probes the host of a switch that has disconnected, until ctx ends. Nil: no router waits for a restart.
+	HostResponds func(ctx context.Context, host netip.Addr) bool
 	// OtherPorts adds to the stored connections of a router whose port SNAT has changed what has
 	// been heard of them since. A router that moves needs it. Nil: there is nothing to add.
 	OtherPorts func(router string, stored []model.OtherPort) []model.OtherPort
@@ -106,6 +108,7 @@ type Decider struct {
 	answers                                    map[string]map[string]decide.Answer
 	drained                                    map[string]struct{} // gateways
 	left                                       time.Time           // when a router left one of them last
+	restarts                                   restarts
 }
 
 // NewDecider makes a Decider.
@@ -143,7 +146,8 @@ func NewDecider(c DeciderConfig) *Decider {
 		macs:   newNumbers(decide.NewExternalMACs()),
 		tracks: newNumbers(decide.NewAllocator(uint32(model.ZoneNetworks), math.MaxUint16)),
 		nodes:  map[string]struct{}{}, routers: map[string]struct{}{}, balancers: map[string]struct{}{}, ports: map[string]struct{}{},
-		networks: map[string]struct{}{}, drained: map[string]struct{}{}}
+		networks: map[string]struct{}{}, drained: map[string]struct{}{},
+		restarts: restarts{gateways: map[string]bool{}, ended: make(chan string)}}
 }
 
 // Run decides until ctx is done, and then returns nil. If the term is no longer in force
@@ -151,6 +155,9 @@ func NewDecider(c DeciderConfig) *Decider {
 func (d *Decider) Run(ctx context.Context) error {
 	sub, snap := d.c.DB.Subscribe()
 	defer sub.Close()
+	defer d.restarts.watchers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	d.began = time.Now()
 	grace := time.NewTimer(d.c.Grace)
 	defer grace.Stop()
@@ -168,6 +175,7 @@ func (d *Decider) Run(ctx context.Context) error {
 		snap, changes = sub.Take()
 		if started {
 			for _, c := range changes {
+				d.noteRestart(ctx, snap, c)
 				d.changed(snap, c)
 			}
 		}
@@ -199,6 +207,10 @@ func (d *Decider) Run(ctx context.Context) error {
 			return nil
 		case <-lost.C:
 			d.forgetLost(snap)
+		case gateway := <-d.restarts.ended:
+			delete(d.restarts.gateways, gateway)
+			refresh()
+			d.markRouters(snap, gateway)
 		case <-sub.C():
 			refresh()
 		case <-answered:

@@ -51,6 +51,8 @@ func (d *Decider) gateways(snap state.Snapshot) decide.Gateways {
 	for n := range snap.Gateways() {
 		if n.Drained {
 			out.Drained = append(out.Drained, n.Hostname)
+		} else if d.restarts.gateways[n.Hostname] {
+			out.Restarting = append(out.Restarting, n.Hostname)
 		}
 		h, complete := n.Hostname, snap.NodeStatus(n.Hostname).Operable()
 		l, lost := d.lost[h]

@@ -47,8 +47,14 @@ const egressState = `nft list ruleset; ip -o link | grep -c kvnet-egress || true
 
 func newEgressSite(t *testing.T, agentFlags ...string) (s *egressSite, before map[string]string) {
 	t.Helper()
+	return newEgressSiteOf(t, lab.BareConfig{Workers: 2, Combined: 2}, agentFlags...)
+}
+
+// newEgressSiteOf may have further workers, which are no gateways.
+func newEgressSiteOf(t *testing.T, c lab.BareConfig, agentFlags ...string) (s *egressSite, before map[string]string) {
+	t.Helper()
 	testenv.NeedPrograms(t, "conntrack")
-	s = &egressSite{site: newHosts(t, lab.BareConfig{Workers: 2, Combined: 2})}
+	s = &egressSite{site: newHosts(t, c)}
 	s.listeners = map[string]*netns.NS{lab.External: s.Lab.Host(lab.External).NS}
 	before = map[string]string{}
 	for node, ip := range nicAddresses {
@@ -62,7 +68,7 @@ func newEgressSite(t *testing.T, agentFlags ...string) (s *egressSite, before ma
 		harness.ServeTCP(t, ns, netip.AddrPortFrom(netip.IPv4Unspecified(), 80))
 	}
 	nodes := s.NodeBody()
-	for i := range nodes.Nodes {
+	for i := range nodes.Nodes[:c.Combined] {
 		n := &nodes.Nodes[i]
 		n.PhysIntfs = n.PhysIntfs[1:]
 		n.GatewayBridgeName, n.PhysIntfs[0].Network, n.PhysIntfs[0].Intf = model.NodeEgress, model.NodeEgress, model.NodeEgress
@@ -73,12 +79,16 @@ func newEgressSite(t *testing.T, agentFlags ...string) (s *egressSite, before ma
 	s.Create(s.ctx, "network", egressBody(nil))
 	for segment := 1; segment <= 2; segment++ {
 		s.tenants = append(s.tenants, s.addTenant(segment))
-		router := testbed.RouterBody(fmt.Sprint("router", segment), fmt.Sprint("fa:16:3e:01:00:0", segment),
-			egressNetwork.ID, egressNetwork.Address(10+segment).String(), fmt.Sprint("net", segment))
-		router["peerRouter"] = testbed.Object{"ip": egressNetwork.Address(1)}
-		s.Create(s.ctx, "router", router)
+		s.Create(s.ctx, "router", egressRouterBody(segment))
 	}
 	return s, before
+}
+
+func egressRouterBody(segment int) testbed.Object {
+	router := testbed.RouterBody(fmt.Sprint("router", segment), fmt.Sprint("fa:16:3e:01:00:0", segment),
+		egressNetwork.ID, egressNetwork.Address(10+segment).String(), fmt.Sprint("net", segment))
+	router["peerRouter"] = testbed.Object{"ip": egressNetwork.Address(1)}
+	return router
 }
 
 func egressBody(fields testbed.Object) testbed.Object {

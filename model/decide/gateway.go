@@ -63,6 +63,9 @@ type Gateways struct {
 	// able, a router stays on one of them: its rules do no harm there, and a
 	// control connection that comes back at once has cost no packet.
 	Lost []string
+	// Restarting are those whose host runs while their switch is away, or has just returned. A router on the
+	// node egress stays there, because a move would end its connections.
+	Restarting []string
 	// Carriers are the conditions of the uplinks.
 	Carriers map[Uplink]Condition
 	// Starting says that the leader is new, and learns of the gateways' faults one by one. A router
@@ -106,6 +109,9 @@ func (g Gateways) stays(router, present string) bool {
 
 // elect chooses the gateway of a router.
 func (g Gateways) elect(db state.Snapshot, r *model.Router, present string) string {
+	if slices.Contains(g.Restarting, present) && r.External != nil && db.Network(r.External.NetworkID).IsNodeEgress() {
+		return present
+	}
 	rate := g.fitnessFor(db, r)
 	here := rate(present)
 	able, stays := slices.Contains(g.Able, present), g.stays(r.Name, present)

@@ -92,6 +92,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 		RouteReserved:    watcher.RouteReserved,
 		RoutesReleased:   watcher.RoutesReleased(),
 		Slack:            s.node.Grace,
+		HostResponds:     s.hostResponds,
 		UnmanagedBridges: !s.c.ManageBridges,
 		KernelDatapath:   s.c.DatapathType == "system",
 		Logger:           s.log,
