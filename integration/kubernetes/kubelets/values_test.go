@@ -88,6 +88,8 @@ func TestValuesReachTheManifests(t *testing.T) {
 		{"--set openvswitch.enabled=true,image.tag=v1@sha256:0a", `image: "localhost/kvnet-openvswitch:v1"`, "openvswitch:v1@"},
 		{"--set openvswitch.enabled=true,image.tag=v1@sha256:0a,openvswitch.image.tag=v1@sha256:0b", `"localhost/kvnet-openvswitch:v1@sha256:0b"`, ""},
 		{"--set openvswitch.enabled=true,image.tag=v1@sha256:0a,openvswitch.image.repository=localhost/kvnet", "kvnet:v1@sha256:0a", `kvnet:v1"`},
+		{"--set openvswitch.enabled=true", "name: kvnet-switch", "kvnet-switch-image"},
+		{"--set openvswitch.enabled=true,openvswitch.image.tag=v2", `name: idle image: "localhost/kvnet-openvswitch:v2"`, ""},
 		{"--set image.tag=sha256:0a", `image: "localhost/kvnet@sha256:0a"`, ""},
 		{"--set openvswitch.enabled=true,openvswitch.image.repository=r:5000/ovs:v1", `image: "r:5000/ovs:v1"`, ""},
 		{"--set nodeEgress=true", "KVNET_NODE_EGRESS", "KVNET_OPEN_FIREWALL"},
