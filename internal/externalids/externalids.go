@@ -82,3 +82,6 @@ const FullZone = "conntrack zone %d"
 
 // ExhaustedRouter is the same for a line about a router of the node egress, with its address.
 const ExhaustedRouter = "egress address %s"
+
+// FlappingUplink is the whole line about an uplink that the agent has to set up again and again.
+const FlappingUplink = "something on the host keeps setting uplink %s down"

@@ -36,6 +36,10 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 			message += "; it belongs to " + model.RefOf(router).String()
 			remedy = "kvnet top shows the busiest VMs; docs/reference/node-egress.md#limits describes the shares"
 		}
+		var uplink string
+		if _, err := fmt.Sscanf(text, externalids.FlappingUplink, &uplink); err == nil {
+			remedy = "make the host's network manager leave " + uplink + " alone: docs/reference/uplinks.md#network-managers"
+		}
 		f := c.addFor(warning, "node", subject, message, remedy).
 			causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname)).withEvidence("its agent reports: " + text)
 		if c.DB.NodeState(n.Hostname) != model.NodeComplete {
@@ -88,7 +92,7 @@ func (c *checker) connectionLog(n *model.Node) {
 }
 
 func (c *checker) hasLoggedPorts(n *model.Node) bool {
-	return len(securitygroup.LogOn(c.DB.View, n.Hostname).Ports) > 0
+	return len(securitygroup.LogOn(c.DB.CacheFacts(), n.Hostname).Ports) > 0
 }
 
 // stoppedAgent reports a node whose agent has run before. That is a warning, because its VMs keep their traffic.

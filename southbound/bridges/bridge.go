@@ -23,6 +23,8 @@ type Bridge struct {
 	Snooping bool
 	// Physical says that the bridge carries a physical network. Snooping then also holds if it is adopted.
 	Physical bool
+	// IsolateLocal keeps all traffic off the local port, even if the host sets it up.
+	IsolateLocal bool
 	// Metered says that rules of the bridge may use meters.
 	Metered bool
 	// NodeType is set on br-int, where the CNI plugin reads it.

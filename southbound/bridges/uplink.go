@@ -40,6 +40,8 @@ func (b *builder) physical(p model.PhysicalIntf) {
 		return
 	}
 	bridge.Physical = true
+	// The host checks and limits only what arrives by the uplink.
+	bridge.IsolateLocal = p.Network == model.NodeEgress
 	patch(b.integration, inner, bridge, outer)
 	// A worker must never forward from one uplink to another.
 	b.integration.Ports[len(b.integration.Ports)-1].Protected = b.node.RunsVMs()

@@ -14,7 +14,11 @@ func (p *planner) portsOf(b bridges.Bridge, row *ovsdb.Record, s *step) refs {
 	out := refs{come: ovsdb.Set{}}
 	if _, wanted := p.wanted[b.Name]; wanted {
 		if p.interfaces[b.Name] == nil {
-			out.come = append(out.come, p.newPort(b.Name, settings{"type": ovsdb.Of("internal")}, nil, s))
+			out.come = append(out.come, p.newPort(b.Name, settings{"type": ovsdb.Of("internal")}, localPortSettings(b), s))
+		} else if local := p.ports[b.Name]; local != nil {
+			c := change{table: tablePort, row: local}
+			c.set(localPortSettings(b))
+			s.operations = append(s.operations, c.operations()...)
 		}
 		for _, port := range b.Ports {
 			if ref := p.port(b, port, s); ref != nil {
@@ -42,6 +46,17 @@ func (p *planner) portsOf(b bridges.Bridge, row *ovsdb.Record, s *step) refs {
 		}
 	}
 	return out
+}
+
+// reservedVLAN is one for which Linux creates no interface.
+const reservedVLAN int64 = 4095
+
+// localPortSettings isolate a local port by its VLAN. That needs no controller, and Open vSwitch would replace a deleted one.
+func localPortSettings(b bridges.Bridge) settings {
+	if !b.IsolateLocal {
+		return nil
+	}
+	return settings{"trunks": ovsdb.Of(reservedVLAN)}
 }
 
 // port makes a port as it is wanted. It returns a reference to it if the bridge doesn't

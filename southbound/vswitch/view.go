@@ -25,7 +25,7 @@ var columns = map[string][]string{
 	tableRoot: {"bridges", "datapath_types", "external_ids", "next_cfg", "cur_cfg"},
 	tableBridge: {"name", "ports", "controller", "datapath_id", "datapath_type", "fail_mode", "protocols", "mcast_snooping_enable",
 		"other_config", "external_ids", "flow_tables"},
-	tablePort:       {"name", "interfaces", "tag", "vlan_mode", "protected", "external_ids"},
+	tablePort:       {"name", "interfaces", "tag", "trunks", "vlan_mode", "protected", "external_ids"},
 	tableInterface:  {"name", "type", "options", "bfd", "external_ids", "ofport", "link_state", "mac_in_use", "error"},
 	tableController: {"target", "type", "connection_mode", "max_backoff", "inactivity_probe", "is_connected", "external_ids"},
 	tableFlowTable:  {"prefixes", "external_ids"},

@@ -81,6 +81,7 @@ type Host struct {
 	links []netlink.Link
 	// addresses are those by which the host can be reached, by the index of the interface.
 	addresses map[int][]netip.Prefix
+	raised    []string
 }
 
 // ReadHost takes a snapshot.

@@ -41,13 +41,13 @@ func (h *Host) Prepare(names []string) (uplinks.Reports, error) {
 		switch {
 		case r.Kind == uplinks.LinuxBridge:
 			bridges, r.NoCarrier = append(bridges, name), !h.bridgeCarrier(link)
-			if err := errors.Join(h.connect(link), setUp(link)); err != nil {
+			if err := errors.Join(h.connect(link), h.setUp(link)); err != nil {
 				r.Refusal = fmt.Sprintf("uplink %s: %v", name, err)
 				failed = errors.Join(failed, err)
 			}
 		case r.Kind == uplinks.Device && h.attached(name):
 			// Not earlier: it could get an address from a router advertisement, and be refused for that.
-			failed = errors.Join(failed, setUp(link))
+			failed = errors.Join(failed, h.setUp(link))
 		}
 		reports[name] = r
 	}
@@ -75,13 +75,17 @@ func isOurs(link netlink.Link) bool {
 	return link.Type() == "veth" && uplinks.IsVeth(link.Attrs().Name) && bytes.HasPrefix(link.Attrs().HardwareAddr, vethMAC)
 }
 
-func setUp(link netlink.Link) error {
+// Raised returns the uplinks that Prepare has found down, and set up.
+func (h *Host) Raised() []string { return h.raised }
+
+func (h *Host) setUp(link netlink.Link) error {
 	if isUp(link) {
 		return nil
 	}
 	if err := netlink.LinkSetUp(link); err != nil {
 		return fmt.Errorf("set %s up: %w", link.Attrs().Name, err)
 	}
+	h.raised = append(h.raised, link.Attrs().Name)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -21,10 +22,13 @@ import (
 var Task = duty.Task{Name: "uplinks", Goal: "prepare the uplinks"}
 
 // Duty owns the veth pairs to Linux bridges, and the nftables table bridge kvnet.
-type Duty struct{ env duty.Env }
+type Duty struct {
+	env   duty.Env
+	flaps flaps
+}
 
 // New returns the duty.
-func New(env duty.Env) *Duty { return &Duty{env: env} }
+func New(env duty.Env) *Duty { return &Duty{env: env, flaps: flaps{}} }
 
 // Info implements duty.Duty.
 func (*Duty) Info() duty.Info {
@@ -47,6 +51,7 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 	}
 	reports, err := host.Prepare(s.Uplinks)
 	result := Task.Result(err)
+	result.Problems = d.flaps.record(host.Raised(), time.Now())
 	result.Operations = d.rescueOperations(in.OVSDB.Tables, host, s)
 	result.Report = map[string]string{externalids.AgentUplinks: "", externalids.AgentAddressed: "", externalids.AgentMACs: ""}
 	if s.ManagementIP.IsValid() {
