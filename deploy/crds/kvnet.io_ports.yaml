@@ -216,8 +216,9 @@ spec:
                 maxLength: 63
                 type: string
               state:
-                description: Stopped, Starting, Running, Migrating, LinkDown or Unbound
-                  for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+                description: Stopped, Starting, Running, Migrating, LinkDown, SwitchDown
+                  or Unbound for a VM, and VIP for a Service. A stopped VM keeps its
+                  addresses. With SwitchDown, the administrator must repair the node.
                 maxLength: 63
                 type: string
               vm:

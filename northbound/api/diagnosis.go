@@ -76,6 +76,8 @@ type Checkup struct {
 	// When the checks ended, by the clock of the server.
 	Time     time.Time `json:"time" validate:"required" format:"date-time"`
 	Findings []Finding `json:"findings" validate:"required"`
+	// How many working nodes have no agent to report their conntrack tables.
+	NodesWithoutAgent int `json:"nodesWithoutAgent,omitempty"`
 } // @name Checkup
 
 // Sort puts the worst findings first, and drops those that are there twice.

@@ -31,7 +31,7 @@ func (s Session) SupportBundle(ctx context.Context, w io.Writer) error {
 	kubernetes, err := s.Client.Kubernetes(ctx)
 	b.addJSON("kubernetes.json", kubernetes, err)
 	checkup, err := s.checkup(ctx, true, false)
-	b.add("check.txt", findingsText(checkup.Findings), err)
+	b.add("check.txt", findingsText(checkup), err)
 	b.addServers(ctx)
 	if b.missing.Len() > 0 {
 		b.add("errors.txt", b.missing.String(), nil)

@@ -24,7 +24,7 @@ func (s Session) Check(ctx context.Context, probe, hosts bool) error {
 	if s.Format.structured() {
 		err = s.printValue(c)
 	} else {
-		err = s.print(findingsText(c.Findings))
+		err = s.print(findingsText(c))
 	}
 	if err == nil && slices.ContainsFunc(c.Findings, func(f api.Finding) bool { return f.Severity == api.SeverityProblem }) {
 		err = errors.New("the check has found problems")
@@ -49,10 +49,10 @@ func (s Session) checkup(ctx context.Context, probe, hosts bool) (api.Checkup, e
 	return c, nil
 }
 
-func findingsText(list []api.Finding) string {
+func findingsText(c api.Checkup) string {
 	var p page
 	count := map[string]int{}
-	for _, f := range list {
+	for _, f := range c.Findings {
 		count[f.Severity]++
 		p.line("%s [%s] %s: %s", strings.ToUpper(f.Severity), f.Check, f.Subject, f.Found)
 		if f.Affects != "" {
@@ -65,6 +65,8 @@ func findingsText(list []api.Finding) string {
 		p.line("")
 	}
 	p.line("Problems: %d. Warnings: %d. Skipped: %d.", count[api.SeverityProblem], count[api.SeverityWarning], count[api.SeveritySkipped])
-	p.line("To check the conntrack table of a node, run kvnet check on that node.")
+	if c.NodesWithoutAgent > 0 {
+		p.line("To check the conntrack table of a node without an agent, run kvnet check on that node.")
+	}
 	return p.String()
 }

@@ -9,6 +9,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -63,6 +64,8 @@ func vmPortView(db state.View, owner *source.Object, p *model.Port, connections 
 		status.State = team.PortStopped
 	case machine.Phase != source.PhaseRunning:
 		status.State = team.PortStarting
+	case diagnosis.SwitchDown(db, machine.Node):
+		status.State = team.PortSwitchDown
 	case !iface.MAC.IsZero() && iface.MAC != p.MAC:
 		status.State = team.PortUnbound
 	case machine.Migrating:

@@ -77,6 +77,12 @@ func (s *Server) answerCheck(c *gin.Context, probe bool) error {
 	ctx, cancel := context.WithTimeout(c.Request.Context(), diagnoseTimeout)
 	defer cancel()
 	out := api.Checkup{Findings: append([]api.Finding{}, s.diagnoser.Check(ctx, probe, hosts)...)}
+	db := s.db.Snapshot()
+	for n := range db.Nodes() {
+		if h := db.Host(n.Hostname); db.NodeStatus(n.Hostname).Operable() && (h == nil || h.Agent.Version == "") {
+			out.NodesWithoutAgent++
+		}
+	}
 	out.Time = time.Now()
 	out.Sort()
 	return s.answer(c, http.StatusOK, out)

@@ -110,8 +110,8 @@ func unfit(db state.Snapshot, r *model.Router) string {
 	return ""
 }
 
-// disconnectedGateway says that the write of a router has no effect yet, because its gateway
-// can't be reached. If the write names another gateway, that is still to be decided.
+// disconnectedGateway says that a router's gateway can't be reached.
+// If the last write names another gateway, that is still to be decided.
 func disconnectedGateway(db state.Snapshot, written *model.Router) lint.Findings {
 	r, st := db.Router(written.Name), db.RouterStatus(written.Name)
 	if r == nil || st == nil || r.GatewayWrite != st.GatewayWrite {
@@ -121,6 +121,10 @@ func disconnectedGateway(db state.Snapshot, written *model.Router) lint.Findings
 	if n == nil || db.Switch(n.GatewayDPID()) == nil || decide.Heard(db, n) {
 		return nil
 	}
-	return lint.Found("the change waits for gateway %q, which is not connected; to move the router, set its gateway field", model.Shown(n.Hostname)).
+	remedy := "changes wait until it is back, or until the router's gateway field names another"
+	if r.Origin != (model.Origin{}) { // its object in Kubernetes has no such field
+		remedy = AskAdministrator
+	}
+	return lint.Found("the router is on node %s, which is not connected: its switch is down or unreachable; %s", model.Shown(n.Hostname), remedy).
 		CausedBy(model.RefOf(n), "")
 }

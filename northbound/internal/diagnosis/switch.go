@@ -26,6 +26,25 @@ func Uncontrolled(sw *model.Switch) string {
 	return ""
 }
 
+// AskAdministrator is what a team can do about a node's fault.
+const AskAdministrator = "the cluster's administrator must repair the node"
+
+// SwitchDown reports whether a node has lost the switch of its VMs. The stored state comes first, because a new leader
+// has no connections yet.
+func SwitchDown(db state.View, hostname string) bool {
+	if !nodeLost.Of(db, hostname) {
+		return false
+	}
+	sw := db.Switch(db.Node(hostname).IntegrationDPID())
+	return sw == nil || !sw.Connected
+}
+
+// nodeLost spares a node's VMs the other changes of its status.
+var nodeLost = state.NewFact(func(db state.View, hostname string) bool {
+	st := db.NodeStatus(hostname)
+	return st != nil && st.State == model.NodeIncomplete && !st.Operable()
+})
+
 // Learned reports whether a switch writes rules into a table by itself.
 func Learned(table uint8) bool {
 	switch table {

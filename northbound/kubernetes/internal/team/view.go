@@ -22,13 +22,14 @@ type PortState string
 
 // The states of a Port.
 const (
-	PortStopped   PortState = "Stopped"
-	PortStarting  PortState = "Starting"
-	PortRunning   PortState = "Running"
-	PortMigrating PortState = "Migrating"
-	PortLinkDown  PortState = "LinkDown"
-	PortUnbound   PortState = "Unbound"
-	PortVIP       PortState = "VIP"
+	PortStopped    PortState = "Stopped"
+	PortStarting   PortState = "Starting"
+	PortRunning    PortState = "Running"
+	PortMigrating  PortState = "Migrating"
+	PortLinkDown   PortState = "LinkDown"
+	PortSwitchDown PortState = "SwitchDown"
+	PortUnbound    PortState = "Unbound"
+	PortVIP        PortState = "VIP"
 )
 
 // PortStatus is the status of a Port: an interface of a VM, or the VIP of a Service.
@@ -45,7 +46,7 @@ type PortStatus struct {
 	// The network, as in networkName.
 	// +kubebuilder:validation:MaxLength=4096
 	Network string `json:"network"`
-	// Stopped, Starting, Running, Migrating, LinkDown or Unbound for a VM, and VIP for a Service. A stopped VM keeps its addresses.
+	// Stopped, Starting, Running, Migrating, LinkDown, SwitchDown or Unbound for a VM, and VIP for a Service. A stopped VM keeps its addresses. With SwitchDown, the administrator must repair the node.
 	// +kubebuilder:validation:MaxLength=63
 	State PortState `json:"state"`
 	// The addresses in the network: that of IPv4, and then that of IPv6.
