@@ -65,15 +65,33 @@ IMAGE_ARCHES  := $(if $(filter-out 0 false,$(PUSH)),$(PUSHED_ARCHES),$(or $(ARCH
 ARCH  ?= $(shell $(GO) env GOARCH)
 IMAGE ?= localhost/kvnet:latest
 ARCHIVE := image
+LOCK    := deploy/image/openvswitch.lock
+DEBIAN   = -openvswitch $(LOCK) $(if $(MIRROR),-mirror '$(MIRROR)')
+# The repository that images and published charts name.
+SOURCE_URL ?= $(shell .ci/source-url)
+# Takes an architecture, and the directory of its binaries.
+NOTICES = $(GO) run ./deploy/notices -arch $(1) -out $(2)/THIRD-PARTY-NOTICES $(COMMANDS)
 MAKEIMAGE = $(GO) run ./deploy/image -binary 'bin/{arch}/kvnet' -plugin 'bin/{arch}/kvnet-cni' -arch $(shell echo $(IMAGE_ARCHES) | tr ' ' ,) \
-	-version '$(VERSION)' -name '$(IMAGE)' -push=$(or $(PUSH),false)
+	-notices 'bin/{arch}/THIRD-PARTY-NOTICES' -source '$(SOURCE_URL)' -version '$(VERSION)' -name '$(IMAGE)' \
+	-push=$(or $(PUSH),false) -immutable=$(or $(IMMUTABLE),false)
 
 # The image with Open vSwitch comes first, so that nothing is pushed if a download fails.
 .PHONY: image
 image: ## Build reproducible container images in bin/, one with Open vSwitch (ARCH=arm64, IMAGE=name:tag, PUSH=1)
-	set -e; for arch in $(IMAGE_ARCHES); do GOOS=linux GOARCH=$$arch $(GOBUILD) -o bin/$$arch/ $(COMMANDS); done
-	$(MAKEIMAGE) -out 'bin/kvnet-openvswitch-$(ARCHIVE)-{arch}.tar' -openvswitch deploy/image/openvswitch.lock $(if $(MIRROR),-mirror '$(MIRROR)')
+	set -e; for arch in $(IMAGE_ARCHES); do GOOS=linux GOARCH=$$arch $(GOBUILD) -o bin/$$arch/ $(COMMANDS); $(call NOTICES,$$arch,bin/$$arch); done
+	$(MAKEIMAGE) -out 'bin/kvnet-openvswitch-$(ARCHIVE)-{arch}.tar' $(DEBIAN)
 	$(MAKEIMAGE) -out 'bin/kvnet-$(ARCHIVE)-{arch}.tar'
+
+.PHONY: image-sources
+image-sources: ## Download the source packages of the image with Open vSwitch into an archive in bin/
+	@mkdir -p bin
+	$(GO) run ./deploy/image -only-sources -out bin/kvnet-openvswitch-sources.tar $(DEBIAN)
+
+.PHONY: check-lock
+check-lock: ## Fail if Debian has newer packages than the image with Open vSwitch
+	@mkdir -p bin
+	deploy/image/lock >bin/openvswitch.lock
+	@diff -U0 -I '^snapshot ' $(LOCK) bin/openvswitch.lock || { echo 'The lock is outdated. To renew it: make check-lock; cp bin/openvswitch.lock $(LOCK)' >&2; exit 1; }
 
 PREFIX     ?= /usr/local
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/etc
@@ -81,6 +99,7 @@ FILES       = DESTDIR='$(DESTDIR)' PREFIX='$(PREFIX)' SYSCONFDIR='$(SYSCONFDIR)'
 
 .PHONY: install uninstall
 install: build ## Install kvnet, its systemd units and shell completion (PREFIX=/usr/local, DESTDIR)
+	$(call NOTICES,$(ARCH),bin)
 	$(FILES) install bin/kvnet
 
 uninstall: ## Remove what install has installed, except for the settings
@@ -89,11 +108,12 @@ uninstall: ## Remove what install has installed, except for the settings
 .PHONY: package
 package: build ## Build a .deb and an .rpm in bin/ (ARCH=arm64)
 	GOOS=linux GOARCH=$(ARCH) $(GOBUILD) -o bin/$(ARCH)/ $(COMMANDS)
+	$(call NOTICES,$(ARCH),bin/$(ARCH))
 	GO='$(GO)' VERSION='$(VERSION)' deploy/package/build $(ARCH)
 
 .PHONY: release
 release: ## Build a release in bin/release, and push its images and charts (REGISTRY=host/path, VERSION=v1.2.3)
-	@REGISTRY='$(REGISTRY)' VERSION='$(VERSION)' deploy/release/publish $(PUSHED_ARCHES)
+	@REGISTRY='$(REGISTRY)' VERSION='$(VERSION)' SOURCE_URL='$(SOURCE_URL)' deploy/release/publish $(PUSHED_ARCHES)
 
 .PHONY: build-race
 build-race:
@@ -255,9 +275,9 @@ kubelets: root deps image
 BEFORE_CHART := 5e669ac
 
 # The releases' manifests are unpacked without Go files, which ./... would take for packages of this module.
-# A test runs make release without a network, so package fetches its tool before.
+# A test runs make release without a network, so package and image-sources fetch what it needs before.
 .PHONY: test-kubelets
-test-kubelets: kubelets package ## Test the Helm chart under real kubelets
+test-kubelets: kubelets package image-sources ## Test the Helm chart under real kubelets
 	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
 		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'

@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-24.04 # it has Helm, docker and gh
     timeout-minutes: 60
     permissions:
-      contents: write
+      contents: read
       packages: write
     steps:
       - uses: actions/checkout@v5
@@ -32,9 +32,28 @@ jobs:
           TOKEN: ${{ github.token }}
         run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
       - name: Build and push
-        env:
-          OVERWRITE: ${{ github.run_attempt > 1 && 1 || 0 }} # an earlier attempt may have failed after the push
-        run: make release REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" VERSION="$GITHUB_REF_NAME"
+        run: >
+          make release REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" VERSION="$GITHUB_REF_NAME"
+          SOURCE_URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: |
+            bin/release
+            bin/release-notes.md
+
+  # A published version is never built again, so this job can be rerun by itself.
+  attach:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: bin
       - name: Publish the files
         env:
           GH_TOKEN: ${{ github.token }}

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -12,23 +10,14 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
-	"pault.ag/go/debian/deb"
 )
 
-// switchPath finds kvnet and Debian's programs. A package script, which does not run here, would link ovs-vswitchd.
-const switchPath = "PATH=/:/usr/bin:/usr/sbin:/usr/lib/openvswitch-switch"
-
-// wantedFiles are the programs, libraries, schema and licences. The scripts of the packages need a shell or Python.
-var wantedFiles = regexp.MustCompile(`^usr/(s?bin/ovs(-(app|dp|of|vs)ctl|db-[a-z]+)|lib/openvswitch-switch/[^/]+|` +
-	`lib(64|/[^/]+-linux-gnu)?/[^/]+\.so[.0-9]*|share/openvswitch/vswitch\.ovsschema|share/doc/[^/]+/copyright)$`)
-
 const (
-	maxPackageSize = 64 << 20
+	maxPackageSize = 256 << 20
 	// Debian's archive of former versions throttles its clients, so the pauses between attempts add up to about a minute.
 	maxAttempts     = 6
 	firstPause      = 2 * time.Second
@@ -43,7 +32,7 @@ type debianPackage struct {
 }
 
 // readLock returns the packages of an architecture.
-func readLock(o options) (packages []debianPackage, err error) {
+func readLock(o options, arch string) (packages []debianPackage, err error) {
 	text, err := os.ReadFile(o.lock)
 	if err != nil {
 		return nil, err
@@ -53,12 +42,12 @@ func readLock(o options) (packages []debianPackage, err error) {
 		switch f := strings.Fields(line); {
 		case len(f) == 2 && f[0] == "snapshot":
 			snapshot = f[1]
-		case len(f) == 3 && f[0] == o.arch:
+		case len(f) == 3 && f[0] == arch:
 			packages = append(packages, debianPackage{f[1], f[2], mirrorsOf(f[2], o.mirror, snapshot)})
 		}
 	}
 	if len(packages) == 0 {
-		return nil, fmt.Errorf("%s has no packages for %s", o.lock, o.arch)
+		return nil, fmt.Errorf("%s has no packages for %s", o.lock, arch)
 	}
 	return packages, nil
 }
@@ -81,14 +70,15 @@ func (p debianPackage) matches(content []byte) bool {
 }
 
 // fetch returns the package from a cache directory, or downloads it there.
-func (p debianPackage) fetch(ctx context.Context, cache string, pause time.Duration) ([]byte, error) {
+func (p debianPackage) fetch(ctx context.Context, o options) ([]byte, error) {
+	cache := filepath.Join(filepath.Dir(o.out), "debian")
 	file := filepath.Join(cache, path.Base(p.path))
 	if content, err := os.ReadFile(file); err == nil && p.matches(content) {
 		return content, nil
 	}
 	var failures error
 	for _, mirror := range p.mirrors {
-		content, err := downloadWithRetries(ctx, mirror+"/"+p.path, pause)
+		content, err := downloadWithRetries(ctx, mirror+"/"+p.path, o.retryPause)
 		if err == nil && p.matches(content) {
 			return content, errors.Join(os.MkdirAll(cache, 0o755), os.WriteFile(file, content, 0o644))
 		}
@@ -97,7 +87,8 @@ func (p debianPackage) fetch(ctx context.Context, cache string, pause time.Durat
 		}
 		failures = errors.Join(failures, fmt.Errorf("%s/%s: %w", mirror, p.path, err))
 	}
-	return nil, failures
+	return nil, fmt.Errorf("%w\nTry again later, or with MIRROR=URL. If Debian has replaced the package, renew the lock file:\n"+
+		"  deploy/image/lock > new.lock && mv new.lock %s", failures, o.lock)
 }
 
 // downloadWithRetries doubles the pause after each failure that may be temporary.
@@ -129,56 +120,4 @@ func download(ctx context.Context, url string) ([]byte, error) {
 		return nil, errors.New(response.Status)
 	}
 	return nil, backoff.Permanent(errors.New(response.Status))
-}
-
-// debianArchive returns the wanted files of the locked packages as a tar archive.
-func debianArchive(ctx context.Context, o options) ([]byte, error) {
-	packages, err := readLock(o)
-	if err != nil {
-		return nil, err
-	}
-	var files bytes.Buffer
-	w := tar.NewWriter(&files)
-	for _, p := range packages {
-		content, err := p.fetch(ctx, filepath.Join(filepath.Dir(o.out), "debian"), o.retryPause)
-		if err != nil {
-			return nil, fmt.Errorf("%w\nTry again later, or with MIRROR=URL. If Debian has replaced the package, renew the lock file:\n"+
-				"  deploy/image/lock > new.lock && mv new.lock %s", err, o.lock)
-		}
-		if err := unpack(w, content); err != nil {
-			return nil, fmt.Errorf("unpack %s: %w", p.path, err)
-		}
-	}
-	for _, dir := range []string{"lib", "lib64"} { // programs name their loader there
-		err = errors.Join(err, w.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: dir, Linkname: "usr/" + dir, Mode: 0o777}))
-	}
-	err = errors.Join(err, w.Close())
-	return files.Bytes(), err
-}
-
-func unpack(w *tar.Writer, content []byte) error {
-	p, err := deb.Load(bytes.NewReader(content), "")
-	if err != nil {
-		return err
-	}
-	defer p.Close()
-	for {
-		h, err := p.Data.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		name := path.Clean(h.Name)
-		if !wantedFiles.MatchString(name) {
-			continue
-		}
-		if err := w.WriteHeader(&tar.Header{Typeflag: h.Typeflag, Name: name, Linkname: h.Linkname, Mode: h.Mode, Size: h.Size}); err != nil {
-			return err
-		}
-		if _, err := io.Copy(w, p.Data); err != nil {
-			return err
-		}
-	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"net/http"
@@ -19,40 +20,70 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// debianFile returns a package whose files contain their names.
+const copyright = "usr/share/doc/switch/copyright"
+
+// debianFile returns a package with a notice and further files.
 func debianFile(t *testing.T, files ...string) []byte {
 	t.Helper()
-	archive := func(content func(file string) string, files ...string) string {
+	return debianFileWith(t, "", append(files, copyright)...)
+}
+
+// debianFileWith returns a package with further control fields. A file is NAME, NAME=CONTENT or NAME->TARGET.
+func debianFileWith(t *testing.T, control string, files ...string) []byte {
+	t.Helper()
+	archive := func(files ...string) string {
 		var b strings.Builder
 		w := tar.NewWriter(&b)
 		for _, file := range files {
-			if err := w.WriteHeader(&tar.Header{Name: "./" + file, Mode: 0o755, Size: int64(len(content(file)))}); err != nil {
+			var err error
+			if link, target, ok := strings.Cut(file, "->"); ok {
+				err = w.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: "./" + link, Linkname: target})
+			} else {
+				path, content, _ := strings.Cut(file, "=")
+				err = addFile(w, "./"+path, 0o755, []byte(cmp.Or(content, path)))
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
-			fmt.Fprint(w, content(file))
 		}
 		w.Close()
 		return b.String()
 	}
-	control := func(string) string { return "Package: switch\nVersion: 1\nArchitecture: arm64\n" }
+	control = "control=Package: switch\nVersion: 1\nArchitecture: arm64\n" + control
 	out := bytes.NewBufferString("!<arch>\n")
-	for _, m := range [][2]string{{"debian-binary", "2.0\n"}, {"control.tar", archive(control, "control")}, {"data.tar", archive(filepath.Base, files...)}} {
+	for _, m := range [][2]string{{"debian-binary", "2.0\n"}, {"control.tar", archive(control)}, {"data.tar", archive(files...)}} {
 		fmt.Fprintf(out, "%-16s%-12d%-6d%-6d%-8d%-10d`\n%s", m[0], 0, 0, 0, 100644, len(m[1]), m[1])
 	}
 	return out.Bytes()
 }
 
+// lockOf writes a lock file whose package and source both have this content.
+func lockOf(t *testing.T, content []byte) string {
+	t.Helper()
+	lock := filepath.Join(t.TempDir(), "lock")
+	if err := os.WriteFile(lock, fmt.Appendf(nil, "arm64 %x pool/switch.deb\nsource %[1]x pool/switch_1.dsc\n", sha256.Sum256(content)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return lock
+}
+
+// serving describes an image with one package, and starts its mirror.
+func serving(t *testing.T, content []byte) options {
+	t.Helper()
+	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(content) }))
+	t.Cleanup(mirror.Close)
+	o := testOptions(t, "localhost/kvnet:v1", false)
+	o.lock = lockOf(t, content)
+	o.mirror = mirror.URL
+	return o
+}
+
 func TestTheSwitchImageHasOnlyTheLockedPackages(t *testing.T) {
 	const program, manual = "usr/sbin/ovsdb-server", "usr/share/man/man1/ovsdb-server.1"
 	served := debianFile(t, program, manual)
-	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(served) }))
-	defer mirror.Close()
 	buildWith := func(locked []byte) (options, error) {
-		o := testOptions(t, "localhost/kvnet:v1", false)
-		o.lock, o.mirror = filepath.Join(t.TempDir(), "lock"), mirror.URL
-		if err := os.WriteFile(o.lock, fmt.Appendf(nil, "arm64 %x pool/switch.deb\n", sha256.Sum256(locked)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		o := serving(t, served)
+		o.lock = lockOf(t, locked)
 		return o, run(t.Context(), o)
 	}
 	if _, err := buildWith(debianFile(t, program)); err == nil || !strings.Contains(err.Error(), "SHA-256") {
@@ -112,11 +143,8 @@ func TestADownloadIsRetriedUnlessThePackageIsGone(t *testing.T) {
 		}))
 		t.Cleanup(mirror.Close)
 		o := testOptions(t, "localhost/kvnet:v1", false)
-		o.lock = filepath.Join(t.TempDir(), "lock")
+		o.lock = lockOf(t, served)
 		o.mirror = mirror.URL
-		if err := os.WriteFile(o.lock, fmt.Appendf(nil, "arm64 %x pool/switch.deb\n", sha256.Sum256(served)), 0o600); err != nil {
-			t.Fatal(err)
-		}
 		err := run(t.Context(), o)
 		if requests.Load() != c.requests || (err == nil) != (c.requests > c.failures) {
 			t.Errorf("%+v: %d requests, %v", c, requests.Load(), err)

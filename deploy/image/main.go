@@ -22,7 +22,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -35,10 +34,12 @@ import (
 // options are the command's flags.
 type options struct {
 	binary, arch, version string
-	plugin                string // may be empty
+	plugin, notices       string // may be empty
+	source                string // the repository's URL; may be empty
 	name, out             string
 	licenses              string // the directory with licenseFiles
-	push                  bool
+	push, immutable       bool
+	onlySources           bool
 	lock, mirror          string // of Debian's packages; no lock file: the image has none
 	retryPause            time.Duration
 }
@@ -50,6 +51,7 @@ func (o options) forArch(arch string) options {
 	o.arch = arch
 	o.binary = strings.ReplaceAll(o.binary, archPlaceholder, arch)
 	o.plugin = strings.ReplaceAll(o.plugin, archPlaceholder, arch)
+	o.notices = strings.ReplaceAll(o.notices, archPlaceholder, arch)
 	o.out = strings.ReplaceAll(o.out, archPlaceholder, arch)
 	return o
 }
@@ -61,11 +63,15 @@ func main() {
 	o := options{retryPause: firstPause}
 	flag.StringVar(&o.binary, "binary", "", "the static binary")
 	flag.StringVar(&o.plugin, "plugin", "", "the static kvnet-cni; without it the agent installs the binary as the CNI plugin")
-	flag.StringVar(&o.arch, "arch", "", "its architecture, as GOARCH has it, or several with commas; each replaces {arch} in -binary, -plugin and -out")
+	flag.StringVar(&o.arch, "arch", "", "its architecture, as GOARCH has it, or several with commas; each replaces {arch} in -binary, -plugin, -notices and -out")
 	flag.StringVar(&o.version, "version", "", "the binary's version, for the image's label")
 	flag.StringVar(&o.name, "name", "localhost/kvnet:latest", "the image's repository and tag")
 	flag.StringVar(&o.out, "out", "", "the archive to write")
 	flag.StringVar(&o.licenses, "licenses", ".", "the directory with LICENSE and NOTICE")
+	flag.StringVar(&o.notices, "notices", "", "the output of deploy/notices for the binaries")
+	flag.StringVar(&o.source, "source", "", "the URL of the source repository, for the image's label")
+	flag.BoolVar(&o.immutable, "immutable", false, "refuse to push to a tag that has another image")
+	flag.BoolVar(&o.onlySources, "only-sources", false, "write the source packages of -openvswitch to -out, and no image")
 	flag.BoolVar(&o.push, "push", false, "also push the image, with the credentials of docker login or podman login")
 	flag.StringVar(&o.lock, "openvswitch", "", "add the packages in this lock file, and -openvswitch to the repository's name")
 	flag.StringVar(&o.mirror, "mirror", "http://deb.debian.org/debian", "where to download those packages; security updates come from this URL with -security")
@@ -80,6 +86,9 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.onlySources {
+		return writeSources(ctx, o)
+	}
 	tag, err := name.NewTag(o.name, name.WithDefaultRegistry(""))
 	if err != nil {
 		return fmt.Errorf("name %q: %w", o.name, err)
@@ -96,7 +105,7 @@ func run(ctx context.Context, o options) error {
 	if err != nil || !o.push {
 		return err
 	}
-	if err := remote.Push(tag, manifest, remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)); err != nil {
+	if err := push(ctx, tag, manifest, o.immutable); err != nil {
 		return fmt.Errorf("push %s: %w", tag, err)
 	}
 	return nil
@@ -145,6 +154,9 @@ func build(ctx context.Context, o options) (v1.Image, error) {
 		"org.opencontainers.image.title": "kvnet", "org.opencontainers.image.version": o.version,
 		"org.opencontainers.image.licenses": "Apache-2.0",
 	}}
+	if o.source != "" {
+		config.Labels["org.opencontainers.image.source"] = o.source
+	}
 	if o.lock != "" {
 		if files, err = debianArchive(ctx, o); err != nil {
 			return nil, err
@@ -177,11 +189,7 @@ func archive(o options) ([]byte, error) {
 		if err != nil {
 			return err
 		}
-		if err := w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content))}); err != nil {
-			return err
-		}
-		_, err = w.Write(content)
-		return err
+		return addFile(w, name, mode, content)
 	}
 	err := add("kvnet", o.binary, 0o755)
 	if o.plugin != "" {
@@ -190,6 +198,17 @@ func archive(o options) ([]byte, error) {
 	for _, name := range licenseFiles {
 		err = errors.Join(err, add(name, filepath.Join(o.licenses, name), 0o644))
 	}
+	if o.notices != "" {
+		err = errors.Join(err, add("THIRD-PARTY-NOTICES", o.notices, 0o644))
+	}
 	err = errors.Join(err, w.Close())
 	return files.Bytes(), err
+}
+
+func addFile(w *tar.Writer, name string, mode int64, content []byte) error {
+	if err := w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content))}); err != nil {
+		return err
+	}
+	_, err := w.Write(content)
+	return err
 }

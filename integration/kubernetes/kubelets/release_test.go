@@ -54,6 +54,9 @@ func TestAReleaseInstallsFromItsRegistry(t *testing.T) {
 	notes := c.Run(t, release("v9.0.0-rc.1"))
 	refused(t, c.Shell, release("v9.0.0-rc.1"), "has v9.0.0-rc.1 already")
 	c.Until(t, "cd bin/release; sha256sum --check SHA256SUMS", ".deb: OK", ".rpm: OK", ".tar.gz: OK", "kvnet-9.0.0-rc.1.tgz: OK", "kvnet-openvswitch-")
+	c.Until(t, "tar -tf bin/release/*-sources.tar", "/glibc_")
+	c.Until(t, "tar -xOf bin/release/*.tar.gz THIRD-PARTY-NOTICES", "hashicorp/memberlist")
+	c.Until(t, "dpkg-deb --contents bin/release/*.deb", "THIRD-PARTY-NOTICES")
 	c.Until(t, "dpkg-deb --field bin/release/*.deb Version", "9.0.0~rc.1")
 	c.Until(t, "tar -xf bin/release/*.tar.gz -C $RUN kvnet; $RUN/kvnet --version", "v9.0.0-rc.1")
 
