@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 )
 
 func TestCheckCountsTheNodesWithoutAnAgent(t *testing.T) {
-	t.Parallel()
+	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen)
 	s.waitResponse("/kvnet/v1/check", fmt.Sprint(`"nodesWithoutAgent":`, len(s.nodes())))
 	s.startAgents(s.nodes())
