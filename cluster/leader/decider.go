@@ -497,6 +497,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			} else {
 				st.KernelDatapath = d.c.KernelDatapath
 			}
+			st.Unconfirmed = !d.c.UnmanagedBridges && decide.Unconfirmed(snap, n)
 			st.PluginInterfaces = !d.c.UnmanagedBridges && decide.HasPluginInterfaces(snap, n)
 			if n.IsGateway() && st.ExternalMAC.IsZero() {
 				d.macs.waiting[h] = struct{}{}

@@ -156,7 +156,7 @@ func full() []model.Object {
 			OtherPorts: []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
 		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, RankedByAge: true, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true}}},
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
-			Unsupported: true, Degraded: true, PluginInterfaces: true, KernelDatapath: true, OnlyExternalUplink: true, SharedUplink: true, HostMACs: []model.MAC{mac}, InterfacesKnown: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
+			Unsupported: true, Degraded: true, PluginInterfaces: true, KernelDatapath: true, OnlyExternalUplink: true, SharedUplink: true, HostMACs: []model.MAC{mac}, InterfacesKnown: true, Unconfirmed: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int", ClusterIngress: "tap2",
 			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int", ClusterIngress: "tap2"}}, VirtualIPs: []netip.Addr{ip}, Declined: ip,
 			HeldMACs: []model.MAC{mac}, VirtualMACs: []model.VirtualMAC{{IP: ip, MAC: mac}}},

@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
@@ -52,6 +53,9 @@ func vmPortView(db state.View, owner *source.Object, p *model.Port, connections 
 	port.Origin.Namespace = owner.Namespace // an earlier release stored none
 	status := team.VMPort(db, &port)
 	status.Connections = connections
+	if _, hasStatus := team.RefOf(team.Key{Kind: model.KindNetwork, ID: p.NetworkID}); !hasStatus {
+		status.ConntrackZone = handlers.ZoneOf(db, p.NetworkID)
+	}
 	var iface source.Interface
 	if i := slices.IndexFunc(machine.Interfaces, func(i source.Interface) bool { return i.Name == p.Origin.Part }); i >= 0 {
 		iface = machine.Interfaces[i]
