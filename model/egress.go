@@ -144,6 +144,8 @@ func (n *Network) exceptionWarning(p netip.Prefix) string {
 	case !n.IsNodeEgress() && !slices.ContainsFunc(n.BlockedPrefixes, around):
 		return "has no effect: it lies inside none of blockedPrefixes, and what those do not block is open anyway"
 	case !n.IsNodeEgress():
+	case p.Addr().Is6():
+		return "has no effect: the node egress carries no IPv6"
 	case p.Overlaps(n.Prefix()) && p.Bits() >= n.Prefix().Bits() && !p.IsSingleIP():
 		return "lets VMs reach the routers of other tenants"
 	case slices.Contains(privateRanges, p) && mayHavePods && !slices.ContainsFunc(n.BlockedPrefixes, inside):

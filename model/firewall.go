@@ -14,7 +14,7 @@ type FirewallPolicy struct {
 	Written
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty" rules:"-"`
-	// Priority is from 0 to MaxFirewallPriority. The lowest decides, and Deny wins a tie.
+	// Priority is from 0 to MaxFirewallPriority. The lowest decides. In a tie Deny goes first, then Pass.
 	Priority int32 `json:"priority"`
 	// Action is set in every policy, so its tag keeps the whole kind from a cluster with an older server.
 	Action FirewallAction `json:"action" since:"20"`
@@ -27,6 +27,8 @@ type FirewallPolicy struct {
 	Selectors string         `json:"selectors,omitempty" rules:"-"`
 	Rules     []FirewallRule `json:"rules,omitempty"`
 	Log       LogMode        `json:"log,omitempty"`
+	// FromCIDRs says that the object in Kubernetes has a rule with cidrs. An older leader would apply that rule to all peers.
+	FromCIDRs bool `json:"cidrs,omitempty" since:"21" rules:"-"`
 }
 
 // FirewallAction is what a policy does with the connections that it matches.
@@ -36,6 +38,8 @@ type FirewallAction string
 const (
 	FirewallAllow FirewallAction = "Allow"
 	FirewallDeny  FirewallAction = "Deny"
+	// FirewallPass skips the later policies, and leaves the decision to the port's security groups.
+	FirewallPass FirewallAction = "Pass"
 )
 
 // MaxFirewallPriority is the priority that decides last.
@@ -51,9 +55,12 @@ func (*FirewallPolicy) Kind() Kind { return KindFirewallPolicy }
 func (p *FirewallPolicy) Key() string { return p.Name }
 
 // Denies reports whether the policy drops what it matches. An unknown action does.
-func (p *FirewallPolicy) Denies() bool { return p.Action != FirewallAllow }
+func (p *FirewallPolicy) Denies() bool {
+	return p.Action != FirewallAllow && p.Action != FirewallPass
+}
 
 // Rank combines priority and action into a number from 0 to 2*MaxFirewallPriority+1. The lowest decides.
+// Pass has the rank of Allow, and goes first within it.
 func (p *FirewallPolicy) Rank() int {
 	if p.Denies() {
 		return 2 * int(p.Priority)
@@ -61,9 +68,13 @@ func (p *FirewallPolicy) Rank() int {
 	return 2*int(p.Priority) + 1
 }
 
-// Compare orders policies as they decide, and those of one rank by name.
+// Compare orders policies as they decide, and those of one priority and action by name.
 func (p *FirewallPolicy) Compare(other *FirewallPolicy) int {
-	return cmp.Or(cmp.Compare(p.Rank(), other.Rank()), cmp.Compare(p.Name, other.Name))
+	order := []FirewallAction{FirewallDeny, FirewallPass, FirewallAllow}
+	return cmp.Or(
+		cmp.Compare(p.Priority, other.Priority),
+		cmp.Compare(slices.Index(order, p.Action), slices.Index(order, other.Action)),
+		cmp.Compare(p.Name, other.Name))
 }
 
 // SelectsAll reports whether the policy applies to every port.
@@ -85,8 +96,8 @@ func (p *FirewallPolicy) Validate(f *Faults) {
 	if p.Priority < 0 || p.Priority > MaxFirewallPriority {
 		f.Add("priority %d is not from 0 to %d", p.Priority, MaxFirewallPriority)
 	}
-	if p.Action != FirewallAllow && p.Action != FirewallDeny {
-		f.Add("action %q is not one of Allow, Deny", Shown(string(p.Action)))
+	if p.Denies() && p.Action != FirewallDeny {
+		f.Add("action %q is not one of Allow, Deny, Pass", Shown(string(p.Action)))
 	}
 	p.Log.validate(f)
 	p.validateSelection(f)
@@ -107,28 +118,5 @@ func (p *FirewallPolicy) validateSelection(f *Faults) {
 	}
 	if i := slices.IndexFunc(p.Ports, MAC.IsMulticast); i >= 0 {
 		f.Add("ports[%d] %s is a multicast address, which no port has", i, p.Ports[i])
-	}
-}
-
-func (p *FirewallPolicy) sizes() []Size {
-	var longestExcept, rules, masks int
-	for i := range p.Rules {
-		longestExcept = max(longestExcept, len(p.Rules[i].Except))
-	}
-	if len(p.Rules) <= MaxSecurityGroupRules && longestExcept <= MaxFirewallExceptions { // or else splitting may take long
-		for i := range p.Rules {
-			if split := p.Rules[i].Split(); len(split) > 0 {
-				rules += len(split)
-				masks += len(p.Rules[i].Families()) * split[0].portMasks() // a rule's peers share its masks
-			}
-		}
-	}
-	return []Size{
-		{"networks", "entries", len(p.Networks), MaxFirewallNetworks},
-		{"ports", "entries", len(p.Ports), MaxFirewallPorts},
-		{"rules", "entries", len(p.Rules), MaxSecurityGroupRules},
-		{"rules[].except", "entries", longestExcept, MaxFirewallExceptions},
-		{"rules", "entries after splitting by family and except", rules, MaxFirewallPeers},
-		{"rules", "port masks", masks, MaxSecurityGroupPortMasks},
 	}
 }

@@ -54,13 +54,22 @@ func (r *FirewallRule) Peers(f Family) []netip.Prefix {
 	if !slices.Contains(r.Families(), f) {
 		return nil
 	}
+	return r.peersIn(f).Prefixes()
+}
+
+func (r *FirewallRule) peersIn(f Family) *netipx.IPSet {
 	var peers netipx.IPSetBuilder
 	peers.AddPrefix(r.prefixIn(f))
 	for _, p := range r.Except {
 		peers.RemovePrefix(p)
 	}
 	set, _ := peers.IPSet() // it skips invalid prefixes, which Validate refuses
-	return set.Prefixes()
+	return set
+}
+
+// exceptsAllPeers does not split the peers, which takes long.
+func (r *FirewallRule) exceptsAllPeers() bool {
+	return len(r.Except) > 0 && !slices.ContainsFunc(r.Families(), func(f Family) bool { return len(r.peersIn(f).Ranges()) > 0 })
 }
 
 func (r *FirewallRule) prefixIn(f Family) netip.Prefix {
@@ -100,7 +109,7 @@ func (r *FirewallRule) Validate(f *Faults, path string) {
 	}
 	r.validateService(f, path)
 	r.validatePeers(f, path)
-	if len(*f) == before && len(r.Except) <= MaxFirewallExceptions && len(r.Split()) == 0 {
+	if len(*f) == before && len(r.Except) <= MaxFirewallExceptions && r.exceptsAllPeers() {
 		f.Add("%s.except leaves no address, so the rule would match nothing", path)
 	}
 }

@@ -37,12 +37,17 @@ const (
 	// MaxSecurityGroupPortMasks bounds the port masks of all rules of a group. A single port is one mask, and a range up to 30.
 	MaxSecurityGroupPortMasks = 256
 
-	// MaxFirewallPolicies bounds the policies of a cluster. The rules of each have the limits of a security group.
+	// MaxFirewallPolicies bounds the policies of a cluster. Apart from its prefixes, each has the limits of a security group.
 	MaxFirewallPolicies   = 64
 	MaxFirewallNetworks   = 256  // of a policy
 	MaxFirewallPorts      = 1024 // of a policy
 	MaxFirewallExceptions = 64   // of a rule
-	// MaxFirewallPeers bounds a policy's prefixes after splitting. Leaving out one host in both families takes 160.
+	// MaxFirewallPrefixes bounds a policy's rules that have a prefix and no exception, and MaxClusterFirewallPrefixes those of all policies.
+	MaxFirewallPrefixes        = 10_000
+	MaxClusterFirewallPrefixes = 40_000
+	// maxFirewallRuleText replaces MaxListText for those many rules.
+	maxFirewallRuleText = 1 << 20
+	// MaxFirewallPeers bounds the peers of a policy's other rules after splitting. Leaving out one host in both families takes 160.
 	MaxFirewallPeers = 512
 
 	MaxLoadBalancerRules = 64
@@ -73,7 +78,11 @@ type LimitError struct {
 
 // Error implements error.
 func (e *LimitError) Error() string {
-	text := fmt.Sprintf("%s has %d %s, but the limit is %d", e.Field, e.Count, e.Unit, e.Limit)
+	has := "has"
+	if e.Unit == unitSplit {
+		has = "has at least"
+	}
+	text := fmt.Sprintf("%s %s %d %s, but the limit is %d", e.Field, has, e.Count, e.Unit, e.Limit)
 	if e.Stored > 0 {
 		text += fmt.Sprintf("; the %d that are stored may stay, but not grow", e.Stored)
 	}
@@ -199,7 +208,11 @@ func (t *textSizes) measure(v reflect.Value, path string) (total int) {
 		for i := range v.Len() {
 			total += t.measure(v.Index(i), element)
 		}
-		t.record(Size{path, "bytes of text", total, MaxListText})
+		limit := MaxListText
+		if v.Type() == reflect.TypeFor[[]FirewallRule]() {
+			limit = maxFirewallRuleText
+		}
+		t.record(Size{path, "bytes of text", total, limit})
 	case reflect.Struct:
 		if v.Type().PkgPath() != originType.PkgPath() || v.Type() == originType { // kvnet writes origins
 			return 0

@@ -145,7 +145,7 @@ func full() []model.Object {
 			{Origin: origin, ID: "1", SecurityGroupID: "s", Direction: "INGRESS", EtherType: &text, PortRangeMax: &num, PortRangeMin: &num,
 				Protocol: &text, RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8"), RemoteGroupID: &text, Cluster: true}, {}}},
 		&model.FirewallPolicy{Name: "p", Description: text, Priority: 9, Action: model.FirewallDeny, Networks: []string{"n"}, Ports: []model.MAC{mac},
-			NamedByPorts: true, Selectors: text, Log: model.LogDenied, Rules: []model.FirewallRule{
+			NamedByPorts: true, FromCIDRs: true, Selectors: text, Log: model.LogDenied, Rules: []model.FirewallRule{
 				{ID: "1", Direction: "egress", EtherType: text, Protocol: text, PortRangeMin: &num, PortRangeMax: &num, RemoteIPPrefix: prefixes[0], Except: prefixes}, {}}},
 		&model.Node{Hostname: "h", Type: model.NodeGateway, ManagementIP: ip, DataIP: ip, IntegrationBridge: "of:1", TunnelBridge: "of:2",
 			PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "eth0", PhysBridge: "of:3"}}, GatewayBridgeName: &text, EnableGateway: true, InitRequest: 3, Drained: true},

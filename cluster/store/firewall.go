@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -10,38 +11,41 @@ import (
 )
 
 // errPolicyCount says that the firewall policies must be counted again.
-var errPolicyCount = fmt.Errorf("another firewall policy has just been created: %w", ErrConflict)
+var errPolicyCount = fmt.Errorf("another firewall policy has just been written: %w", ErrConflict)
 
-// admitFirewallPolicies refuses policies that would not be enforced, or that would be too many.
+// admitFirewallPolicies refuses policies that would not be enforced, or that would be too many or too long together.
 func (p *plan) admitFirewallPolicies(writes []Write) error {
 	written := false
-	added := 0
+	var added, prefixes int
 	for _, w := range writes {
 		if policy, ok := w.New.(*model.FirewallPolicy); ok {
 			written = true
+			old, _ := w.Old.(*model.FirewallPolicy)
+			prefixes += policy.Prefixes() - cmp.Or(old, p.db.FirewallPolicy(policy.Name)).Prefixes()
 			if w.Old == nil && p.db.FirewallPolicy(policy.Name) == nil {
 				added++
 			}
-		} else if _, deleted := w.Old.(*model.FirewallPolicy); deleted {
+		} else if old, deleted := w.Old.(*model.FirewallPolicy); deleted {
 			added--
+			prefixes -= old.Prefixes()
 		}
 	}
 	if !written {
 		return nil
 	}
-	if added > 0 {
+	if added > 0 || prefixes > 0 {
 		p.requireNoLaterFirewallPolicy()
 	}
-	return p.db.AdmitFirewallPolicies(added)
+	return cmp.Or(p.db.AdmitFirewallPolicies(added), p.db.AdmitFirewallPrefixes(prefixes))
 }
 
-// requireNoLaterFirewallPolicy demands that the plan's tables have all policies, so that concurrent writers cannot exceed the limit.
+// requireNoLaterFirewallPolicy demands that the plan's tables have the latest policies, so that concurrent writers cannot exceed a limit.
 func (p *plan) requireNoLaterFirewallPolicy() {
 	policies, _ := objectKey(model.KindFirewallPolicy, "")
 	later := p.db.Revision() + 1
 	p.require(condition{
-		cmp:   clientv3.Compare(clientv3.CreateRevision(policies), "<", later).WithPrefix(),
-		probe: clientv3.OpGet(policies, clientv3.WithPrefix(), clientv3.WithMinCreateRev(later), clientv3.WithKeysOnly()),
+		cmp:   clientv3.Compare(clientv3.ModRevision(policies), "<", later).WithPrefix(),
+		probe: clientv3.OpGet(policies, clientv3.WithPrefix(), clientv3.WithMinModRev(later), clientv3.WithKeysOnly()),
 		broken: func(kvs []*mvccpb.KeyValue) error {
 			if len(kvs) == 0 {
 				return nil

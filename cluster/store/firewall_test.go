@@ -2,6 +2,8 @@ package store
 
 import (
 	"errors"
+	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -42,6 +44,38 @@ func TestConcurrentWritersCannotExceedTheLimitOfPolicies(t *testing.T) {
 	_, err := f.Create(ctx(t), denyPolicy(0))
 	wantErr(t, err, ErrExists)
 	f.at(f.Put(ctx(t), []Write{{Old: f.db.Snapshot().FirewallPolicy("0"), New: denyPolicy(0)}}))
+}
+
+func TestConcurrentEditsCannotExceedTheLimitOfPrefixes(t *testing.T) {
+	t.Parallel()
+	const full, writers, room = model.MaxClusterFirewallPrefixes / model.MaxFirewallPrefixes, 8, 4
+	rule := []model.FirewallRule{{Direction: "egress", RemoteIPPrefix: netip.MustParsePrefix("192.0.2.0/24")}}
+	f := open(t, config(t))
+	for i := range writers + full {
+		p := denyPolicy(i)
+		if i >= writers {
+			p.Rules = slices.Repeat(rule, model.MaxFirewallPrefixes-room/full)
+		}
+		f.at(f.Create(ctx(t), p))
+	}
+	var grown atomic.Int32
+	var wg sync.WaitGroup
+	for i := range writers {
+		wg.Go(func() {
+			p := denyPolicy(i)
+			p.Rules = rule
+			_, err := f.Update(ctx(t), p.Kind(), p.Name, func(model.Object) (model.Object, error) { return p, nil })
+			if err == nil {
+				grown.Add(1)
+			} else if _, ok := errors.AsType[*model.LimitError](err); !ok {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if grown.Load() != room {
+		t.Errorf("%d policies have grown, want %d", grown.Load(), room)
+	}
 }
 
 func TestAPolicyThatWouldNotBeEnforcedIsRefused(t *testing.T) {

@@ -117,6 +117,21 @@ func (v View) AdmitFirewallPolicies(added int) error {
 	return nil
 }
 
+// AdmitFirewallPrefixes returns a *model.LimitError if the policies together have no room for so many more prefixes.
+func (v View) AdmitFirewallPrefixes(added int) error {
+	if added <= 0 {
+		return nil
+	}
+	n := added
+	for p := range v.FirewallPolicies() {
+		n += p.Prefixes()
+	}
+	if n > model.MaxClusterFirewallPrefixes {
+		return &model.LimitError{Size: model.Size{Field: "firewall-policies", Unit: "prefixes in all", Count: n, Limit: model.MaxClusterFirewallPrefixes}}
+	}
+	return nil
+}
+
 const logsKey = "logs"
 
 var securityGroupByLog = byNames("log", func(g *model.SecurityGroup) []string {
