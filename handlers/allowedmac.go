@@ -22,9 +22,17 @@ var usableMACs = state.NewFact(func(db state.View, own model.MAC) []model.MAC {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(p.AllowedMACs), func(mac model.MAC) bool {
+		if isQuarantined(db, p) && isShared.Of(db, macInNetwork{p.NetworkID, mac}) {
+			return true
+		}
 		return WhyNotAllowed(db, p, mac) != "" || reliesOnUniqueMACs(db, p) && db.PortWithMAC(mac).MAC != p.MAC
 	})
 })
+
+// isQuarantined reports whether a port is quarantined in each family of its network.
+func isQuarantined(db state.View, p *model.Port) bool {
+	return db.QuarantinedBy(p) != "" && (!db.Addressing6(p.NetworkID).Prefix.IsValid() || db.In(model.IPv6).QuarantinedBy(p) != "")
+}
 
 // reliesOnUniqueMACs reports whether a bridge finds a port by a MAC alone. Of all ports that list one, only the oldest can use it so.
 func reliesOnUniqueMACs(db state.View, p *model.Port) bool {

@@ -77,7 +77,7 @@ func drawLog(t *rapid.T) model.LogMode {
 func drawFirewallPolicy(t *rapid.T, name string) *model.FirewallPolicy {
 	p := &model.FirewallPolicy{
 		Name: name, Priority: pick(t, "priority", []int32{0, model.MaxFirewallPriority}), Log: drawLog(t),
-		Action: pick(t, "action", []model.FirewallAction{model.FirewallDeny, model.FirewallAllow}),
+		Action: pick(t, "action", []model.FirewallAction{model.FirewallDeny, model.FirewallAllow, model.FirewallPass}),
 	}
 	switch pick(t, "selection", []string{"networks", "port", "named"}) {
 	case "networks":

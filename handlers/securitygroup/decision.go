@@ -8,7 +8,7 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// DecisionOf returns the group or firewall policy for which a rule decides, if there is one.
+// DecisionOf returns the group or firewall policy for which a rule decides, if there is one. A Pass has no verdict.
 func DecisionOf(db state.View, r flow.Rule) (d connlog.Decision, ok bool) {
 	switch id := r.Match.ConjID; {
 	case id == 0:
@@ -29,6 +29,9 @@ func DecisionOf(db state.View, r flow.Rule) (d connlog.Decision, ok bool) {
 }
 
 func (p *firewallPolicy) decision() connlog.Decision {
+	if p.passes { // the groups decide, and are logged
+		return connlog.Decision{Policy: p.name}
+	}
 	if p.denies {
 		return connlog.Decision{Verdict: connlog.Deny, Policy: p.name}
 	}

@@ -62,7 +62,7 @@ func attachmentsOn(db state.View, p *model.Port, worker string) []handlers.Attac
 	return slices.DeleteFunc(all, func(a handlers.Attachment) bool { return a.Worker != worker })
 }
 
-// strictest returns the profile of ports that get a flood together. It has every Deny, and no Allow that would overrule
+// strictest returns the profile of ports that get a flood together. It has every Deny, and no Allow or Pass that would overrule
 // the Deny of a port that it does not select.
 func strictest(profiles []profile) (out profile) {
 	all := map[string]*firewallPolicy{}
@@ -109,6 +109,7 @@ func firewall(db state.View, n *model.Node, give handlers.Give) {
 	for _, bridge := range slices.Sorted(maps.Keys(bridges)) {
 		rules = handlers.AppendOn(rules, bridge, bridges[bridge].policyRules(db.Family())...)
 		rules = handlers.AppendOn(rules, bridge, bridges[bridge].networkRules(db)...)
+		rules = handlers.AppendOn(rules, bridge, versionRule(db, versionOfNode))
 	}
 	give(handlers.OwnerOf(name, "node", n.Hostname, "firewall"), flow.Set{Rules: rules}, nil)
 }
@@ -134,7 +135,9 @@ func (s selected) policyRules(family model.Family) []flow.Rule {
 				done[l.id] = true
 				parts.addPart(l.priority, l.clause(firewallSides), l.sides()...)
 				parts.addPart(l.priority, l.clause(firewallServices), l.services...)
-				parts.addPart(l.priority, l.clause(firewallPeers), l.peers...)
+				if !p.isLong {
+					parts.addPeers(l)
+				}
 				rules = append(rules, p.verdicts(l)...)
 			}
 		}
@@ -167,7 +170,7 @@ func (s selected) networkRules(db state.View) (rules []flow.Rule) {
 		}
 		if f, zone := s.floods[network], handlers.ZoneOf(db, network); !f.isEmpty() {
 			floods := unboundPorts(zone, ipv4)
-			rules = append(rules, f.enter(db.Family(), floods)...)
+			rules = append(rules, f.enter(db, floods)...)
 			rules = append(rules, flow.Rule{Table: flow.TableIngress, Priority: priorityFirewall, Match: floods, Actions: []flow.Action{toFirewall}})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -16,22 +17,56 @@ import (
 
 // firewallPolicy is a model.FirewallPolicy as lists.
 type firewallPolicy struct {
-	name   string
-	denies bool
-	rank   int
-	lists  []firewallList
-	// digest changes with the lists.
-	digest [sha256.Size]byte
+	// digest changes with the lists and their peers.
+	digest         [sha256.Size]byte
+	name           string
+	denies, passes bool
+	rank           int
+	lists          []firewallList
+	// isLong says that longLists gives the rules for its peers.
+	isLong bool
 }
 
 // firewallList is the conjunction of a policy's rules with one family, direction and set of peers.
 type firewallList struct {
-	id              uint32
-	priority        uint16
-	family          model.Family
-	egress          bool
-	view            view
-	services, peers []flow.Match // no peers: all
+	id       uint32
+	priority uint16
+	family   model.Family
+	egress   bool
+	view     view
+	services []flow.Match
+	peers    peerSet
+}
+
+// peerSet has prefixes with a space after each. It is empty for all addresses. As a string it is quick to compare, which
+// the facts of every worker do.
+type peerSet string
+
+func peerSetOf(prefixes []netip.Prefix) peerSet {
+	var text []byte
+	for _, p := range prefixes {
+		if p.Bits() > 0 {
+			text = append(p.AppendTo(text), ' ')
+		}
+	}
+	return peerSet(text)
+}
+
+func (s peerSet) len() int { return strings.Count(string(s), " ") }
+
+// addPeers adds the list's dimension firewallPeers.
+func (c *clauses) addPeers(l *firewallList) {
+	part := l.clause(firewallPeers)
+	for text := range strings.FieldsSeq(string(l.peers)) {
+		switch m := inFamily(l.family, remote(l.egress, netip.MustParsePrefix(text))); l.view {
+		case viewConnection:
+			c.addPart(l.priority, part, m)
+		case viewOwnTuple:
+			c.addPart(l.priority, part, ownHeaders(m)...)
+		case viewUDPReply:
+			c.addPart(l.priority, part, flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst})
+		}
+	}
 }
 
 // view says by which addresses and ports a list matches.
@@ -57,7 +92,7 @@ const (
 )
 
 func (l *firewallList) clause(dimension uint8) flow.Action {
-	if len(l.peers) == 0 {
+	if l.peers == "" {
 		return flow.Conjunction{ID: l.id, Dimension: dimension, Of: firewallServices}
 	}
 	return flow.Conjunction{ID: l.id, Dimension: dimension, Of: firewallPeers}
@@ -78,17 +113,32 @@ const (
 	priorityByConnection  = 1000
 	priorityByOwnTuple    = priorityByConnection + ranks*slotsOfRank*prioritiesOfList
 	priorityAbovePolicies = priorityByOwnTuple + ranks*slotsOfRank*prioritiesOfList
+	priorityHealthCheck   = priorityAbovePolicies + 1
 
 	ranks = 2 * (model.MaxFirewallPriority + 1)
 	// slotsOfRank spread the policies of one rank, because lists of one priority share rules of a limited size.
 	slotsOfRank = 8
 )
 
+// firewallPriority returns that of a policy's lists for viewConnection. Pass has the upper half of the slots of Allow's rank.
+func firewallPriority(p *model.FirewallPolicy) uint16 {
+	const half = slotsOfRank / 2
+	slot := int(crc32.ChecksumIEEE([]byte(p.Name)) % slotsOfRank)
+	switch p.Action {
+	case model.FirewallAllow:
+		slot %= half
+	case model.FirewallPass:
+		slot = half + slot%half
+	}
+	return uint16(priorityByConnection + ((ranks-1-p.Rank())*slotsOfRank+slot)*prioritiesOfList)
+}
+
 // maxFirewallID leaves the higher numbers of the log to the groups.
 const maxFirewallID = 1<<30 - 1
 
-// firewallPolicies are all policies by name. The number of a list follows from its content, so a rule that outlasts a
-// change takes no part in the new list. A list whose number is taken gets the next free one.
+// firewallPolicies are all policies by name. The number of a list follows from all but its peers. So an edit of those changes
+// only their rules, and a rule that outlasts a change matches only what one of the versions does. A list whose number is taken
+// gets the next free one.
 var firewallPolicies = state.NewFact(func(db state.View, _ struct{}) map[string]*firewallPolicy {
 	all := map[string]*firewallPolicy{}
 	used := map[uint32]bool{0: true}
@@ -121,49 +171,48 @@ var unnumbered = state.NewFact(func(db state.View, name string) firewallPolicy {
 	if stored == nil {
 		return firewallPolicy{}
 	}
-	p := firewallPolicy{name: name, denies: stored.Denies(), rank: stored.Rank()}
-	for _, f := range model.Families {
-		for _, l := range connectionLists(stored, stored.Rules, f) {
-			p.lists = append(p.lists, l, l.byOwnTuple(p.denies))
-		}
-		for _, l := range connectionLists(stored, deniedUDPServers(stored), f) {
-			p.lists = append(p.lists, l.forUDPReplies())
-		}
+	p := firewallPolicy{name: name, denies: stored.Denies(), passes: stored.Action == model.FirewallPass, rank: stored.Rank()}
+	services := stored.Services()
+	peers := 0
+	for _, l := range connectionLists(stored, services) {
+		p.lists = append(p.lists, l, l.byOwnTuple(p.denies))
+		peers += l.peers.len()
+	}
+	p.isLong = peers > model.MaxFirewallPeers
+	servers := slices.DeleteFunc(services, func(s model.FirewallService) bool { return !p.denies || !isToUDPServer(&stored.Rules[s.Rule]) })
+	for _, l := range connectionLists(stored, servers) {
+		p.lists = append(p.lists, l.forUDPReplies())
 	}
 	var content []byte
 	for i := range p.lists {
 		l := &p.lists[i]
-		sum := sha256.Sum256(fmt.Appendln(nil, name, l.priority, l.family, l.egress, l.services, l.peers))
+		sum := sha256.Sum256(fmt.Appendln(nil, name, l.priority, l.family, l.egress, l.services, l.peers == ""))
 		l.id = binary.BigEndian.Uint32(sum[:]) & maxFirewallID
-		content = append(content, sum[:]...)
+		content = append(append(content, sum[:]...), l.peers...)
 	}
 	p.digest = sha256.Sum256(content)
 	return p
 })
 
-// connectionLists returns the lists of some rules of a policy, for viewConnection.
-func connectionLists(p *model.FirewallPolicy, rules []model.FirewallRule, f model.Family) (lists []firewallList) {
-	slot := (ranks-1-p.Rank())*slotsOfRank + int(crc32.ChecksumIEEE([]byte(p.Name))%slotsOfRank)
-	for i := range rules {
-		r := &rules[i]
-		prefixes := r.Peers(f)
+// connectionLists returns the lists of some services of a policy, for viewConnection.
+func connectionLists(p *model.FirewallPolicy, services []model.FirewallService) (lists []firewallList) {
+	for _, s := range services {
+		r := &p.Rules[s.Rule]
+		prefixes := s.Peers()
 		if len(prefixes) == 0 {
 			continue
 		}
-		l := firewallList{priority: uint16(priorityByConnection + slot*prioritiesOfList), family: f, egress: r.IsEgress()}
-		for _, prefix := range slices.DeleteFunc(prefixes, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
-			l.peers = append(l.peers, inFamily(f, remote(l.egress, prefix)))
-		}
-		at := slices.IndexFunc(lists, func(o firewallList) bool { return o.egress == l.egress && slices.Equal(o.peers, l.peers) })
+		l := firewallList{priority: firewallPriority(p), family: s.Family, egress: r.IsEgress(), peers: peerSetOf(prefixes)}
+		at := slices.IndexFunc(lists, func(o firewallList) bool { return o.family == l.family && o.egress == l.egress && o.peers == l.peers })
 		if at < 0 {
 			at = len(lists)
 			lists = append(lists, l)
 		}
-		for _, m := range service(r.In(f), model.SecurityGroupsOn) {
-			lists[at].services = append(lists[at].services, inFamily(f, m))
+		for _, m := range service(r.In(s.Family), model.SecurityGroupsOn) {
+			lists[at].services = append(lists[at].services, inFamily(s.Family, m))
 			if p.Denies() && m.IPProto == flow.ProtoSCTP { // userspace conntrack may report port 0 for all SCTP
 				m.TPDst = flow.ExactPort(0)
-				lists[at].services = append(lists[at].services, inFamily(f, m))
+				lists[at].services = append(lists[at].services, inFamily(s.Family, m))
 			}
 		}
 	}
@@ -179,10 +228,7 @@ func inFamily(f model.Family, m flow.Match) flow.Match {
 
 // byOwnTuple returns the list with the same rules for viewOwnTuple.
 func (l *firewallList) byOwnTuple(denies bool) firewallList {
-	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, view: viewOwnTuple}
-	for _, m := range l.peers {
-		own.peers = append(own.peers, ownHeaders(m)...)
-	}
+	own := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: l.egress, view: viewOwnTuple, peers: l.peers}
 	for _, m := range l.services {
 		switch m.IPProto {
 		case 0, flow.ProtoTCP, flow.ProtoUDP, flow.ProtoSCTP:
@@ -200,27 +246,20 @@ func (l *firewallList) byOwnTuple(denies bool) firewallList {
 	return own
 }
 
-// deniedUDPServers returns the egress rules of a Deny for UDP ports that hardly any client sends from: a single one, or system ports.
-func deniedUDPServers(p *model.FirewallPolicy) (rules []model.FirewallRule) {
+// isToUDPServer reports whether a rule is for egress to UDP ports that hardly any client sends from: a single one, or system ports.
+func isToUDPServer(r *model.FirewallRule) bool {
 	const systemPorts = 1024
-	for _, r := range p.Rules {
-		if protocol, _ := r.In(model.IPv4).ProtocolNumber(); !p.Denies() || !r.IsEgress() || protocol != flow.ProtoUDP || r.PortRangeMin == nil {
-			continue
-		}
-		if last := r.PortRangeMax; last == nil || *last == *r.PortRangeMin || *last < systemPorts {
-			rules = append(rules, r)
-		}
+	if protocol, _ := r.In(model.IPv4).ProtocolNumber(); !r.IsEgress() || protocol != flow.ProtoUDP || r.PortRangeMin == nil {
+		return false
 	}
-	return rules
+	last := r.PortRangeMax
+	return last == nil || *last == *r.PortRangeMin || *last < systemPorts
 }
 
 // forUDPReplies returns the list with the same rules for viewUDPReply. It reads the connection's port only for fragments,
 // which hide their own: otherwise the switch would cache a flow for each client.
 func (l *firewallList) forUDPReplies() firewallList {
-	out := firewallList{priority: l.priority + (priorityByOwnTuple - priorityByConnection), family: l.family, egress: true, view: viewUDPReply}
-	for _, m := range l.peers {
-		out.peers = append(out.peers, flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst})
-	}
+	out := firewallList{priority: l.priority, family: l.family, egress: true, view: viewUDPReply, peers: l.peers}
 	for _, m := range l.services {
 		whole := flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, Fragment: flow.FragmentNo, TPDst: m.TPDst}
 		first := flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, Fragment: flow.FragmentFirst, TPSrc: m.TPDst, Connection: true}
@@ -301,6 +340,9 @@ func (p *firewallPolicy) listsIn(f model.Family) (lists []*firewallList) {
 // verdicts returns the rules for the packets that one of the policy's lists matches. The first is that for a VM's unicast.
 func (p *firewallPolicy) verdicts(l *firewallList) []flow.Rule {
 	usual := flow.Rule{Table: firewallTable(l.family), Priority: l.priority, Match: flow.Match{ConjID: l.id}}
+	if p.passes {
+		return []flow.Rule{toGroups(l.family, l.priority, usual.Match)}
+	}
 	other := usual
 	if p.denies {
 		other.Match.Registers = flow.Register(handlers.RegMulticast, 1) // the later receivers of a flood need RegDirection

@@ -17,7 +17,7 @@ type profile struct {
 	missing  []string
 }
 
-var hasFirewall = state.NewFact(func(db state.View, _ struct{}) bool { return len(firewallPolicies.Of(db, struct{}{})) > 0 })
+var hasFirewall = state.NewFact(func(db state.View, _ struct{}) bool { return len(db.Keys(model.KindFirewallPolicy)) > 0 })
 
 func profileOf(db state.View, p *model.Port) (out profile) {
 	if !hasFirewall.Of(db, struct{}{}) {
@@ -41,7 +41,7 @@ func (f profile) denies() bool {
 
 func (f profile) allowsIngress() bool {
 	return slices.ContainsFunc(f.policies, func(p *firewallPolicy) bool {
-		return !p.denies && slices.ContainsFunc(p.lists, func(l firewallList) bool { return !l.egress })
+		return !p.denies && !p.passes && slices.ContainsFunc(p.lists, func(l firewallList) bool { return !l.egress })
 	})
 }
 
@@ -97,11 +97,15 @@ func withCluster(mac model.MAC, m flow.Match) flow.Match {
 }
 
 // enter gives the profile to the packets of a match. That follows the recirculation, so a change loses no packet in flight.
-func (f profile) enter(family model.Family, m flow.Match) []flow.Rule {
+func (f profile) enter(db state.View, m flow.Match) []flow.Rule {
 	r := flow.Rule{Table: flow.TableFirewallPort, Priority: flow.PrioritySpecific, Match: m}
 	if len(f.missing) == 0 {
 		r.Actions = []flow.Action{flow.SetIP{Field: flow.FieldAddress, IP: f.id()}}
-		if family == model.IPv4 {
+		if f.isLongIn(db.Family()) {
+			r.Priority = priorityVersioned
+			r.Match.ConjID = longVersion(db)
+		}
+		if db.Family() == model.IPv4 {
 			r.Goto = flow.TableFirewallRules
 		} else { // a goto cannot reach a lower table
 			r.Actions = append(r.Actions, flow.Resubmit{Table: flow.TableFirewallRules6})
@@ -127,5 +131,5 @@ func (v *vm) firewall() []flow.Rule {
 			}
 		}
 	}
-	return slices.Concat(parts.rules, v.profile.enter(v.db.Family(), withCluster(v.MAC, ipv4)), []flow.Rule{divert(v.MAC, ipv4)})
+	return slices.Concat(parts.rules, v.profile.enter(v.db, withCluster(v.MAC, ipv4)), []flow.Rule{divert(v.MAC, ipv4)})
 }

@@ -13,10 +13,11 @@ const name = "securitygroup"
 // New makes the handler. It has owners for the bridges of each worker, for each group, and
 // for each port: one for its VM, and one for the groups whose rules are about its address. And one
 // for each member of a balancer that is checked. A worker has two more: for firewall policies, and for the connection log.
+// The prefixes of long policies have one for the whole cluster.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
 		handlers.ForFamilies(node), handlers.ForFamilies(group), handlers.ForFamilies(port), handlers.ForMembers(check), handlers.For(network),
-		handlers.ForFamilies(firewall), handlers.For(connectionLog),
+		handlers.ForFamilies(firewall), handlers.For(longLists), handlers.For(connectionLog),
 	}}
 }
 

@@ -8,5 +8,5 @@ import (
 // Tracks reports whether a port's packets pass conntrack in the zone of its network.
 func Tracks(db state.View, p *model.Port) bool {
 	settings, on := policyOf(db)
-	return on && (settings.closed || len(p.SecurityGroups) > 0 || !profileOf(db, p).isEmpty())
+	return on && (settings.closed || len(p.SecurityGroups) > 0 || len(db.FirewallPolicyNames(p)) > 0)
 }

@@ -36,6 +36,21 @@ func TestALargeChangeIsOneBundle(t *testing.T) {
 	})
 }
 
+func TestALongFirewallPolicyIsOneBundle(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		s := w.connect(oftest.New(1))
+		w.want("z", rule(t, 1, drop1))
+		w.settled()
+		before := s.Counts().Bundles
+		w.want("a", rulesOf(t, int(flow.TableFirewallRules), switchsync.MaxBundle+1)...)
+		w.settled()
+		if n := s.Counts().Bundles - before; n != 1 {
+			t.Errorf("%d bundles", n)
+		}
+	})
+}
+
 // The refusal of the second bundle shows what the first one holds.
 func TestASplitChangeAdmitsFramesLast(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {

@@ -2,6 +2,7 @@ package isolation
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -101,4 +102,33 @@ func TestADenyHoldsWhileRulesAreMissing(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestALongDenyHoldsWithoutItsPrefixes(t *testing.T) {
+	c := newCluster(t, layouts[0])
+	deny := &model.FirewallPolicy{Name: "long", Action: model.FirewallDeny, Ports: []model.MAC{c.ports["red/client"]}}
+	prefixes := []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("::/1"), netip.MustParsePrefix("fc00::/7")}
+	for i := range model.MaxFirewallPeers {
+		prefixes = append(prefixes, netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i >> 8), byte(i)}), 32))
+	}
+	for _, p := range prefixes {
+		for _, direction := range []string{"ingress", "egress"} {
+			deny.Rules = append(deny.Rules, model.FirewallRule{Direction: direction, Protocol: "TCP", PortRangeMin: new(int32(smtp)), RemoteIPPrefix: p})
+		}
+	}
+	c.Put(deny)
+	f := newFabric(c)
+	check := func(run func(*exchange)) {
+		for _, family := range model.Families {
+			for _, failure := range (variant{scenario{run: run}, f, family}).play().failures {
+				t.Error(failure)
+			}
+		}
+	}
+	check(smtpIsDenied)
+	check(func(x *exchange) { x.delivers(x.tcp("red/client", "10.0.1.12"), "red/peer") })
+	bridge := f.interfaces["red/client"].bridge
+	bridge.Rules = slices.DeleteFunc(bridge.Rules, func(r trace.Rule) bool { return hasPrefix(string(r.Owner), []string{"securitygroup/prefixes"}) })
+	check(smtpIsDenied)
+	check(func(x *exchange) { x.stops("to another port", x.tcp("red/client", "10.0.1.12")) })
 }

@@ -18,12 +18,27 @@ func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port), handlers.ForFamilies(unheld), handlers.For(macReports)}}
 }
 
-// port sends the controller a copy of each claim to one of a port's allowed addresses.
+// port handles the claims to a port's allowed addresses.
 func port(db state.View, p *model.Port, give handlers.Give) {
 	prefixes := handlers.AllowedPrefixesIn(db.Family(), p)
 	if len(prefixes) == 0 {
 		return
 	}
+	var rules []flow.Rule
+	if kept, ok := quarantinedAddresses(db, p); ok {
+		rules = dropClaims(db, p, prefixes, kept)
+	} else {
+		rules = reportClaims(db, p, prefixes)
+	}
+	var set flow.Set
+	for _, b := range handlers.BridgesOf(db, p) {
+		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
+	}
+	give(handlers.OwnerOf(name, "port", p.Key()), set, nil)
+}
+
+// reportClaims sends the controller a copy of each claim.
+func reportClaims(db state.View, p *model.Port, prefixes []netip.Prefix) []flow.Rule {
 	punt := handlers.ToController(0, p.MAC, flow.Match{EthType: flow.EthTypeARP})
 	if db.Family() == model.IPv6 {
 		punt = handlers.IPv6ToController(0, p.MAC)
@@ -31,16 +46,23 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		punt.Match.EthSrc = model.MAC{} // the listener checks it
 	}
 	rules := []flow.Rule{punt}
-	report := func(table, next uint8, m flow.Match) {
+	for _, r := range passClaims(db, p, prefixes...) {
+		// The frame goes on first: a meter that refuses it ends what follows.
+		r.Actions = []flow.Action{flow.Clone{flow.Resubmit{Table: r.Goto}}}
+		r.Goto = flow.TableMetered
+		rules = append(rules, r)
+	}
+	return rules
+}
+
+// passClaims returns the rules that match a port's claims to some addresses, and continue in the next table.
+func passClaims(db state.View, p *model.Port, prefixes ...netip.Prefix) (rules []flow.Rule) {
+	pass := func(table, next uint8, m flow.Match) {
 		priority := flow.PrioritySpecific
 		if table == flow.TableMessages { // it replaces a rule of port security
 			priority++
 		}
-		rules = append(rules, flow.Rule{
-			Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m),
-			// The frame goes on first: a meter that refuses it ends what follows.
-			Actions: []flow.Action{flow.Clone{flow.Resubmit{Table: next}}}, Goto: flow.TableMetered,
-		})
+		rules = append(rules, flow.Rule{Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next})
 	}
 	solicitation, advertisement := handlers.ICMPv6(flow.NeighbourSolicitation), handlers.ICMPv6(flow.NeighbourAdvertisement)
 	duplicateCheck := solicitation
@@ -49,20 +71,16 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 		a = handlers.MatchPrefix(a)
 		switch solicitation.IPSrc, advertisement.NDTarget, duplicateCheck.NDTarget = a, a, a; {
 		case db.Family() == model.IPv4:
-			report(flow.TableClaims, flow.TableServices, flow.Match{EthType: flow.EthTypeARP, ARPSPA: a})
+			pass(flow.TableClaims, flow.TableServices, flow.Match{EthType: flow.EthTypeARP, ARPSPA: a})
 		case db.Policy().Guarded():
-			report(flow.TableClaims, flow.TableMessages, solicitation)
-			report(flow.TableTargets, flow.TableServices, advertisement)
-			report(flow.TableMessages, flow.TableServices, duplicateCheck)
+			pass(flow.TableClaims, flow.TableMessages, solicitation)
+			pass(flow.TableTargets, flow.TableServices, advertisement)
+			pass(flow.TableMessages, flow.TableServices, duplicateCheck)
 		default: // only port security has those tables
-			report(flow.TableClaims, flow.TableServices, solicitation)
-			report(flow.TableClaims, flow.TableServices, advertisement)
-			report(flow.TableClaims, flow.TableServices, duplicateCheck)
+			pass(flow.TableClaims, flow.TableServices, solicitation)
+			pass(flow.TableClaims, flow.TableServices, advertisement)
+			pass(flow.TableClaims, flow.TableServices, duplicateCheck)
 		}
 	}
-	var set flow.Set
-	for _, b := range handlers.BridgesOf(db, p) {
-		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
-	}
-	give(handlers.OwnerOf(name, "port", p.Key()), set, nil)
+	return rules
 }

@@ -59,10 +59,12 @@ func stageInSplit(table uint8) int {
 	switch {
 	case table == flow.TableGroupRules:
 		return 0
+	case table == flow.TableFirewallRules6: // as in IPv4, ports leave a policy's former version before its rules are replaced
+		return 2
 	case table > flow.TableClassifyMAC:
 		return 1
 	}
-	return 2
+	return 3
 }
 
 // nextBatch leaves out the owners that back off, and the deletions that must wait.

@@ -17,6 +17,17 @@ import (
 // bound what one refusal sends again.
 const MaxBundle = 10_000
 
+// bundleSize makes room for the longest firewall policy, because its ports pass nothing while the switch has only a part of it.
+func bundleSize(ops []op) int {
+	policyRules := 0
+	for _, o := range ops {
+		if o.kind == flowAdd && (o.flow.Table == flow.TableFirewallRules || o.flow.Table == flow.TableFirewallRules6) {
+			policyRules++
+		}
+	}
+	return min(MaxBundle+policyRules, maxFill)
+}
+
 // flush sends all that may be sent. After a refusal it goes on without the refused owners.
 func (c *Conn) flush(ctx context.Context) error {
 	s := c.s
@@ -114,7 +125,7 @@ func (e *RefusedError) Error() string {
 func (c *Conn) send(ctx context.Context, all []op) error {
 	s := c.s
 	partial := false
-	for ops := range slices.Chunk(all, MaxBundle) {
+	for ops := range slices.Chunk(all, bundleSize(all)) {
 		msgs := make([]openflow.Message, len(ops))
 		for i, o := range ops {
 			msgs[i] = o.message
