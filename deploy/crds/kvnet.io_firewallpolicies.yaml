@@ -72,11 +72,13 @@ spec:
             description: The VMs, the connections, and what happens to them.
             properties:
               action:
-                description: What happens to the connections that a rule matches,
-                  whatever the SecurityGroups say.
+                description: What happens to the connections that a rule matches.
+                  Allow and Deny overrule the SecurityGroups. Pass skips the later
+                  policies, and lets the groups decide.
                 enum:
                 - Allow
                 - Deny
+                - Pass
                 type: string
               egress:
                 description: Connections that the VMs open, in at most 64 rules. The
@@ -88,16 +90,29 @@ spec:
                       description: The peers' prefix. Defaults to all addresses of
                         both families.
                       maxLength: 49
+                      nullable: true
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
                         rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    cidrs:
+                      description: Several prefixes in place of cidr, at most 10,000
+                        in a policy. The status reports an invalid one.
+                      items:
+                        maxLength: 49
+                        minLength: 1
+                        type: string
+                      maxItems: 10000
+                      minItems: 1
+                      nullable: true
+                      type: array
                     endPort:
                       description: The end of a range that starts at port.
                       format: int32
                       maximum: 65535
                       minimum: 1
+                      nullable: true
                       type: integer
                     except:
                       description: The peers that the rule leaves to later policies
@@ -110,12 +125,14 @@ spec:
                             or 2001:db8::/64
                           rule: isCIDR(self) && cidr(self) == cidr(self).masked()
                       maxItems: 64
+                      nullable: true
                       type: array
                     port:
                       description: The destination port. Defaults to all.
                       format: int32
                       maximum: 65535
                       minimum: 1
+                      nullable: true
                       type: integer
                     protocol:
                       description: The protocol. ICMP includes ICMPv6, and VRRP includes
@@ -126,8 +143,10 @@ spec:
                       - SCTP
                       - ICMP
                       - VRRP
+                      nullable: true
                       type: string
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
                   - fieldPath: .port
                     message: needs the protocol TCP, UDP or SCTP
@@ -140,6 +159,12 @@ spec:
                     message: must be smaller prefixes within cidr
                     rule: '!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr)
                       || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))'
+                  - fieldPath: .cidrs
+                    message: excludes cidr
+                    rule: '!has(self.cidrs) || !has(self.cidr)'
+                  - message: has a key without a value, or an unknown one; the keys
+                      are cidr, cidrs, endPort, except, port, protocol
+                    rule: dyn(self).all(k, k in dyn(self))
                 maxItems: 64
                 type: array
                 x-kubernetes-validations:
@@ -155,16 +180,29 @@ spec:
                       description: The peers' prefix. Defaults to all addresses of
                         both families.
                       maxLength: 49
+                      nullable: true
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
                         rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    cidrs:
+                      description: Several prefixes in place of cidr, at most 10,000
+                        in a policy. The status reports an invalid one.
+                      items:
+                        maxLength: 49
+                        minLength: 1
+                        type: string
+                      maxItems: 10000
+                      minItems: 1
+                      nullable: true
+                      type: array
                     endPort:
                       description: The end of a range that starts at port.
                       format: int32
                       maximum: 65535
                       minimum: 1
+                      nullable: true
                       type: integer
                     except:
                       description: The peers that the rule leaves to later policies
@@ -177,12 +215,14 @@ spec:
                             or 2001:db8::/64
                           rule: isCIDR(self) && cidr(self) == cidr(self).masked()
                       maxItems: 64
+                      nullable: true
                       type: array
                     port:
                       description: The destination port. Defaults to all.
                       format: int32
                       maximum: 65535
                       minimum: 1
+                      nullable: true
                       type: integer
                     protocol:
                       description: The protocol. ICMP includes ICMPv6, and VRRP includes
@@ -193,8 +233,10 @@ spec:
                       - SCTP
                       - ICMP
                       - VRRP
+                      nullable: true
                       type: string
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
                   - fieldPath: .port
                     message: needs the protocol TCP, UDP or SCTP
@@ -207,6 +249,12 @@ spec:
                     message: must be smaller prefixes within cidr
                     rule: '!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr)
                       || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))'
+                  - fieldPath: .cidrs
+                    message: excludes cidr
+                    rule: '!has(self.cidrs) || !has(self.cidr)'
+                  - message: has a key without a value, or an unknown one; the keys
+                      are cidr, cidrs, endPort, except, port, protocol
+                    rule: dyn(self).all(k, k in dyn(self))
                 maxItems: 64
                 type: array
                 x-kubernetes-validations:
@@ -258,20 +306,32 @@ spec:
                         rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
                           && size(self.values) > 0)
                     maxItems: 16
+                    nullable: true
                     type: array
                   matchLabels:
                     additionalProperties:
                       description: The value of a label.
                       maxLength: 63
+                      nullable: true
                       type: string
                     description: Labels that must all be present. At most 16.
                     maxProperties: 16
+                    nullable: true
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'has a label without a value: give it one, write ""
+                        for an empty one, or remove it'
+                      rule: self.all(k, dyn(self[k]) != null)
                 type: object
                 x-kubernetes-map-type: atomic
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: has a key without a value, or an unknown one; the keys
+                    are matchExpressions, matchLabels
+                  rule: dyn(self).all(k, k in dyn(self))
               priority:
                 description: From 0 to 999. Of the policies that match a connection
-                  the lowest decides, and Deny wins a tie.
+                  the lowest decides. In a tie Deny goes first, then Pass.
                 format: int32
                 maximum: 999
                 minimum: 0
@@ -279,6 +339,7 @@ spec:
               vmSelector:
                 description: Narrows the policy to the VMs with some labels, which
                   their teams can change. Defaults to all VMs.
+                nullable: true
                 properties:
                   matchExpressions:
                     description: Requirements that must all hold. At most 16.
@@ -316,17 +377,29 @@ spec:
                         rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
                           && size(self.values) > 0)
                     maxItems: 16
+                    nullable: true
                     type: array
                   matchLabels:
                     additionalProperties:
                       description: The value of a label.
                       maxLength: 63
+                      nullable: true
                       type: string
                     description: Labels that must all be present. At most 16.
                     maxProperties: 16
+                    nullable: true
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'has a label without a value: give it one, write ""
+                        for an empty one, or remove it'
+                      rule: self.all(k, dyn(self[k]) != null)
                 type: object
                 x-kubernetes-map-type: atomic
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: has a key without a value, or an unknown one; the keys
+                    are matchExpressions, matchLabels
+                  rule: dyn(self).all(k, k in dyn(self))
             required:
             - action
             - namespaceSelector
@@ -336,6 +409,9 @@ spec:
             - message: set ingress or egress; the rule {} matches all traffic of its
                 direction
               rule: has(self.ingress) || has(self.egress)
+            - message: 'vmSelector has no value: give it one, or remove it to select
+                all VMs'
+              rule: dyn(self).all(k, k in dyn(self))
           status:
             default:
               observedGeneration: -1

@@ -280,17 +280,29 @@ spec:
                         rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
                           && size(self.values) > 0)
                     maxItems: 16
+                    nullable: true
                     type: array
                   matchLabels:
                     additionalProperties:
                       description: The value of a label.
                       maxLength: 63
+                      nullable: true
                       type: string
                     description: Labels that must all be present. At most 16.
                     maxProperties: 16
+                    nullable: true
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'has a label without a value: give it one, write ""
+                        for an empty one, or remove it'
+                      rule: self.all(k, dyn(self[k]) != null)
                 type: object
                 x-kubernetes-map-type: atomic
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: has a key without a value, or an unknown one; the keys
+                    are matchExpressions, matchLabels
+                  rule: dyn(self).all(k, k in dyn(self))
             required:
             - vmSelector
             type: object

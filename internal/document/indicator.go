@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+
+	"kvnet/internal/quote"
 )
 
 // indicator matches the start of a value that YAML takes for syntax, though it was probably meant as text.
@@ -53,6 +55,24 @@ func unquoted(text []byte, from int, cause error) error {
 		if suspects++; suspects == maxSuspects {
 			break
 		}
+	}
+	return nil
+}
+
+// tightKey matches a line whose key has no space after its colon. The group ends with the colon.
+var tightKey = regexp.MustCompile(`^[ -]*([A-Za-z][\w.-]*:)\S`)
+
+// missingSpace returns an error if the parser failed with cause because of such a key, in a line or in the one before it.
+func missingSpace(text []byte, line int, cause error) error {
+	at, start := 0, 0
+	for l := range bytes.Lines(text) {
+		if at++; at == line || at == line-1 {
+			m := tightKey.FindSubmatchIndex(l)
+			if m != nil && !failsWith(slices.Concat(text[:start+m[3]], []byte(" "), text[start+m[3]:]), cause) {
+				return Errorf(at, "YAML needs a space after the colon of %q", quote.Short(string(l[m[2]:m[3]])))
+			}
+		}
+		start += len(l)
 	}
 	return nil
 }

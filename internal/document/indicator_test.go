@@ -36,11 +36,14 @@ func TestATextThatStartsWithAnIndicatorIsToldToUseQuotes(t *testing.T) {
 func TestOtherMistakesAreNotBlamedOnAnIndicator(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"a: write, @me: now":          "line 1: invalid YAML: mapping values are not allowed",
-		"a: |\n  b: *\nc: 1\n- d":     "invalid YAML: did not find expected key",
-		"a: [1, 2\nb: 'c: *'":         "invalid YAML: did not find expected ',' or ']'",
-		"a: 1\nb: \"big\" one":        `line 2: text follows the closing "`,
-		"a: 1\nb: 'tis\nc: 2\nd: 3\n": "line 2: invalid YAML: found unexpected end of stream: a quote is not closed",
+		"a: 1\ncidr:10.0.0.0/24\nb: 2": `line 2: YAML needs a space after the colon of "cidr:"`,
+		"a: 1\ncidr:10.0.0.0/24\n":     `line 2: YAML needs a space`,
+		"a:\n- name:app\n  b: 2":       `line 2: YAML needs a space`,
+		"a: write, @me: now":           "line 1: invalid YAML: mapping values are not allowed",
+		"a: |\n  b: *\nc: 1\n- d":      "invalid YAML: did not find expected key",
+		"a: [1, 2\nb: 'c: *'":          "invalid YAML: did not find expected ',' or ']'",
+		"a: 1\nb: \"big\" one":         `line 2: text follows the closing "`,
+		"a: 1\nb: 'tis\nc: 2\nd: 3\n":  "line 2: invalid YAML: found unexpected end of stream: a quote is not closed",
 	} {
 		if _, err := document.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v; want %s", text, err, want)

@@ -124,6 +124,9 @@ func explain(text []byte, err error) error {
 	if err := unquoted(text, line-1, err); err != nil {
 		return err
 	}
+	if err := missingSpace(text, line, err); err != nil {
+		return err
+	}
 	switch {
 	case strings.Contains(message, "mapping values are not allowed"):
 		message += `: check the indentation, and quote a string that contains ": "`

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"reflect"
+	"regexp"
 	"strings"
 
 	"kvnet/model"
@@ -12,6 +13,9 @@ import (
 // failingClosed is implemented by types in which any field that is not read as it was meant may let traffic pass.
 // No client of ONOS writes them, so they need none of its leniency.
 type failingClosed interface{ failsClosed() }
+
+// portNumbers matches a JSON list that begins with a port number or a range of them.
+var portNumbers = regexp.MustCompile(`^\[\s*"?\d{1,5}(-\d{1,5})?"?\s*[,\]]`)
 
 // checkMembers refuses the unknown, repeated and blank fields of an object, and reports whether it has none.
 // It marks the lists of v that are given, so that Check can tell an empty one from an absent one.
@@ -30,6 +34,8 @@ func (d *decoder) checkMembers(raw json.RawMessage, v reflect.Value, path string
 			d.Add("%s is given twice", at)
 		case info.fields[i].Restricts && (isNull(value) || string(value) == `""`):
 			d.Add("%s is blank: give it a value, or leave the field out", at)
+		case at == "ports" && portNumbers.Match(value):
+			d.Add("ports selects VMs by their MACs: write a TCP or UDP port as portRangeMin in a rule")
 		default:
 			if list, ok := v.Field(info.fields[i].Index).Addr().Interface().(*[]string); ok {
 				*list = []string{}

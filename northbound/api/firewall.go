@@ -12,10 +12,10 @@ type FirewallPolicy struct {
 	Name *string `json:"name" validate:"required,key" example:"no-smtp" minLength:"1" maxLength:"4096"`
 	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"mail goes through the relay" wide:"DESCRIPTION"`
-	// Of the policies that match a connection, the one with the lowest number decides. Deny wins a tie.
+	// Of the policies that match a connection, the one with the lowest number decides. In a tie Deny goes first, then Pass.
 	Priority *int32 `json:"priority" read:"exact" validate:"required" example:"100" minimum:"0" maximum:"999"`
-	// What happens to matching connections, whatever the security groups say.
-	Action *string `json:"action" validate:"required,oneof=Allow Deny" example:"Deny"`
+	// What happens to matching connections. Allow and Deny overrule the security groups. Pass skips the later policies, and lets the groups decide.
+	Action *string `json:"action" validate:"required,oneof=Allow Deny Pass" example:"Deny"`
 	// The ids of the networks whose ports are selected. Without networks and ports, all ports are.
 	Networks []string `json:"networks,omitempty" example:"net-1" restricts:"true"`
 	// The MACs of the ports that are selected in addition to those of networks.
@@ -24,7 +24,7 @@ type FirewallPolicy struct {
 	NamedByPorts *bool `json:"namedByPorts,omitempty" read:"exact" example:"false" restricts:"true"`
 	// Those selectors in words. Read-only.
 	Selects *string `json:"selects,omitempty" read:"-" readonly:"true" example:"all VMs in all namespaces"`
-	// The connections that the policy matches.
+	// The connections that the policy matches. Up to 10,000 rules can have a remoteIpPrefix without except.
 	Rules []FirewallRule `json:"rules" validate:"required,dive" teams:"ingress egress"`
 	// Which connections of the selected ports are logged. If absent, the policy turns no logging on.
 	Log *string `json:"log,omitempty" validate:"omitempty,oneof=Denied All" example:"Denied" wide:"LOG"`
@@ -45,7 +45,7 @@ type FirewallRule struct {
 	// The last destination port; for ICMP, the code.
 	PortMax *int32 `json:"portRangeMax,omitempty" read:"exact" example:"25" minimum:"0" maximum:"65535" restricts:"true" teams:"endPort"`
 	// The peers: the sources of an ingress rule, or the destinations of an egress rule. If absent, all match.
-	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,network" example:"198.51.100.0/24" format:"cidr" restricts:"true" teams:"cidr"`
+	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,network" example:"198.51.100.0/24" format:"cidr" restricts:"true" teams:"cidr cidrs"`
 	// The peers that the rule does not match. Later policies, and then the security groups, decide about them.
 	Except []string `json:"except,omitempty" validate:"dive,network" example:"198.51.100.0/28" format:"cidr" restricts:"true"`
 } // @name FirewallRule

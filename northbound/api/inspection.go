@@ -128,7 +128,7 @@ type SecurityRuleSummary struct {
 type FirewallRuleSummary struct {
 	Policy    string `json:"policy" validate:"required" example:"no-smtp"`
 	Priority  int32  `json:"priority" validate:"required" example:"100"`
-	Action    string `json:"action" validate:"required" enums:"Allow,Deny"`
+	Action    string `json:"action" validate:"required" enums:"Allow,Deny,Pass"`
 	Direction string `json:"direction" validate:"required" example:"egress"`
 	Family    string `json:"family" validate:"required" enums:"IPv4,IPv6,both"`
 	Protocol  string `json:"protocol" validate:"required" example:"TCP"`

@@ -74,6 +74,8 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 			member.Value = value
 		}
 		switch {
+		case f.ReadOnly && path == "selects" && !isTrue(n.Get("namedByPorts")):
+			return document.Errorf(member.Line, "selects is read-only, and restricts nothing: list the ids of networks in networks, or MACs in ports")
 		case f.ReadOnly, path == "kind":
 		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
 		case !known:
@@ -107,6 +109,15 @@ func (f field) typed(t reflect.Type) bool {
 		return kind == reflect.Int32 || kind == reflect.Bool || slices.Contains([]string{"ip", "cidr", "mac", "number"}, f.Format)
 	}
 	return false
+}
+
+// isTrue accepts nil.
+func isTrue(n *document.Node) bool {
+	if n == nil {
+		return false
+	}
+	value, _ := document.Bool(n.Text)
+	return value
 }
 
 func isFalse(n *document.Node) bool {

@@ -29,16 +29,16 @@ var firewallPolicies = &Kind{
 func listFirewallPolicies(ctx context.Context, s Session) ([]row, error) {
 	rows, err := listOf(client.FirewallPolicies, func(p api.FirewallPolicy) row {
 		return row{key: text(p.Name), cells: []string{
-			text(p.Name), text(p.Priority), text(p.Action), selectionText(p), fmt.Sprint(len(p.Rules)), joined(p.Rules, firewallRuleText)}}
+			text(p.Name), text(p.Priority), text(p.Action), selectionText(p), fmt.Sprint(len(p.Rules)), firewallRulesText(p.Rules)}}
 	}, nil)(ctx, s)
 	if client.Refused(err, http.StatusNotFound) { // an older server has none
 		return nil, nil
 	}
-	rank := func(r row) int {
+	ranked := func(r row) *model.FirewallPolicy {
 		p := r.value.(api.FirewallPolicy)
-		return (&model.FirewallPolicy{Priority: *cmp.Or(p.Priority, new(int32)), Action: model.FirewallAction(text(p.Action))}).Rank()
+		return &model.FirewallPolicy{Priority: *cmp.Or(p.Priority, new(int32)), Action: model.FirewallAction(text(p.Action))}
 	}
-	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(rows, func(a, b row) int { return ranked(a).Compare(ranked(b)) })
 	return rows, err
 }
 
@@ -54,6 +54,14 @@ func selectionText(p api.FirewallPolicy) string {
 		return fmt.Sprintf("%s,+%d", commas(selected[:mostShown]), len(selected)-mostShown)
 	}
 	return commas(selected)
+}
+
+func firewallRulesText(rules []api.FirewallRule) string {
+	if len(rules) <= model.MaxSecurityGroupRules {
+		return joined(rules, firewallRuleText)
+	}
+	const shown = 3
+	return fmt.Sprintf("%s,+%d", joined(rules[:shown], firewallRuleText), len(rules)-shown)
 }
 
 // firewallRuleText returns a text such as egress:TCP/25:0.0.0.0/0!10.0.0.0/8.

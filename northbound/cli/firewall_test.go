@@ -51,7 +51,10 @@ func TestAMistakeInAPolicyIsRefusedInFilesAndInREST(t *testing.T) {
 		{policy(`"networks":null`), "networks is blank"},
 		{policy(`"networks":[""]`), "networks[0] is empty"},
 		{policy(`"ports":[]`), "ports is empty, which selects all ports"},
-		{policy(`"ports":["25"]`), `ports[0] "25" is not a MAC address`},
+		{policy(`"ports":["web"]`), `ports[0] "web" is not a MAC address`},
+		{policy(`"ports":[25]`), "as portRangeMin in a rule"},
+		{policy(`"selector":{}`), "or MACs in ports"},
+		{policy(`"selects":["blue"]`), "selects is "},
 		{policy(`"log":"true"`), `log "true" is not one of Denied, All`},
 		{policy(`"action":"Deny"`), "action"},
 		{rule(`"port":25`), "did you mean portRangeMin?"},
@@ -84,6 +87,31 @@ func TestAMistakeInAPolicyIsRefusedInFilesAndInREST(t *testing.T) {
 		}
 	}
 	l.expect(l.apply(valid), "^firewall-policy/p created\n$")
+}
+
+func TestAMistakeThatIsAcceptedGetsAWarning(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply(policyFile), "created")
+	l.expect(l.apply("networks: [{name: out, physicalNetwork: lan, cidr: 192.0.2.0/24}]\nrouters: [{name: edge, internal: [app], external: out}]"), "created")
+	policy := func(fields, rule string) string {
+		return "{name: p, " + fields + ", rules: [{direction: egress, " + rule + "}]}"
+	}
+	const late, early, quiet = "priority: 100, action: Pass", "priority: 99, action: Pass", `^\S+ configured\n$`
+	for _, c := range [][2]string{
+		{policy(late, "protocol: tcp, portRangeMin: 25, remoteIpPrefix: 192.0.2.0/24"), `rules\[0\] has no effect, because .*no-smtp.* \(Deny at priority 100\)`},
+		{policy(late, "protocol: tcp, portRangeMin: 25"), quiet},
+		{policy(late, "protocol: tcp, portRangeMin: 25, portRangeMax: 26, remoteIpPrefix: 192.0.2.0/24"), quiet},
+		{policy(early, "protocol: tcp, portRangeMin: 25, remoteIpPrefix: 192.0.2.0/24"), quiet},
+		{policy(early+", log: All", "protocol: icmp, etherType: IPv4, portRangeMin: 0, portRangeMax: 255"), "type 0 has no code 255"},
+		{policy(early, "protocol: udp"), "log was All and is now removed"},
+		{policy(early+", networks: [out]", "protocol: udp"), "an external network, which selects no VM"},
+		{strings.Replace(policyFile, "vmName: a,", "vmName: a, firewallPolicies: [p],", 1), "firewallPolicies is read-only and is ignored"},
+		{"routers: [{name: edge, internal: [app, out], external: out}]", "external.network out is also in internal"},
+		{"networks: [{name: host, physicalNetwork: kvnet-egress, cidr: 169.254.64.0/24, allowedPrefixes: ['fd00::/8']}]", "carries no IPv6"},
+	} {
+		l.expect(l.apply(c[0]), c[1])
+	}
 }
 
 func TestAnExportWithoutPoliciesSuitsAnOlderRelease(t *testing.T) {

@@ -150,6 +150,7 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		return change{}, err
 	}
 	c := change{object: from, result: created, body: o}
+	c.warnings = slices.Concat(c.warnings, readOnlyWarnings(from.node, stored))
 	if from.followsVM() {
 		old, _ := current.(*api.FloatingIP)
 		if c.addressOf, err = resolveFixedIP(any(o).(*api.FloatingIP), old, refs); err != nil {

@@ -29,6 +29,8 @@ func (f *fabric) decides(s trace.Step) string {
 		return ""
 	case d.Verdict == connlog.Deny:
 		return "firewall policy " + d.Policy + " denies it"
+	case d.Verdict == "":
+		return "firewall policy " + d.Policy + " passes it to the security groups"
 	case s.Rule.Goto == flow.TableGroupRules:
 		return "firewall policy " + d.Policy + " allows it, but a security group must admit the cluster too"
 	default:

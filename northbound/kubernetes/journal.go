@@ -14,6 +14,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
+	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
 )
 
@@ -56,6 +57,23 @@ func (j *journal) objectChanged(c source.Change) {
 	if o := c.New; o != nil && o.Kind == c.Kind && o.Complaint() != "" && (c.Old == nil || c.Old.UID != o.UID || c.Old.Complaint() != o.Complaint()) {
 		j.log.Warn("a Kubernetes object has a problem", "object", o.String(), "error", o.Complaint())
 		j.events.Add(eventAbout(o, complaintReason(o), o.Complaint()))
+	}
+	j.reportWidening(c.Old, c.New)
+}
+
+const reasonWidened = "Widened"
+
+// reportWidening writes an event if an edit has removed a restriction. Either version may be nil.
+func (j *journal) reportWidening(old, next *source.Object) {
+	before := source.TeamObject(old)
+	after := source.TeamObject(next)
+	if before == nil || after == nil || before.UID != after.UID || before.Generation == after.Generation || after.Err != nil {
+		return
+	}
+	if lost := team.LostRestrictions(before.Spec, after.Spec); len(lost) > 0 {
+		text := "an edit has removed " + source.JoinFirst(lost) + ", so it may apply more widely: if that is not meant, look for a blank value in its template"
+		j.log.Warn("a Kubernetes object has lost a restriction", "object", next.String(), "warning", text)
+		j.events.Add(eventAbout(next, reasonWidened, text))
 	}
 }
 

@@ -274,6 +274,11 @@ func TestAnInvalidPolicyNamesTheField(t *testing.T) {
 		{"action: Deny, namespaceSelector: {}, egress: [{}]", "priority is required"},
 		{"priority: 1, action: Deny, egress: [{}]", "namespaceSelector is required"},
 		{"priority: 1, action: Drop, namespaceSelector: {}, egress: [{}]", "is not one of Allow, Deny"},
+		{head + "egress: [{cidrs: []}]", "egress[0].cidrs is empty"},
+		{head + "egress: [{cidrs: [10.0.0.0/8, '']}]", "egress[0].cidrs[1] "},
+		{head + "egress: [{cidrs: [10.0.0.1/8]}]", "without host bits"},
+		{head + "egress: [{cidr: 10.0.0.0/8, cidrs: [11.0.0.0/8]}]", "cidrs excludes cidr"},
+		{head + "egress: [{cidrs: [10.0.0.0/8], except: [11.0.0.0/9]}]", "outside of cidrs"},
 		{head + "egress: []", "set ingress or egress"},
 		{head + "vmSelector: {matchLabels: {a: 'b c'}}, egress: [{}]", "vmSelector: "},
 		{head + "ingress: [{}], egress: [{port: 25}]", "egress[0]: port needs the protocol"},
@@ -381,4 +386,41 @@ func TestAKeyWithoutAValueWidensNoPolicy(t *testing.T) {
 	l.wantStatus(team.KindFirewallPolicy, "p", "Invalid", "vmSelector.matchLabels.app has no value")
 	l.wantPolicies("blue", "web", "[p]")
 	l.wantPolicies("blue", "db", "[]")
+}
+
+func TestABlankLabelAdmitsNobodyNew(t *testing.T) {
+	l := newTeamLab(t)
+	blank := func(kind team.Kind, name, selector, rest string) string {
+		applied := `metadata: {annotations: {kubectl.kubernetes.io/last-applied-configuration: '{"spec":{"` + selector + `":{"matchLabels":{"a":null}}}}'}, `
+		return strings.Replace(teamYAML(kind, name, "{"+selector+": {matchLabels: {}}, "+rest+"}"), "metadata: {", applied, 1)
+	}
+	l.apply("", namespaceYAML("green", "{}"))
+	l.apply("red", teamYAML(team.KindNetwork, "shared", "{cidr: 10.9.0.0/24, "+inBlue+"}"), vmYAML("owner", "shared", 1, ""))
+	l.apply("blue", vmYAML("guest", "red/shared", 2, ""))
+	l.apply("red", blank(team.KindNetwork, "shared", "namespaceSelector", "cidr: 10.9.0.0/24"), blank(team.KindSecurityGroup, "open", "vmSelector", "ingress: [{}]"))
+	l.apply("green", vmYAML("stranger", "red/shared", 3, ""))
+	l.has(model.KindPort, macOf(1), macOf(2))
+	l.wantStatus(team.KindNetwork, "red/shared", "Invalid", "namespaceSelector.matchLabels.a has no value")
+	l.wantStatus(team.KindSecurityGroup, "red/open", "Invalid", "vmSelector.matchLabels.a has no value")
+	wantEqual(t, "the VM has the group", slices.Contains(l.port("red", "owner").SecurityGroups, "red/open"), "false")
+}
+
+func TestAListBeyondTheClustersLimitHoldsUpNoVM(t *testing.T) {
+	l := newTeamLab(t)
+	rule := model.FirewallRule{Direction: "egress", RemoteIPPrefix: netip.MustParsePrefix("192.0.2.0/24")}
+	for i := range model.MaxClusterFirewallPrefixes / model.MaxFirewallPrefixes {
+		l.byREST(&model.FirewallPolicy{Name: fmt.Sprint(i), Action: model.FirewallDeny, Rules: slices.Repeat([]model.FirewallRule{rule}, model.MaxFirewallPrefixes-i)})
+	}
+	list := func(n int) string {
+		cidrs := strings.Repeat("10.0.0.0/8, ", n-1) + "'fd00::/8'"
+		return teamYAML(team.KindFirewallPolicy, "p", "{priority: 1, action: Deny, "+inBlue+", egress: [{cidrs: ["+cidrs+"], except: ['fd00::/9']}]}")
+	}
+	l.apply("", list(8))
+	l.populate("blue", 1)
+	l.wantPolicies("blue", "db-1", "[]")
+	l.wantStatus(team.KindFirewallPolicy, "p", `"reason":"Invalid"`, "40001 prefixes")
+	l.apply("", list(7))
+	l.wantPolicies("blue", "db-1", "[p]")
+	p := l.db.Snapshot().FirewallPolicy("p")
+	wantEqual(t, "the policy", []any{p.FromCIDRs, p.Rules[0].Except, p.Rules[6].Except}, "[true [] [fd00::/9]]")
 }

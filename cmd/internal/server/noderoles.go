@@ -4,14 +4,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"kvnet/northbound/api"
 	"kvnet/northbound/kubernetes"
 )
 
-// CheckNodeRoles warns of the roles that select every node, although their author is likely to mean some or none.
+// CheckNodeRoles warns of the roles that select every node, although their author is likely to mean some or none,
+// and of several nodes that are written as one.
 func (c *Config) CheckNodeRoles() (out []api.Finding) {
 	for i, r := range c.NodeRoles {
+		for _, name := range r.Nodes {
+			if strings.ContainsAny(name, ",; ") {
+				out = append(out, c.settingWarning(fmt.Sprintf("--node-roles[%d] has %q in nodes, which is one name, and no node can have it", i, name),
+					"write each node as an item of the list, as in nodes: [a, b]"))
+			}
+		}
 		if len(r.Nodes) > 0 || len(r.NodeSelector) > 0 {
 			continue
 		}

@@ -18,6 +18,7 @@ func TestARoleThatSelectsEveryNodeByMistakeGetsAWarning(t *testing.T) {
 		"[{nodes: [a], " + gateway + "}, {nodes: [], uplinks: {lan: eth2}}]": "[1] has an empty list",
 		"[{nodes: [], nodeSelector: {a: b}, " + gateway + "}]":               "",
 		"[{nodeSelector: {}, runVMs: true, " + gateway + "}]":                "", // the chart's nodeEgress
+		"[{nodes: ['a,b'], " + gateway + "}]":                                "which is one name",
 		"[{uplinks: {lan: eth2}}]":                                           "",
 	} {
 		roles, err := kubernetes.ParseNodeRoles(text)

@@ -29,4 +29,7 @@ func (d *details) firewallPoliciesOf(db state.Snapshot, port *model.Port) {
 	if len(names) > 0 {
 		d.add("firewall policies", names...)
 	}
+	if policy := db.QuarantinedBy(port); policy != "" {
+		d.add("quarantined by", policy)
+	}
 }

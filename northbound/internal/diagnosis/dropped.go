@@ -18,7 +18,7 @@ func droppedFields(w Write) (out lint.Findings) {
 		return nil
 	}
 	if p, ok := w.New.(*model.FirewallPolicy); ok {
-		return widenedSelection(w.Old.(*model.FirewallPolicy), p)
+		return droppedFromPolicy(w.Old.(*model.FirewallPolicy), p)
 	}
 	for _, text := range api.LiftedRestrictions(w.Old, w.New) {
 		out.Add("%s", text)

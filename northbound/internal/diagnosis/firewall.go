@@ -29,6 +29,8 @@ func missingTargets(db state.Snapshot, p *model.FirewallPolicy) (out lint.Findin
 	for _, id := range p.Networks {
 		if db.Network(id) == nil {
 			out = append(out, lint.Absent(lint.Reference{Field: "networks", Kind: model.KindNetwork, Key: id})...)
+		} else if exists(db.RoutersByExternal(id)) && !exists(db.PortsByNetwork(id)) {
+			out.Add("{networks} has %s, an external network, which selects no VM: name the VMs' own networks, and write peers as {remoteIpPrefix}", model.Shown(id))
 		}
 	}
 	for _, mac := range p.Ports {
@@ -42,12 +44,15 @@ func missingTargets(db state.Snapshot, p *model.FirewallPolicy) (out lint.Findin
 	return out
 }
 
-// widenedSelection warns of a policy that has lost its selection.
-func widenedSelection(old, next *model.FirewallPolicy) lint.Findings {
+// droppedFromPolicy warns of a policy that has lost its selection or its log.
+func droppedFromPolicy(old, next *model.FirewallPolicy) (out lint.Findings) {
 	if next.SelectsAll() && !old.SelectsAll() {
-		return lint.Found("the policy now selects all ports: a write replaces the whole object, so repeat {networks} and {ports} to keep them")
+		out.Add("the policy now selects all ports: a write replaces the whole object, so repeat {networks} and {ports} to keep them")
 	}
-	return nil
+	if next.Log == model.LogNone && old.Log != model.LogNone {
+		out.Add("{log} was %s and is now removed: a write replaces the whole object, so repeat the field to keep it", old.Log)
+	}
+	return out
 }
 
 // sctpPortsInUserspace warns of a rule for SCTP ports, which only the kernel's conntrack knows.
@@ -61,6 +66,9 @@ func sctpPortsInUserspace(db state.Snapshot, p *model.FirewallPolicy) lint.Findi
 		return nil
 	}
 	result := "allows nothing"
+	if p.Action == model.FirewallPass {
+		result = "passes nothing"
+	}
 	if p.Denies() {
 		result = "denies all SCTP ports"
 	}

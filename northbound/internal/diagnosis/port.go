@@ -51,7 +51,7 @@ func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
 		return nil
 	}
 	policies, _ := db.FirewallPoliciesOf(p)
-	if slices.ContainsFunc(policies, func(policy *model.FirewallPolicy) bool { return !policy.Denies() }) {
+	if slices.ContainsFunc(policies, func(policy *model.FirewallPolicy) bool { return policy.Action == model.FirewallAllow }) {
 		return lint.Found("the port has no security group, so its VM has only the traffic that firewall policies allow")
 	}
 	return lint.Found("the port has no security group, so its VM has no traffic but DHCP and ARP")

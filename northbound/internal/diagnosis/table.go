@@ -117,9 +117,15 @@ var stateChecks = lint.Table{
 	// Firewall policies
 	{
 		Name: "MissingPolicyTarget", Severity: lint.Advisory, Field: "networks", Run: lint.For(missingTargets),
-		Summary:         "A firewall policy selects a network or port that does not exist.",
+		Summary:         "A firewall policy selects a network or port that does not exist, or an external network without VMs.",
 		Example:         "firewall-policy/p {priority: 1, action: Deny, networks: [db], rules: [{direction: egress}]}",
 		NotInKubernetes: lint.NoSuchField,
+	},
+	{
+		Name: "ShadowedRule", Severity: lint.Advisory, Field: "rules[0]", Run: lint.For(shadowedRules),
+		Summary: "An earlier firewall policy with another action matches all that a rule does.",
+		Example: "firewall-policy/all {priority: 1, action: Allow, rules: [{direction: egress}]}; " +
+			"firewall-policy/p {priority: 2, action: Deny, rules: [{direction: egress, protocol: TCP, portRangeMin: 25}]}",
 	},
 	{
 		Name: "DenyWithoutPortSecurity", Severity: lint.Degraded, Field: "action", Run: lint.For(denyWithoutPortSecurity),

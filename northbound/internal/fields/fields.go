@@ -76,6 +76,7 @@ var otherForms = map[string][]struct{ beside, hint string }{
 	"routerBandwidth":   {{"ipPool", "write each router's bandwidth"}},
 	"externalAddress":   {{"peerRouter", "write external.ip"}},
 	"vmSelector":        {{"audit", "name the group in each port's securityGroups"}, {"action", "list the MACs in ports"}},
+	"selector":          {{"action", "list the ids of networks in networks, or MACs in ports"}},
 	"namespaceSelector": {{"action", "list the ids of the networks in networks"}},
 }
 
@@ -83,6 +84,12 @@ var otherForms = map[string][]struct{ beside, hint string }{
 func Hint(known []Field, name string) string {
 	var names []string
 	for _, f := range known {
+		if f.ReadOnly {
+			continue
+		}
+		if strings.HasPrefix(name, f.Name+":") { // YAML reads {a:b} as one key
+			return "; put a space after the colon"
+		}
 		for _, other := range otherForms[name] {
 			if other.beside == f.Name {
 				return "; " + other.hint

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"fmt"
 	"strings"
 
 	"kvnet/model"
@@ -18,9 +19,31 @@ func FirewallRules(db state.Snapshot, o model.Object) (out []api.FirewallRuleSum
 		policies, _ = db.FirewallPoliciesOf(x)
 	}
 	for _, p := range policies {
-		for i := range p.Rules {
-			out = append(out, firewallRuleSummary(p, &p.Rules[i]))
+		out = append(out, policySummaries(p)...)
+	}
+	return out
+}
+
+// policySummaries joins the rules of a long list that differ only in their prefix, so that it hides no later policy.
+func policySummaries(p *model.FirewallPolicy) (out []api.FirewallRuleSummary) {
+	first := map[api.FirewallRuleSummary]int{} // by the summary without peers
+	more := map[int]int{}
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		s := firewallRuleSummary(p, r)
+		if len(p.Rules) > model.MaxSecurityGroupRules && r.RemoteIPPrefix.Bits() > 0 && len(r.Except) == 0 {
+			service := s
+			service.Peers = ""
+			if at, ok := first[service]; ok {
+				more[at]++
+				continue
+			}
+			first[service] = len(out)
 		}
+		out = append(out, s)
+	}
+	for at, n := range more {
+		out[at].Peers += fmt.Sprintf(" and %d more", n)
 	}
 	return out
 }

@@ -51,6 +51,16 @@ func coversIn(f model.Family, twin, r *model.FirewallRule) bool {
 		*cmp.Or(r.PortRangeMax, r.PortRangeMin) <= *cmp.Or(twin.PortRangeMax, twin.PortRangeMin)
 }
 
+// misreadICMP warns of the first ICMP type and code that are written like a range of ports.
+func misreadICMP(p *model.FirewallPolicy) Findings {
+	for i, r := range p.Rules {
+		if icmpType, code := valueOf(r.PortRangeMin), valueOf(r.PortRangeMax); isPortRangeForICMP(icmpType, code) && PortUseOf(r.Protocol) == TypeAndCode {
+			return Found(noSuchICMPCode, i, icmpType, code)
+		}
+	}
+	return nil
+}
+
 func auditGroup(g *model.SecurityGroup) Findings {
 	if !g.Audit {
 		return nil

@@ -56,6 +56,9 @@ func unusableExternal(db state.Snapshot, r *model.Router) (out Findings) {
 	if r.External == nil {
 		return nil
 	}
+	if slices.Contains(r.Internal, r.External.NetworkID) {
+		out.Add("{external.network} %s is also in {internal}, so the router takes that network's gateway address: remove it from one of them", model.Shown(r.External.NetworkID))
+	}
 	if external := db.Network(r.External.NetworkID); external != nil {
 		if external.Type.IsTunnel() {
 			out.Add("{external.network} has no effect: %s is a %s network; name a FLAT or VLAN network", model.Shown(external.ID), external.Type)

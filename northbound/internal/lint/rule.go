@@ -61,13 +61,15 @@ func misreadRules(g *model.SecurityGroup) (out Findings) {
 		case use == Ports && r.PortRangeMin != nil && low == 0 && high < maxPort:
 			out.Add("{rules[%d].portRangeMin} is 0, which allows all ports up to %d: write the first port, or 1 if that is meant", i, high)
 		case use == TypeAndCode && isPortRangeForICMP(low, high):
-			out.Add("{rules[%d].portRangeMax} is the ICMP code, and type %d has no code %d: leave it out, or both fields for all types", i, low, high)
+			out.Add(noSuchICMPCode, i, low, high)
 		case use == NoPorts && (low != 0 || high != 0):
 			out.Add("{rules[%d].%s} has no effect: protocol %d has no ports, so the rule allows all of its packets", i, field, number)
 		}
 	}
 	return out
 }
+
+const noSuchICMPCode = "{rules[%d].portRangeMax} is the ICMP code, and type %d has no code %d: leave it out, or both fields for all types"
 
 // isPortRangeForICMP reports whether a type and a code are written like ports: "8 to 8" for pings, or "0 to 255" for all.
 func isPortRangeForICMP(icmpType, code int32) bool {

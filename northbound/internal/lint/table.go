@@ -153,8 +153,8 @@ var Checks = Table{
 		NotInKubernetes: "the rule waits for the group, and is not stored",
 	},
 	{
-		Name: "MisleadingRule", Severity: Advisory, Field: "rules[0].portRangeMin", Run: Join(single(misreadRules), single(misplacedPeers)),
-		Summary:         "A rule allows other protocols, ports or peers than it seems to.",
+		Name: "MisleadingRule", Severity: Advisory, Field: "rules[0].portRangeMin", Run: Join(single(misreadRules), single(misplacedPeers), single(misreadICMP)),
+		Summary:         "A rule matches other protocols, ports or peers than it seems to.",
 		Example:         "security-group/web {rules: [{direction: ingress, protocol: TCP, portRangeMin: 0}]}",
 		NotInKubernetes: Refused,
 	},

@@ -15,7 +15,7 @@ const references = new Map([
   ['networkId', 'network'], ['networkName', 'network'], ['internal', 'network'], ['external.network', 'network'],
   ['routerName', 'router'], ['router', 'router'], ['external network of', 'router'],
   ['securityGroups', 'security-group'], ['used as remote group by', 'security-group'],
-  ['firewall policies', 'firewall-policy'], ['networks', 'network'], ['ports', 'port'],
+  ['firewall policies', 'firewall-policy'], ['quarantined by', 'firewall-policy'], ['networks', 'network'], ['ports', 'port'],
   ['load balancers', 'loadbalancer'], ['member of', 'loadbalancer'], ['forwards to load balancer', 'loadbalancer'],
   ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['migration target', 'node'], ['forwards to port', 'port'],
 ]);
@@ -124,7 +124,8 @@ function firewallRulesCard(kind, { firewallRules: rules = [] }) {
     kind === 'port' ? objectLink('firewall-policy', r.policy) : muted(r.policy),
   ];
   const rest = rules.slice(firstSecurityRules);
-  return card('Firewall rules', muted('The first match decides, before any security group'),
+  const passes = rules.some((r) => r.action === 'Pass');
+  return card('Firewall rules', muted(passes ? 'The first match decides. Pass leaves that to the security groups' : 'The first match decides, before any security group'),
     table(headings, rules.slice(0, firstSecurityRules).map(row)),
     rest.length > 0 && disclosure('firewall rules', `${number(rest.length)} more`, () => table(headings, rest.map(row))));
 }

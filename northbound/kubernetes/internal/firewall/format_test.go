@@ -39,3 +39,26 @@ func TestAReleasedPortNamesItsPolicies(t *testing.T) {
 		t.Errorf("its policies in Kubernetes are %q", got)
 	}
 }
+
+func TestTheLastValidPolicyWithCIDRsFitsInAStatus(t *testing.T) {
+	var p model.FirewallPolicy
+	err := decodePolicy(string(testsample.Read(t, "testdata/format-2-last-valid.json")), &p)
+	want := []model.FirewallRule{
+		{Direction: "ingress", RemoteIPPrefix: netip.MustParsePrefix("192.0.2.0/24")},
+		{Direction: "ingress", RemoteIPPrefix: netip.MustParsePrefix("2001:db8::/32")},
+		{Direction: "egress", Protocol: "UDP"},
+	}
+	if err != nil || !reflect.DeepEqual(p.Rules, want) {
+		t.Fatalf("the rules are %+v: %v", p.Rules, err)
+	}
+	longest := netip.MustParsePrefix("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/128")
+	for range model.MaxFirewallPrefixes {
+		p.Rules = append(p.Rules, model.FirewallRule{Direction: "egress", Protocol: "TCP", PortRangeMin: new(int32(443)), RemoteIPPrefix: longest})
+	}
+	const room = 512 << 10 // a third of an object
+	text := encodePolicy(&p)
+	var again model.FirewallPolicy
+	if err := decodePolicy(text, &again); err != nil || len(text) > room || !reflect.DeepEqual(again, p) {
+		t.Errorf("%d bytes restore %d of %d rules: %v", len(text), len(again.Rules), len(p.Rules), err)
+	}
+}

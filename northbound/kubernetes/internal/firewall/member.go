@@ -107,7 +107,7 @@ func vmOf(in source.Input, p *model.Port) *source.Object {
 
 // PoliciesOf returns the policies that a port must name. old is the port that it replaces, or nil.
 //
-// Where labels are not known, a port keeps what it has, and a new one gets each Deny and no Allow.
+// Where labels are not known, a port keeps what it has, and a new one gets each Deny and no other.
 func PoliciesOf(in source.Input, p, old *model.Port) (names []string) {
 	vm := vmOf(in, p)
 	isNew := old == nil || cmp.Or(old.Origin.Namespace, vm.Namespace) != vm.Namespace
@@ -124,7 +124,7 @@ func PoliciesOf(in source.Input, p, old *model.Port) (names []string) {
 	return slices.Compact(names)
 }
 
-// strictest returns each Deny of two VMs, and the Allows that both have. A guest that migrates to another VM uses the
+// strictest returns each Deny of two VMs, and the other policies that both have. A guest that migrates to another VM uses the
 // sender's port in the receiver's pod.
 func strictest(sender, receiver []match) []match {
 	return slices.DeleteFunc(slices.Concat(sender, receiver), func(m match) bool {

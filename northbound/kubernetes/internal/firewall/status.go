@@ -20,8 +20,7 @@ func Status(in source.Input, o *source.Object) (s team.FirewallPolicyStatus, not
 		return s, nil
 	}
 	if o.Err != nil {
-		text, _ := json.Marshal(stored) // as the store has done
-		s.LastValid = new(string(text))
+		s.LastValid = new(encodePolicy(stored))
 		notes = append(notes, "its last valid version stays in effect")
 	}
 	var uncovered []string
@@ -74,7 +73,7 @@ func IsRollingOut(in source.Input, o *source.Object) bool {
 func LastValid(o *source.Object) *model.FirewallPolicy {
 	text := shownStatus(o).LastValid
 	p := &model.FirewallPolicy{}
-	if o.Err == nil || text == nil || json.Unmarshal([]byte(*text), p) != nil {
+	if o.Err == nil || text == nil || decodePolicy(*text, p) != nil {
 		return nil
 	}
 	p.Name = o.Name

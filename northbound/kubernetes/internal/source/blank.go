@@ -1,9 +1,11 @@
 package source
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,25 +16,28 @@ import (
 	"kvnet/northbound/kubernetes/internal/warning"
 )
 
-// lastAppliedAnnotation has the manifest of kubectl apply. It is the only trace of a key without a value, which the API
-// server drops. A nullable field would keep it, but then server-side apply would no longer refuse it.
+// lastAppliedAnnotation has the manifest of kubectl apply. It is the only trace of a key without a value, which kubectl
+// drops before the CRD could refuse it.
 const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
 
 // peerKeys restrict the peers of a security rule, in the teams' kinds and in ONOS's.
 var peerKeys = []string{"cidr", "network", "securityGroup", "cluster", "remoteIpPrefix", "remoteGroupId"}
 
-// blankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
-func blankValues(k *Kind, raw []byte, lastApplied string) warning.List {
-	return findBlanks(k, raw, lastApplied).found
-}
+// inSelector matches the paths without which a selector selects more.
+var inSelector = regexp.MustCompile(`^(namespace|vm)Selector\.(matchLabels|matchExpressions$)`)
 
-// refuseBlankValues makes a FirewallPolicy invalid instead, because without such a key it selects or matches more.
-func (o *Object) refuseBlankValues(raw []byte, lastApplied string) {
-	if dropped := findBlanks(o.Kind, raw, lastApplied).dropped; len(dropped) > 0 && o.Err == nil {
-		o.Err = fmt.Errorf("%s has no value: give it one or remove it, and apply the file again", dropped[0])
-		o.Spec.Err = o.Err
-		o.Spec.Spec = nil
+// checkBlankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
+// One in a selector or in a FirewallPolicy makes the object invalid instead.
+func (o *Object) checkBlankValues(raw []byte, lastApplied string) warning.List {
+	blanks := findBlanks(o.Kind, raw, lastApplied)
+	i := slices.IndexFunc(blanks.dropped, func(path string) bool { return o.Kind == FirewallPolicies || inSelector.MatchString(path) })
+	if i < 0 || o.Spec == nil {
+		return blanks.found
 	}
+	o.Err = cmp.Or(o.Err, fmt.Errorf("%s has no value: give it one or remove it, and apply the file again", blanks.dropped[i]))
+	o.Spec.Err = o.Err
+	o.Spec.Spec = nil // as for a selector that cannot be read
+	return nil
 }
 
 func findBlanks(k *Kind, raw []byte, lastApplied string) blankFinder {
@@ -80,7 +85,7 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		at := strings.TrimPrefix(path+"."+model.Shown(key), ".")
 		switch isPeer := isRule && slices.Contains(peerKeys, key); {
-		case len(b.found) > MaxReasons, isPeer && hasPeer:
+		case len(b.found) > MaxReasons && !strings.Contains(at, "Selector"), isPeer && hasPeer:
 		case isPeer && all[key] == false:
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "false")))
 		case isPeer:

@@ -29,10 +29,8 @@ func (o *Object) check(annotations map[string]string, raw []byte) {
 	case o.Kind == TeamKinds[team.KindService] && (o.Service == nil || o.Service.classless != nil):
 		known = team.ServiceAnnotations
 	}
-	if o.Kind == FirewallPolicies {
-		o.refuseBlankValues(raw, annotations[lastAppliedAnnotation])
-	} else if o.Kind.Reports && o.Service == nil {
-		found = append(found, blankValues(o.Kind, raw, annotations[lastAppliedAnnotation])...)
+	if o.Kind.Reports && o.Service == nil {
+		found = append(found, o.checkBlankValues(raw, annotations[lastAppliedAnnotation])...)
 	}
 	if o.Wanted != nil && o.Kind != SecurityGroupRules {
 		found = append(warning.From(lint.Alone(o.Wanted.Apply(nil))), found...)

@@ -13,3 +13,4 @@
 package team
 
 //go:generate go run sigs.k8s.io/controller-tools/cmd/controller-gen@v0.23.0 crd:ignoreUnexportedFields=true paths=. output:crd:dir=../../../../deploy/crds
+//go:generate go run ./refuseblanks ../../../../deploy/crds

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/netip"
+	"slices"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
@@ -54,13 +56,52 @@ type rulePath struct {
 
 func (p rulePath) String() string { return fmt.Sprintf("%s[%d]", p.direction, p.index) }
 
-func (r PolicyRule) translate(direction string) model.FirewallRule {
+// translate returns one rule, or one for each of CIDRs with the exceptions that concern it.
+func (r PolicyRule) translate(direction string) []model.FirewallRule {
 	rule := model.FirewallRule{Direction: direction, Protocol: model.CanonicalProtocol(r.Protocol), RemoteIPPrefix: r.CIDR, Except: r.Except}
 	if r.Port != 0 {
 		rule.PortRangeMin = &r.Port
 		rule.PortRangeMax = new(cmp.Or(r.EndPort, r.Port))
 	}
-	return rule
+	if r.CIDRs == nil {
+		return []model.FirewallRule{rule}
+	}
+	rules := make([]model.FirewallRule, len(r.CIDRs))
+	for i, text := range r.CIDRs {
+		rule.RemoteIPPrefix, _ = netip.ParsePrefix(text) // validateCIDRs has read it
+		rule.Except = nil
+		for _, except := range r.Except {
+			if except.Overlaps(rule.RemoteIPPrefix) {
+				rule.Except = append(rule.Except, except)
+			}
+		}
+		rules[i] = rule
+	}
+	return rules
+}
+
+// validateCIDRs does what would exceed the API server's budget for CEL. An error begins with its field.
+func (r PolicyRule) validateCIDRs() error {
+	switch {
+	case r.CIDRs == nil:
+		return nil
+	case len(r.CIDRs) == 0:
+		return errors.New("cidrs is empty: list a prefix, or remove the rule")
+	case r.CIDR.IsValid():
+		return errors.New("cidrs excludes cidr")
+	}
+	outside := slices.Clone(r.Except)
+	for i, text := range r.CIDRs {
+		p, err := netip.ParsePrefix(text)
+		if err != nil || p.Addr().Is4In6() || p != p.Masked() {
+			return fmt.Errorf("cidrs[%d] %q must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32", i, model.Shown(text))
+		}
+		outside = slices.DeleteFunc(outside, p.Overlaps)
+	}
+	if len(outside) > 0 {
+		return fmt.Errorf("except has %s, which is outside of cidrs", outside[0])
+	}
+	return nil
 }
 
 func (s *FirewallPolicySpec) translate(name string) *model.FirewallPolicy {
@@ -68,7 +109,8 @@ func (s *FirewallPolicySpec) translate(name string) *model.FirewallPolicy {
 		Name: name, Priority: *s.Priority, Action: s.Action, Log: s.Log, NamedByPorts: true, Selectors: Selections{s.Selection}.Encode(),
 	}
 	for path, r := range s.rules() {
-		p.Rules = append(p.Rules, r.translate(path.direction))
+		p.Rules = append(p.Rules, r.translate(path.direction)...)
+		p.FromCIDRs = p.FromCIDRs || r.CIDRs != nil
 	}
 	return p
 }
@@ -87,8 +129,12 @@ func (s *FirewallPolicySpec) validate() error {
 		if err := (Rule{Protocol: r.Protocol, Port: r.Port, EndPort: r.EndPort, CIDR: r.CIDR}).validate(); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		rule := r.translate(path.direction)
-		rule.Validate(&faults, path.String())
+		if err := r.validateCIDRs(); err != nil {
+			return fmt.Errorf("%s.%w", path, err)
+		}
+		for _, rule := range r.translate(path.direction) {
+			rule.Validate(&faults, path.String())
+		}
 	}
 	p := s.translate("-")
 	return cmp.Or(faults.Err(), faultsOf(p), inSpecTerms(model.CheckLimits(nil, p)))
@@ -107,7 +153,8 @@ func selectorFault(spec []byte) error {
 }
 
 func (t Translator) translatePolicy(r *Result, o *Object, spec *FirewallPolicySpec) {
-	if err := t.admitPolicy(o); err != nil {
+	policy := spec.translate(o.Name)
+	if err := t.admitPolicy(o, policy); err != nil {
 		code := model.CodeInvalid
 		if errors.Is(err, model.ErrFirewallOff) {
 			code = model.CodeNotAllowed
@@ -116,14 +163,22 @@ func (t Translator) translatePolicy(r *Result, o *Object, spec *FirewallPolicySp
 		r.Keep = true
 		return
 	}
-	for path := range spec.rules() {
-		r.Paths[fmt.Sprintf("rules[%d]", len(r.Paths))] = path.String()
+	position := 0
+	for path, rule := range spec.rules() {
+		for i := range max(1, len(rule.CIDRs)) {
+			at := fmt.Sprintf("rules[%d]", position)
+			r.Paths[at] = path.String()
+			if rule.CIDRs != nil {
+				r.Paths[at+".remoteIpPrefix"] = fmt.Sprintf("%s.cidrs[%d]", path, i)
+			}
+			position++
+		}
 	}
-	r.store(spec.translate(o.Name))
+	r.store(policy)
 }
 
 // admitPolicy says why the store has no place for a valid policy. Older ones go first, so that a rebuild stores the same.
-func (t Translator) admitPolicy(o *Object) error {
+func (t Translator) admitPolicy(o *Object, policy *model.FirewallPolicy) error {
 	added := 0
 	if t.DB.FirewallPolicy(o.Name) == nil {
 		for _, other := range t.Cluster.List(KindFirewallPolicy, "") {
@@ -132,7 +187,7 @@ func (t Translator) admitPolicy(o *Object) error {
 			}
 		}
 	}
-	return t.DB.AdmitFirewallPolicies(added)
+	return cmp.Or(t.DB.AdmitFirewallPolicies(added), t.DB.AdmitFirewallPrefixes(policy.Prefixes()-t.DB.FirewallPolicy(o.Name).Prefixes()))
 }
 
 // FirewallPolicy returns what is stored for the FirewallPolicy with a name, or nil.
@@ -147,10 +202,11 @@ func (t Translator) PendingDeny(o *Object) *FirewallPolicySpec {
 		return nil
 	}
 	old := t.DB.FirewallPolicy(o.Name)
-	switch {
-	case old != nil && (!o.Owns(old) || old.Selectors == Selections{spec.Selection}.Encode()), t.admitPolicy(o) != nil:
+	if old != nil && (!o.Owns(old) || old.Selectors == Selections{spec.Selection}.Encode()) {
 		return nil
-	case t.ServersBefore != nil && model.CheckNewFields(nil, spec.translate(o.Name), t.ServersBefore) != nil:
+	}
+	policy := spec.translate(o.Name)
+	if t.admitPolicy(o, policy) != nil || t.ServersBefore != nil && model.CheckNewFields(nil, policy, t.ServersBefore) != nil {
 		return nil
 	}
 	return spec

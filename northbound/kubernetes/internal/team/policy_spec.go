@@ -11,14 +11,14 @@ import (
 // +kubebuilder:validation:XValidation:rule="has(self.ingress) || has(self.egress)",message="set ingress or egress; the rule {} matches all traffic of its direction"
 type FirewallPolicySpec struct {
 	Selection `json:",inline"`
-	// From 0 to 999. Of the policies that match a connection the lowest decides, and Deny wins a tie.
+	// From 0 to 999. Of the policies that match a connection the lowest decides. In a tie Deny goes first, then Pass.
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=999
 	Priority *int32 `json:"priority"`
-	// What happens to the connections that a rule matches, whatever the SecurityGroups say.
+	// What happens to the connections that a rule matches. Allow and Deny overrule the SecurityGroups. Pass skips the later policies, and lets the groups decide.
 	// +required
-	// +kubebuilder:validation:Enum=Allow;Deny
+	// +kubebuilder:validation:Enum=Allow;Deny;Pass
 	Action model.FirewallAction `json:"action"`
 	// Connections to the VMs, in at most 64 rules. The rule {} matches all.
 	// +kubebuilder:validation:MaxItems=64
@@ -47,6 +47,7 @@ type Selection struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.port) || has(self.protocol) && self.protocol in ['TCP', 'UDP', 'SCTP']",message="needs the protocol TCP, UDP or SCTP",fieldPath=".port"
 // +kubebuilder:validation:XValidation:rule="!has(self.endPort) || has(self.port) && self.port <= self.endPort",message="needs a port that is not greater",fieldPath=".endPort"
 // +kubebuilder:validation:XValidation:rule="!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr) || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))",message="must be smaller prefixes within cidr",fieldPath=".except"
+// +kubebuilder:validation:XValidation:rule="!has(self.cidrs) || !has(self.cidr)",message="excludes cidr",fieldPath=".cidrs"
 type PolicyRule struct {
 	// The protocol. ICMP includes ICMPv6, and VRRP includes CARP. Defaults to all.
 	// +kubebuilder:validation:Enum=TCP;UDP;SCTP;ICMP;VRRP
@@ -64,6 +65,12 @@ type PolicyRule struct {
 	// +kubebuilder:validation:MaxLength=49
 	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	CIDR netip.Prefix `json:"cidr"`
+	// Several prefixes in place of cidr, at most 10,000 in a policy. The status reports an invalid one.
+	// +kubebuilder:validation:MinItems=1
+	// +kubebuilder:validation:MaxItems=10000
+	// +kubebuilder:validation:items:MinLength=1
+	// +kubebuilder:validation:items:MaxLength=49
+	CIDRs []string `json:"cidrs"`
 	// The peers that the rule leaves to later policies and to the groups. At most 64 prefixes.
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string

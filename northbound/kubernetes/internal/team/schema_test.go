@@ -121,6 +121,7 @@ func restrictions(path string, released, next *schema) (out []string) {
 	case next == nil:
 		return []string{path + " is gone"}
 	}
+	inSelector := strings.Contains(path, "Selector") // which refuses the keys that were dropped, and so made it select more
 	for name, value := range next.Keywords {
 		old := released.Keywords[name]
 		was, bounded := old.(float64)
@@ -128,6 +129,7 @@ func restrictions(path string, released, next *schema) (out []string) {
 		oldValues, _ := old.([]any)
 		switch {
 		case name == "description", reflect.DeepEqual(old, value):
+		case inSelector && (name == "nullable" || name == "x-kubernetes-preserve-unknown-fields"):
 		case name == "default" && old == nil && strings.HasSuffix(path, ".yaml.status"): // no manifest sets a status
 		case bounded && strings.HasPrefix(name, "max") && is > was, bounded && strings.HasPrefix(name, "min") && is < was:
 		case name == "enum" && old != nil && !slices.ContainsFunc(oldValues, func(v any) bool { return !slices.Contains(value.([]any), v) }):
@@ -148,6 +150,7 @@ func restrictions(path string, released, next *schema) (out []string) {
 	for _, r := range next.Rules {
 		kept := slices.ContainsFunc(released.Rules, func(old struct{ Rule string }) bool { return old.Rule == r.Rule || old.Rule == relaxedRules[r.Rule] })
 		kept = kept || r.Rule == "isIP(self)" && released.Keywords["format"] == "ipv4"
+		kept = kept || inSelector && strings.Contains(r.Rule, "dyn(self")
 		for name := range next.Properties { // a rule about a new field passes without that field
 			kept = kept || released.Properties[name] == nil && strings.HasPrefix(r.Rule, "!has(self."+name+") || ")
 		}

@@ -49,9 +49,6 @@ examples:
 - check: EmptyValue
   says: 'ingress[0].port has no value'
   objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: null}]}}]
-- check: EmptyValue
-  says: 'vmSelector.matchLabels.app has no value'
-  objects: [{<<: *group, spec: {vmSelector: {matchLabels: {app: null}}}}]
 - check: UnusableAddress
   says: 'ipAddress 10.10.0.255 is the broadcast address'
   objects:
@@ -116,6 +113,11 @@ examples:
 - check: DenyOfOneFamily
   says: 'egress[0].cidr limits the Deny to IPv4'
   objects: [{<<: *policy, spec: {<<: *denyNobody, ingress: [{}], egress: [{cidr: 0.0.0.0/0}]}}]
+- check: ShadowedRule
+  says: 'egress[0] has no effect, because'
+  objects:
+  - {<<: *policy, metadata: {name: early}, spec: {<<: *denyNobody, priority: 2, action: Pass, egress: [{protocol: TCP, cidr: 'fd00::/8'}]}}
+  - {<<: *policy, metadata: {name: late}, spec: {<<: *denyNobody, priority: 3, egress: [{protocol: TCP, port: 25, cidrs: ['fd01::/16', 'fd03::/16']}]}}
 - check: DenyWithoutPortSecurity
   says: 'a VM can get past the Deny'
   needs: port security off

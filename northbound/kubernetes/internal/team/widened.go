@@ -1,0 +1,96 @@
+package team
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"kvnet/northbound/internal/defaults"
+)
+
+// LostRestrictions names what an edit has removed from a selector or from a policy's rule. To a merge patch, as of Helm's
+// client-side upgrade, a blank value means just that, so no schema can refuse it. Either spec may be nil.
+func LostRestrictions(old, next Spec) (lost []string) {
+	before := selectorsOf(old)
+	after := selectorsOf(next)
+	for _, field := range []string{"namespaceSelector", "vmSelector"} {
+		selector, selects := after[field]
+		for _, label := range before[field].labels() {
+			if selects && !slices.Contains(selector.labels(), label) {
+				lost = append(lost, "the label "+label+" of "+field)
+			}
+		}
+	}
+	had, _ := old.(*FirewallPolicySpec)
+	has, _ := next.(*FirewallPolicySpec)
+	if had == nil || has == nil {
+		return lost
+	}
+	return slices.Concat(lost, lostFromRules(defaults.Ingress, had.Ingress, has.Ingress), lostFromRules(defaults.Egress, had.Egress, has.Egress))
+}
+
+// selectorsOf returns those of a spec by field, without one that selects nothing because it is absent.
+func selectorsOf(spec Spec) map[string]Selector {
+	field := "namespaceSelector"
+	var selector Selector
+	switch s := spec.(type) {
+	case *FirewallPolicySpec:
+		return map[string]Selector{field: s.NamespaceSelector, "vmSelector": s.VMSelector}
+	case *NetworkSpec:
+		selector = s.NamespaceSelector
+	case *ProviderNetworkSpec:
+		selector = s.NamespaceSelector
+	case *SecurityGroupSpec:
+		field = "vmSelector"
+		selector = s.VMSelector
+	}
+	if selector.compiled == nil {
+		return nil
+	}
+	return map[string]Selector{field: selector}
+}
+
+// labels returns the keys that the selector tests, in order.
+func (s Selector) labels() []string {
+	keys := slices.Collect(maps.Keys(s.MatchLabels))
+	for _, r := range s.MatchExpressions {
+		keys = append(keys, r.Key)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// lostFromRules pairs the rules that have changed in their order, because rules have no names.
+func lostFromRules(direction string, old, next []PolicyRule) (lost []string) {
+	gone := slices.DeleteFunc(slices.Clone(old), func(r PolicyRule) bool { return r.isIn(next) })
+	for i, r := range next {
+		if len(gone) == 0 || r.isIn(old) {
+			continue
+		}
+		for _, field := range r.lacks(gone[0]) {
+			lost = append(lost, rulePath{direction, i}.String()+"."+field)
+		}
+		gone = gone[1:]
+	}
+	return lost
+}
+
+func (r PolicyRule) isIn(rules []PolicyRule) bool {
+	return slices.ContainsFunc(rules, func(other PolicyRule) bool { return reflect.DeepEqual(r, other) })
+}
+
+// lacks returns the fields that restrict old, and not r.
+func (r PolicyRule) lacks(old PolicyRule) (fields []string) {
+	check := func(field string, had, has bool) {
+		if had && !has {
+			fields = append(fields, field)
+		}
+	}
+	hasPeers := r.CIDR.IsValid() || r.CIDRs != nil
+	check("protocol", old.Protocol != "", r.Protocol != "")
+	check("port", old.Port != 0, r.Port != 0)
+	check("cidr", old.CIDR.IsValid(), hasPeers)
+	check("cidrs", old.CIDRs != nil, hasPeers)
+	check("except", len(old.Except) > 0, len(r.Except) > 0)
+	return fields
+}
