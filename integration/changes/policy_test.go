@@ -16,6 +16,7 @@ const (
 	undecided action = ""
 	allow     action = "Allow"
 	deny      action = "Deny"
+	pass      action = "Pass"
 	// unsure is the verdict of a rule with a prefix about a peer that the oracle does not know.
 	unsure action = "unsure"
 )
@@ -83,7 +84,7 @@ func (s *site) verdict(v *vm, c connection) (result action, names []string) {
 			return unsure, nil
 		case x.priority == lowest && x.action == result:
 			names = append(names, x.name)
-		case result == undecided, x.priority < lowest, x.priority == lowest && x.action == deny:
+		case result == undecided, x.priority < lowest, x.priority == lowest && (x.action == deny || result == allow):
 			lowest = x.priority
 			result = x.action
 			names = []string{x.name}
@@ -97,7 +98,7 @@ func (s *site) passes(v *vm, c connection, e *expectation) bool {
 	byGroups := v.allows(c.traffic)
 	result, names := s.verdict(v, c)
 	switch {
-	case result == undecided:
+	case result == undecided, result == pass:
 		return byGroups
 	case result == unsure:
 		e.unknown = true
@@ -219,7 +220,7 @@ func (s *site) drawRule(c connection) policyRule {
 }
 
 func (s *site) createPolicy(t *tenant) string {
-	x := &policy{priority: pick(s, priorities), action: pick(s, []action{deny, deny, allow}), log: pick(s, logSettings)}
+	x := &policy{priority: pick(s, priorities), action: pick(s, []action{deny, deny, allow, pass}), log: pick(s, logSettings)}
 	if !s.aim(x, t) {
 		return ""
 	}
@@ -240,7 +241,7 @@ func ofPolicy(change func(*site, *tenant, *policy)) func(*site, *tenant) string 
 	}
 }
 
-// opposePolicy adds a policy with the other action, before, beside or after one.
+// opposePolicy adds a policy with another action, before, beside or after one.
 func (s *site) opposePolicy(t *tenant, x *policy) {
 	other := *x
 	other.priority = pick(s, []int{x.priority, pickOther(s, priorities, x.priority)})
@@ -249,7 +250,7 @@ func (s *site) opposePolicy(t *tenant, x *policy) {
 }
 
 func (s *site) changeAction(_ *tenant, x *policy) {
-	x.action = pickOther(s, []action{allow, deny}, x.action)
+	x.action = pickOther(s, []action{allow, deny, pass}, x.action)
 }
 
 func (s *site) changePriority(_ *tenant, x *policy) {

@@ -20,7 +20,7 @@ func (t *topology) expect(f frame) []string {
 		places = t.fromPod(f)
 	case p == nil:
 		places = t.onLAN(f, f.lan, role{})
-	case f.etherType == typeIPv4 && p.isClosed(f.dstIP):
+	case f.etherType == typeIPv4 && p.isClosed(f.dstIP), t.isQuarantinedClaim(p, f):
 	case t.works(p.network) && t.passesPortSecurity(p, f) && !f.isOnlyForKvnet() && t.admits(p, egress, f, f.dstIP):
 		places = t.fromVM(p, f)
 	}
@@ -77,7 +77,7 @@ func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr)
 	case !f.opensConnection():
 		return p.allowsEverything() && !t.hasDeny(p)
 	}
-	if result, _ := t.verdict(p, direction, f, remote); result != undecided {
+	if result, _ := t.verdict(p, direction, f, remote); result == allow || result == deny {
 		return result == allow
 	}
 	for _, g := range p.groups {

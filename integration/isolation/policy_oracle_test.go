@@ -13,6 +13,7 @@ const (
 	undecided action = ""
 	allow     action = "Allow"
 	deny      action = "Deny"
+	pass      action = "Pass"
 )
 
 // policy serves the topologies of both families, so it has the keys of what it selects.
@@ -69,7 +70,7 @@ func (t *topology) verdict(p *port, direction string, f frame, remote netip.Addr
 		case !matches || !x.selects(p):
 		case x.priority == lowest && x.action == result:
 			names = append(names, x.name)
-		case result == undecided, x.priority < lowest, x.priority == lowest && x.action == deny:
+		case result == undecided, x.priority < lowest, x.priority == lowest && (x.action == deny || result == allow):
 			lowest = x.priority
 			result = x.action
 			names = []string{x.name}
@@ -80,4 +81,29 @@ func (t *topology) verdict(p *port, direction string, f frame, remote netip.Addr
 
 func (t *topology) hasDeny(p *port) bool {
 	return slices.ContainsFunc(t.policies, func(x policy) bool { return x.action == deny && x.selects(p) })
+}
+
+// isQuarantined reports whether a port has a Deny of all egress of a family, and no earlier exception for any egress.
+func (t *topology) isQuarantined(p *port, isIPv6 bool) bool {
+	isEgress := func(r policyRule) bool { return r.direction == egress }
+	isAllEgress := func(r policyRule) bool {
+		return isEgress(r) && r.protocol == "" && r.prefix.Bits() <= 0 && r.except == nil && r.coversFamily(isIPv6)
+	}
+	return slices.ContainsFunc(t.policies, func(x policy) bool {
+		return x.action == deny && x.selects(p) && slices.ContainsFunc(x.rules, isAllEgress) && !slices.ContainsFunc(t.policies, func(o policy) bool {
+			return o.action != deny && o.priority < x.priority && o.selects(p) && slices.ContainsFunc(o.rules, isEgress)
+		})
+	})
+}
+
+// isQuarantinedClaim reports whether a quarantined port says in a frame that it has an allowed address.
+func (t *topology) isQuarantinedClaim(p *port, f frame) bool {
+	claimed := f.srcIP
+	switch {
+	case f.icmpType == neighbourAdvertisement, f.icmpType == neighbourSolicitation && f.srcIP.IsUnspecified() && len(f.linkAddrs) == 0:
+		claimed = f.target
+	case f.etherType != typeARP && f.icmpType != neighbourSolicitation:
+		return false
+	}
+	return p.allows(claimed) && t.owner(p.network, claimed) != p && t.isQuarantined(p, claimed.Is6())
 }

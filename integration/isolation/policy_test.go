@@ -69,7 +69,31 @@ func (t *topology) drawPolicies(d dice) {
 	if !groupless.selectsAll() {
 		t.policies = append(t.policies, groupless)
 	}
+	t.drawPasses(d)
 	d.Shuffle(len(t.policies), func(i, j int) { t.policies[i], t.policies[j] = t.policies[j], t.policies[i] })
+}
+
+// drawPasses puts a Pass for one UDP port before or beside some policies.
+func (t *topology) drawPasses(d dice) {
+	for i, x := range t.policies[:2*policyPairs] {
+		if i%3 == 2 {
+			x.name += "-pass"
+			x.action = pass
+			x.priority = max(1, x.priority-d.IntN(2))
+			x.rules = []policyRule{{direction: x.rules[0].direction, protocol: "udp", low: udpPorts[0], high: udpPorts[0]}}
+			t.policies = append(t.policies, x)
+		}
+	}
+	// A quarantine would move a virtual MAC, which the oracle does not follow. No frame is TCP.
+	pairs := policy{name: "policy-pairs", action: pass, rules: []policyRule{{direction: egress, protocol: "tcp"}}}
+	for _, p := range t.ports {
+		if slices.ContainsFunc(t.portsOf(p.network), func(o *port) bool { return o.standby != nil && slices.Contains(p.macs(), o.standby[0]) }) {
+			pairs.ports = append(pairs.ports, p.mac.String())
+		}
+	}
+	if !pairs.selectsAll() {
+		t.policies = append(t.policies, pairs)
+	}
 }
 
 // drawHosts returns a prefix with a few VMs of each tenant.
@@ -182,6 +206,7 @@ func (t *topology) datagram(from, to *port, udpPort uint16) frame {
 var aspects = map[string]func(*policy){
 	"policy: a Deny":        dropIf(func(x *policy) bool { return x.action == deny }),
 	"policy: an Allow":      dropIf(func(x *policy) bool { return x.action == allow }),
+	"policy: a Pass":        dropIf(func(x *policy) bool { return x.action == pass }),
 	"policy: for all ports": dropIf((*policy).selectsAll),
 	"policy: for networks":  dropIf(func(x *policy) bool { return x.networks != nil && x.ports == nil }),
 	"policy: for ports":     dropIf(func(x *policy) bool { return x.networks == nil && x.ports != nil }),
@@ -232,8 +257,8 @@ func (d *draft) policyClasses(expected []string) (classes []string) {
 
 // drawForPolicies prefers frames that a policy matches, because most frames end before they meet one.
 func drawForPolicies(d dice, t *topology) *draft {
-	invert := func(x *policy) { x.action = map[action]action{allow: deny, deny: allow}[x.action] }
-	edits := []func(*policy){invert, aspects["policy: a Deny"], aspects["policy: except"]}
+	invert := func(x *policy) { x.action = map[action]action{allow: deny, deny: allow, pass: pass}[x.action] }
+	edits := []func(*policy){invert, aspects["policy: a Deny"], aspects["policy: except"], aspects["policy: a Pass"]}
 	for {
 		f := drawFrame(d, t)
 		expected := t.expect(f.frame)

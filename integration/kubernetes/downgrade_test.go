@@ -22,6 +22,10 @@ const groupsToDowngrade = `---
 ---
 {apiVersion: kvnet.io/v1alpha1, kind: FirewallPolicy, metadata: {name: no-smtp}, spec: {priority: 1, action: Deny, namespaceSelector: {}, egress: [{protocol: TCP, port: 25}]}}
 ---
+{apiVersion: kvnet.io/v1alpha1, kind: FirewallPolicy, metadata: {name: passed}, spec: {priority: 2, action: Pass, namespaceSelector: {}, egress: [{}]}}
+---
+{apiVersion: kvnet.io/v1alpha1, kind: FirewallPolicy, metadata: {name: listed}, spec: {priority: 3, action: Allow, namespaceSelector: {}, ingress: [{cidrs: [192.0.2.0/24]}]}}
+---
 {apiVersion: kubevirt.io/v1, kind: SecurityGroup, metadata: {name: onos}, spec: {id: onos, name: onos,
   rules: [{id: inline, securityGroupId: onos, direction: ingress, cluster: true}]}}
 ---
@@ -45,13 +49,23 @@ func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 		KVNET_PASSWORD=rocks %s apply --url http://%s -f -`, w.kvnet.Binary, w.kvnet.REST))
 	w.until(networking+"/security-group", "default/emptied", "default/mixed", "default/app:ingress", "default/app:egress", "inline", "apart")
 	w.until(networking+"/port", "default/emptied", "!default/app:")
+	kvnet := fmt.Sprintf("set -o pipefail; export KVNET_PASSWORD=rocks KVNET_URL=http://%s; kvnet() { %s \"$@\"; }\n", w.kvnet.REST, w.kvnet.Binary)
+	w.refuses(kvnet+"kvnet apply -f -", "{name: lengthy, priority: 1, action: Deny, rules: ["+strings.Repeat("{direction: egress, remoteIpPrefix: 192.0.2.0/24},", 129)+"]}", "")
+	w.until(networking+"/firewall-policy", "passed", "listed", "lengthy")
 	before := w.allowances()
 
 	page, err := os.ReadFile("../../docs/tasks/downgrade.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	sections := strings.Split(string(page), "\n## ")[2:] // the step to v0.7.0 changes no object
+	sections := strings.Split(string(page), "\n## ")[1:]
+	for _, block := range codeBlock.FindAllStringSubmatch(sections[0], -1) {
+		if strings.Contains(block[2], "Pass") { // the other steps to v0.7.0 change no object
+			w.sh(kvnet + block[2])
+		}
+	}
+	w.until(networking+"/firewall-policy", "no-smtp", "!passed", "!listed", "!lengthy")
+	sections = sections[1:]
 	for i, release := range []string{"v0.6.0", "v0.5.0"} {
 		for _, block := range codeBlock.FindAllStringSubmatch(sections[i], -1) {
 			w.sh("set -o pipefail\n" + block[2])

@@ -76,6 +76,12 @@ func (w *world) checkPolicySchema() {
 	const head = "priority: 0, action: Deny, namespaceSelector: {}"
 	cases := []struct{ spec, want string }{
 		{head + ", ingress: [{}], egress: [{cidr: 10.0.0.0/8, except: [10.1.0.0/16]}], log: All", "case-0 created"},
+		{"priority: 0, action: Pass, namespaceSelector: {}, ingress: [{cidrs: [10.0.0.0/8]}]", "case-1 created"},
+		{head + ", egress: [{cidrs: []}]", "should have at least 1 items"},
+		{head + ", egress: [{cidrs: ['']}]", "spec.egress[0].cidrs[0]"},
+		{head + ", ingress: [{cidrs: [null]}]", "spec.ingress[0].cidrs[0]"},
+		{head + ", egress: [{cidrs: null}]", "has a key without a value"},
+		{head + ", egress: [{cidr: 10.0.0.0/8, cidrs: [11.0.0.0/8]}]", "excludes cidr"},
 		{head, "set ingress or egress"},
 		{head + ", egress: []", "is empty and would match nothing"},
 		{head + ", egress: [{protocol: VRRP, port: 25}]", "spec.egress[0].port"},

@@ -25,7 +25,8 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
-		{"lan", "block-smtp"}, {"quarantine"}, {"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
+		{"lan", "block-smtp"}, {"quarantine"}, {"lan", "ssh", "default-deny"}, {"lan", "no-internet"},
+		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the next eight. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "audit", "upgrading", "velero")

@@ -30,7 +30,7 @@ func (w *world) group() {
 
 func (w *world) firewallPolicy() {
 	p := &model.FirewallPolicy{
-		Name: pick(w, policyNames...), Priority: pick[int32](w, 0, model.MaxFirewallPriority), Action: pick(w, model.FirewallAllow, model.FirewallDeny),
+		Name: pick(w, policyNames...), Priority: pick[int32](w, 0, model.MaxFirewallPriority), Action: pick(w, model.FirewallAllow, model.FirewallDeny, model.FirewallPass),
 	}
 	sometimes(w, &p.Log, model.LogDenied, model.LogAll)
 	sometimes(w, &p.NamedByPorts, true)

@@ -37,6 +37,12 @@ func TestFirewall(t *testing.T) {
 	}{
 		{"the lowest priority decides before the groups", policyOrder, short, short},
 		{"a quarantine ends connections and keeps the link", quarantine, long, short},
+		{"a Pass leaves the decision to the groups", passedToGroups, short, long},
+		{"an earlier Allow keeps its UDP responses", allowedUDPServer, short, long},
+		{"a quarantined standby takes no address", quarantinedStandby, short, short},
+		{"a pair fails over under a default deny and a quarantine", pairUnderPolicies, long, long},
+		{"health checks pass a default deny", checksUnderDefaultDeny, short, long},
+		{"a long list denies only its prefixes", longList, short, long},
 		{"crafted packets do not pass a Deny", craftedPackets, short, short},
 		{"FTP and TFTP do not pass a Deny", deniedTransfers, short, absent},
 		{"an Allow admits FTP and TFTP", allowedTransfers, long, absent},
@@ -80,7 +86,9 @@ func TestPolicyChangesLoseNoPacket(t *testing.T) {
 		s.write(http.MethodPut, server.ObjectPath(policyKind, first),
 			object{"name": first, "action": "Deny", "priority": 6, "networks": []string{n.id}, "rules": allTraffic, "log": "All"})
 		s.settle()
-		for _, name := range []string{first, second} {
+		list := s.addPolicy("Deny", 0, hosts{receiver}, s.blocklist(listLength())...)
+		s.settle()
+		for _, name := range []string{list, first, second} {
 			s.deletePolicy(name)
 			s.settle()
 		}

@@ -97,6 +97,8 @@ func (s *site) addBusyPolicies(vms hosts) {
 	}
 	s.addPolicy("Deny", 10, vms, rules...)
 	s.addPolicy("Deny", 20, vms, object{"direction": "ingress", "remoteIpPrefix": subnet}, object{"direction": "egress", "remoteIpPrefix": subnet})
+	s.addPolicy("Deny", 1, vms, s.blocklist(listLength())...)
+	s.addPolicy("Pass", 15, vms, portRule("ingress", "udp", udpPort))
 	s.addPolicy("Allow", 5, vms, object{"direction": "ingress", "remoteIpPrefix": single})
 }
 
