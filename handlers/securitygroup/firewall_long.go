@@ -93,13 +93,28 @@ func longLists(db state.View, settings *model.Policy, give handlers.Give) {
 		if len(policies) == 0 {
 			continue
 		}
-		parts := clauses{table: firewallTable(family)}
-		for _, p := range policies {
-			for _, l := range p.listsIn(family) {
-				parts.addPeers(l)
-			}
-		}
-		rules := longBridges.Append(make([]flow.Rule, 0, 1+len(parts.rules)), db, struct{}{}, versionRule(db, versionOfPeers))
-		give(handlers.OwnerOf(name, "prefixes"), flow.Set{Rules: longBridges.AppendAll(rules, db, struct{}{}, parts.rules)}, nil)
+		peers := append(peerRules(family, policies), versionRule(db, versionOfPeers))
+		rules := longBridges.AppendAll(make([]flow.Rule, 0, len(peers)), db, struct{}{}, peers)
+		give(handlers.OwnerOf(name, "prefixes"), flow.Set{Rules: rules}, nil)
 	}
+}
+
+// peerRules reserves its memory at once, because growing it would take a large part of the time.
+func peerRules(family model.Family, policies []*firewallPolicy) []flow.Rule {
+	var lists []*firewallList
+	for _, p := range policies {
+		lists = append(lists, p.listsIn(family)...)
+	}
+	size := 1 // for the version
+	for _, l := range lists {
+		size += l.peers.len()
+		if l.view == viewOwnTuple { // which has two rules for each
+			size += l.peers.len()
+		}
+	}
+	parts := clauses{table: firewallTable(family), rules: make([]flow.Rule, 0, size), index: make(map[clauseKey]int, size)}
+	for _, l := range lists {
+		parts.addPeers(l)
+	}
+	return parts.rules
 }

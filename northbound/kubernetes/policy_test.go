@@ -388,16 +388,50 @@ func TestAKeyWithoutAValueWidensNoPolicy(t *testing.T) {
 	l.wantPolicies("blue", "db", "[]")
 }
 
+// withBlankLabel returns an object as kubectl apply leaves it if the only label of its selector has no value.
+func withBlankLabel(kind team.Kind, name, selector, rest string) string {
+	applied := `metadata: {annotations: {kubectl.kubernetes.io/last-applied-configuration: '{"spec":{"` + selector + `":{"matchLabels":{"a":null}}}}'}, `
+	return strings.Replace(teamYAML(kind, name, "{"+selector+": {matchLabels: {}}, "+rest+"}"), "metadata: {", applied, 1)
+}
+
+// v0.7.0 has stored such objects as if their selectors were empty.
+func TestAStoredBlankLabelCostsNoVMItsPortOrGroup(t *testing.T) {
+	l := newRestoreLab(t)
+	write := func(object func(kind team.Kind, name, selector, rest string) string) {
+		l.apply("", object(team.KindProviderNetwork, "lan", "namespaceSelector", "physicalNetwork: lan, cidr: 198.51.100.0/24"))
+		l.apply("red", object(team.KindNetwork, "shared", "namespaceSelector", "cidr: 10.9.0.0/24"))
+		l.apply("blue", object(team.KindSecurityGroup, "open", "vmSelector", "ingress: [{}]"))
+	}
+	ports := func() (all []string) {
+		for p := range l.db.Snapshot().Ports() {
+			all = append(all, fmt.Sprint(p.MAC, p.IP, p.NetworkID, p.SecurityGroups))
+		}
+		return all
+	}
+	write(func(kind team.Kind, name, selector, rest string) string {
+		return teamYAML(kind, name, "{"+selector+": {}, "+rest+"}")
+	})
+	l.apply("blue", vmYAML("guest", "red/shared", 1, ""), vmYAML("wired", "lan", 2, ""))
+	l.converge()
+	before := fmt.Sprint(ports())
+	wantEqual(t, "ports with the group", strings.Count(before, "blue/open"), "2")
+	backup := l.backUp()
+	write(withBlankLabel)
+	l.restart()
+	wantEqual(t, "under a new leader", ports(), before)
+	l.openStore(backup)
+	l.must(l.lead(engine.Store))
+	l.converge()
+	wantEqual(t, "after a restore", ports(), before)
+}
+
 func TestABlankLabelAdmitsNobodyNew(t *testing.T) {
 	l := newTeamLab(t)
-	blank := func(kind team.Kind, name, selector, rest string) string {
-		applied := `metadata: {annotations: {kubectl.kubernetes.io/last-applied-configuration: '{"spec":{"` + selector + `":{"matchLabels":{"a":null}}}}'}, `
-		return strings.Replace(teamYAML(kind, name, "{"+selector+": {matchLabels: {}}, "+rest+"}"), "metadata: {", applied, 1)
-	}
 	l.apply("", namespaceYAML("green", "{}"))
 	l.apply("red", teamYAML(team.KindNetwork, "shared", "{cidr: 10.9.0.0/24, "+inBlue+"}"), vmYAML("owner", "shared", 1, ""))
 	l.apply("blue", vmYAML("guest", "red/shared", 2, ""))
-	l.apply("red", blank(team.KindNetwork, "shared", "namespaceSelector", "cidr: 10.9.0.0/24"), blank(team.KindSecurityGroup, "open", "vmSelector", "ingress: [{}]"))
+	l.apply("red", withBlankLabel(team.KindNetwork, "shared", "namespaceSelector", "cidr: 10.9.0.0/24"),
+		withBlankLabel(team.KindSecurityGroup, "open", "vmSelector", "ingress: [{}]"))
 	l.apply("green", vmYAML("stranger", "red/shared", 3, ""))
 	l.has(model.KindPort, macOf(1), macOf(2))
 	l.wantStatus(team.KindNetwork, "red/shared", "Invalid", "namespaceSelector.matchLabels.a has no value")
