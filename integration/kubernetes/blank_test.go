@@ -73,7 +73,9 @@ func TestABlankNeverSelectsMore(t *testing.T) {
 			w.awaitStatuses()
 		}
 		out, err := w.api.Feed(w.ctx, formManifests(way.name, true), way.write+" 2>&1 || true")
-		t.Logf("%s: %v\n%s", way.name, err, out)
+		if err != nil {
+			t.Fatal(err)
+		}
 		var accepted []string
 		for _, f := range blankForms {
 			name := way.name + "-" + f.name
@@ -84,7 +86,7 @@ func TestABlankNeverSelectsMore(t *testing.T) {
 		if way.query != "" {
 			w.prints(way.query, accepted...)
 		} else if len(accepted) > 0 {
-			t.Errorf("%v are not refused", accepted)
+			t.Errorf("%v are not refused:\n%s", accepted, out)
 		}
 	}
 

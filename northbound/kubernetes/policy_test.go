@@ -390,8 +390,8 @@ func TestAKeyWithoutAValueWidensNoPolicy(t *testing.T) {
 
 // withBlankLabel returns an object as kubectl apply leaves it if the only label of its selector has no value.
 func withBlankLabel(kind team.Kind, name, selector, rest string) string {
-	applied := `metadata: {annotations: {kubectl.kubernetes.io/last-applied-configuration: '{"spec":{"` + selector + `":{"matchLabels":{"a":null}}}}'}, `
-	return strings.Replace(teamYAML(kind, name, "{"+selector+": {matchLabels: {}}, "+rest+"}"), "metadata: {", applied, 1)
+	applied := `, annotations: {kubectl.kubernetes.io/last-applied-configuration: '{"spec":{"` + selector + `":{"matchLabels":{"a":null}}}}'}}, spec:`
+	return strings.Replace(teamYAML(kind, name, "{"+selector+": {matchLabels: {}}, "+rest+"}"), "}, spec:", applied, 1)
 }
 
 // v0.7.0 has stored such objects as if their selectors were empty.
@@ -417,6 +417,7 @@ func TestAStoredBlankLabelCostsNoVMItsPortOrGroup(t *testing.T) {
 	wantEqual(t, "ports with the group", strings.Count(before, "blue/open"), "2")
 	backup := l.backUp()
 	write(withBlankLabel)
+	l.wantStatus(team.KindNetwork, "red/shared", "Invalid")
 	l.restart()
 	wantEqual(t, "under a new leader", ports(), before)
 	l.openStore(backup)
