@@ -32,6 +32,8 @@ type AgentReport struct {
 	LogsConnections bool
 	// CopiesConnections says that the agent copies conntrack entries in a live migration, which older ones do not.
 	CopiesConnections bool
+	// Encryption is zero unless the agent takes part in encrypting tunnels.
+	Encryption EncryptionReport
 }
 
 // TunnelDevice is a VXLAN or Geneve device of the kernel.

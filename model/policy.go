@@ -25,6 +25,8 @@ type Policy struct {
 	FloatingIPsByAge bool `json:"floatingIpsByAge,omitempty"`
 	// LeaseTimes are zero until a leader after v0.7.0 has stored its own. Agents answer no DHCP until then.
 	LeaseTimes LeaseTimes `json:"leaseTimes,omitzero"`
+	// Encryption is that of tunnels.
+	Encryption Encryption `json:"encryption,omitzero" rules:"-" since:"21"`
 }
 
 // LeaseTimes are --dhcp-lease-time and --dhcp-renew-time.

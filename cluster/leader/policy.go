@@ -11,13 +11,17 @@ func (d *Decider) wantedPolicy(snap state.Snapshot) *model.Policy {
 	p := decide.Policy(snap, d.c.SecurityGroups, d.c.Guard)
 	p.NoHelpers = d.c.NoHelpers
 	p.LeaseTimes = d.c.LeaseTimes
+	p.Encryption = decide.Encryption(snap, d.c.Encryption)
 	return p
 }
 
-// concernsPolicy reports whether a change may settle what a policy decides once.
+// concernsPolicy reports whether a change may settle what a policy decides once, or allow the next step of encryption.
 func (d *Decider) concernsPolicy(p *model.Policy, c model.Change) bool {
 	if p == nil {
 		return false
+	}
+	if p.Encryption.Step != d.c.Encryption.Goal() && (c.Kind == model.KindNode || c.Kind == model.KindNodeStatus || c.Kind == model.KindNetwork) {
+		return true
 	}
 	if c.Kind == model.KindFloatingIP {
 		return !p.FloatingIPsByAge

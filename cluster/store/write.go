@@ -140,6 +140,9 @@ func (s *Store) planWrites(writes []Write) (*plan, error) {
 		if err := model.CheckLimits(replaced(w, writes), w.New); err != nil {
 			return nil, err
 		}
+		if err := p.db.Policy().TunnelEncryption().Admit(w.Old, w.New); err != nil {
+			return nil, err
+		}
 		if s.c.ServersBefore != nil {
 			if err := model.CheckNewFields(replaced(w, writes), w.New, s.c.ServersBefore); err != nil {
 				return nil, err

@@ -87,6 +87,7 @@ func Node(db state.Snapshot, n *model.Node, graceOver bool, macs Numbers) *model
 	b.advance(&next)
 	next.Reason = b.reason(next.State)
 	next.Unsupported = b.host != nil && b.host.Unsupported
+	next.Encryption = nodeEncryption(db, b.host, next.Encryption)
 	next.OnlyExternalUplink = onlyExternalUplink(db, n, next.OnlyExternalUplink)
 	if h := b.host; h != nil && (h.SharedUplink || h.Managed && h.Settled) { // else what is stored stays
 		next.SharedUplink = h.SharedUplink

@@ -74,6 +74,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	c.nodes()
 	c.contestedPorts()
 	c.connectionCopies()
+	c.encryption()
 	c.gateways()
 	c.switches()
 	c.strays()

@@ -27,21 +27,23 @@ type fault struct {
 type faultKind int
 
 const (
-	faultControl      faultKind = iota // kvnet cannot program a bridge of a node
-	faultNoController                  // a bridge of a node has no controller
-	faultSetup                         // a node's bridges cannot be configured
-	faultOVSDB                         // a node's database does not respond
-	faultCarrier                       // a node's uplink to the physical network part is down
-	faultUplink                        // a gateway's probes get no response through that uplink
-	faultSegment                       // test frames are lost on that uplink or beyond it
-	faultEndpoint                      // they are lost at this node, and not at its peer
-	faultTunnels                       // a node's tunnels drop everything
-	faultTunnelSource                  // a node sends tunnel packets from an unknown address
-	faultTunnelPort                    // another device of a node has the UDP port of a tunnel
-	faultMTU                           // a node's tunnel interface has too small an MTU
-	faultInterface                     // a port's interface is down or misconfigured
-	faultField                         // the field part of an object is unusable; without part, the object is missing
-	faultNotReady                      // an object has no rules, or a node is not COMPLETE
+	faultControl        faultKind = iota // kvnet cannot program a bridge of a node
+	faultNoController                    // a bridge of a node has no controller
+	faultSetup                           // a node's bridges cannot be configured
+	faultOVSDB                           // a node's database does not respond
+	faultCarrier                         // a node's uplink to the physical network part is down
+	faultUplink                          // a gateway's probes get no response through that uplink
+	faultSegment                         // test frames are lost on that uplink or beyond it
+	faultEndpoint                        // they are lost at this node, and not at its peer
+	faultTunnels                         // a node's tunnels drop everything
+	faultTunnelSource                    // a node sends tunnel packets from an unknown address
+	faultTunnelPort                      // another device of a node has the UDP port of a tunnel
+	faultMTU                             // a node's tunnel interface has too small an MTU
+	faultEncryption                      // a node's agent fails to encrypt tunnels
+	faultEncryptionStep                  // a node has not reached the cluster's step of encryption
+	faultInterface                       // a port's interface is down or misconfigured
+	faultField                           // the field part of an object is unusable; without part, the object is missing
+	faultNotReady                        // an object has no rules, or a node is not COMPLETE
 )
 
 func nodeRef(hostname string) model.Ref { return model.Ref{Kind: model.KindNode, Key: hostname} }

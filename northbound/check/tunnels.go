@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/tap"
 	"kvnet/southbound/trace"
@@ -22,7 +23,11 @@ func (c *checker) outer(kind model.NetworkType) string {
 	if kind == model.NetworkGRE {
 		return "IP protocol 47"
 	}
-	return fmt.Sprint("UDP port ", c.TunnelPorts.OrStored(c.DB.Policy()).Of(strings.ToLower(string(kind))))
+	port := c.TunnelPorts.OrStored(c.DB.Policy()).Of(strings.ToLower(string(kind)))
+	if e := c.DB.Policy().TunnelEncryption(); e.Step >= model.EncryptionSend {
+		return fmt.Sprintf("UDP port %d inside WireGuard's UDP port %d", port, e.Port)
+	}
+	return fmt.Sprint("UDP port ", port)
 }
 
 // Lengths of test packets, from their IP header on.
@@ -107,7 +112,7 @@ func (c *checker) blockedTunnels(results map[probeType]map[path]bool, networks m
 		f := c.addLoss("tunnel", at, l, fmt.Sprintf("%s is blocked %s", some(sortedSet(l.packets)), l.where()),
 			"allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them"+c.firewallCommands(at.nodes(l.paths)))
 		for _, node := range at.nodes(l.paths) {
-			f.establishes(faultTunnels.on(node)).causedBy(faultTunnelSource.on(node), faultTunnelPort.on(node))
+			f.establishes(faultTunnels.on(node)).causedBy(faultTunnelSource.on(node), faultTunnelPort.on(node), faultEncryption.on(node))
 		}
 	}
 }
@@ -127,7 +132,7 @@ func (c *checker) narrowTunnels(results map[probeType]map[path]bool, networks ma
 				}
 			}
 			losses[at] = losses[at].with(paths, fmt.Sprint(t.length), ids...)
-			needed[at], fitting[at] = max(needed[at], t.length+tunnelKinds[t.kind].overhead), min(cmp.Or(fitting[at], fits), fits)
+			needed[at], fitting[at] = max(needed[at], c.onUnderlay(t)), min(cmp.Or(fitting[at], fits), fits)
 		}
 	}
 	for at, l := range losses {
@@ -138,6 +143,15 @@ func (c *checker) narrowTunnels(results map[probeType]map[path]bool, networks ma
 			f.causedBy(faultMTU.on(node))
 		}
 	}
+}
+
+// onUnderlay returns the length of a packet between the nodes.
+func (c *checker) onUnderlay(t probeType) int {
+	length := t.length + tunnelKinds[t.kind].overhead
+	if c.DB.Policy().TunnelEncryption().Step >= model.EncryptionSend {
+		return defaults.EncryptedLength(length)
+	}
+	return length
 }
 
 // tunnelProbe returns a test packet for a MAC, and the tap that sees it arrive.

@@ -36,12 +36,17 @@ func (l *legacyReconciler) reconcile(ctx context.Context, x subject) error {
 		write, findings = legacy.Plan(in, x.ref(), func(k *source.Kind) error { return l.crds.Defined(ctx, k) })
 	}
 	err := l.writer.replace(ctx, write.Old, write.New)
-	upgrade, ok := errors.AsType[*model.UpgradeError](err)
-	if !ok || len(candidates) == 0 {
+	var refusal error
+	if upgrade, ok := errors.AsType[*model.UpgradeError](err); ok {
+		refusal = upgrade
+	} else if errors.Is(err, model.ErrUnencryptable) {
+		refusal = model.ErrUnencryptable
+	}
+	if refusal == nil || len(candidates) == 0 {
 		return errors.Join(findings, err)
 	}
 	for _, o := range candidates {
-		findings = errors.Join(findings, o.Finding(upgrade))
+		findings = errors.Join(findings, o.Finding(refusal))
 	}
 	return findings
 }

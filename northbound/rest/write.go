@@ -71,6 +71,8 @@ func storeFault(err error) error {
 		return refuse(http.StatusConflict, "%s", upgrade.Error())
 	case errors.Is(err, model.ErrFirewallOff):
 		return refuse(http.StatusConflict, "%s", model.ErrFirewallOff)
+	case errors.Is(err, model.ErrUnencryptable):
+		return refuse(http.StatusConflict, "%s", model.ErrUnencryptable)
 	case errors.As(err, &unreadable):
 		return &apiError{code: http.StatusConflict, cause: err,
 			message: fmt.Sprintf("the stored %s %q can't be read: %s; delete it and create it again", unreadable.Kind, model.Shown(unreadable.Name), unreadable.Err)}

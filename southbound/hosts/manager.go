@@ -343,6 +343,7 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 	for _, p := range problems {
 		h.problems = append(h.problems, string(p))
 	}
+	withholdPlaintextTunnels(want, snap.Policy().TunnelEncryption(), h.report)
 	want, taken := m.ids.claim(a, n, want, m.tunnels.created, m.changedHost)
 	h.problems = append(h.problems, taken...)
 	h.want(want)
@@ -454,6 +455,9 @@ func (m *Manager) heard() {
 			m.identify(h, r.Database)
 		}
 		m.order.release(h.node)
+		if changesEncryption(h.report, r) {
+			m.changedHost(h.address)
+		}
 		h.report, h.heard = r, true
 		if inUse := tenantBridgesInUse(r.Interfaces); !maps.Equal(inUse, h.inUse) {
 			h.inUse = inUse

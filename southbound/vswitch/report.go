@@ -28,6 +28,7 @@ func (v *view) agent() model.AgentReport {
 	}
 	r.CopiesConnections = key(externalids.AgentCopies) == "true"
 	r.LogsConnections = key(externalids.AgentLogs) == "true"
+	r.Encryption = encryptionReport(key)
 	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
 	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))
 	if port, err := strconv.ParseUint(key(externalids.AgentCapturePort), 10, 16); err == nil {

@@ -23,13 +23,17 @@ const (
 
 const vxlanOverhead = 50
 
-// FittingTunnelMTU returns TunnelMTU, or less if an agent reports a smaller MTU between the nodes. It is
+// FittingTunnelMTU returns TunnelMTU, or less if encryption or a smaller MTU between the nodes needs that. It is
 // never more, because a node that joins later may not have jumbo frames.
 func FittingTunnelMTU(db state.View) int32 {
-	if limit, known := MaxTunnelMTU(db); known {
-		return min(limit, TunnelMTU)
+	limit, known := MaxTunnelMTU(db)
+	if !known {
+		limit = TunnelMTU
 	}
-	return TunnelMTU
+	if db.Policy().TunnelEncryption().Enabled {
+		limit = encryptedMTU(limit)
+	}
+	return min(limit, TunnelMTU)
 }
 
 // MaxTunnelMTU returns the largest MTU that fits between all nodes whose agent reports theirs.

@@ -1,0 +1,101 @@
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"kvnet/internal/externalids"
+	"kvnet/model"
+	"kvnet/model/decide"
+)
+
+const checkEncryption = "encryption"
+
+// encryption reports what keeps the cluster from the next step of tunnel encryption, and the nodes that have not followed it.
+func (c *checker) encryption() {
+	cluster := c.DB.Policy().TunnelEncryption()
+	if cluster.Enabled {
+		c.unencryptableNetworks()
+	}
+	names := map[netip.Addr]string{}
+	for n := range c.DB.Nodes() {
+		names[n.DataIP] = n.Hostname
+	}
+	for n, reported := range decide.EncryptionPeers(c.DB.View) {
+		if cluster.Enabled && reported.Step < cluster.Step || !cluster.Enabled && reported.Step > cluster.Step {
+			c.lateNode(n, cluster, names).affects(effectOfLateNode(n, cluster))
+		}
+	}
+}
+
+func (c *checker) unencryptableNetworks() {
+	for n := range c.DB.Networks() {
+		if n.HasUnencryptableTunnel() {
+			c.addFor(problem, checkEncryption, model.RefOf(n), fmt.Sprintf("%s cannot be encrypted", n.Type),
+				"move its VMs to a VXLAN or GENEVE network, and delete it").affects("the encryption of all tunnels")
+		}
+	}
+}
+
+func effectOfLateNode(n *model.Node, cluster model.Encryption) string {
+	if cluster.Step == cluster.Goal() {
+		return "the tunnels of " + n.Hostname
+	}
+	return fmt.Sprintf("the encryption of all tunnels, which stays at the step %s", cluster.Step)
+}
+
+// lateNode says why a node has not reached the cluster's step. names has the nodes by dataIp.
+func (c *checker) lateNode(n *model.Node, cluster model.Encryption, names map[netip.Addr]string) *finding {
+	add := func(cause, remedy string) *finding {
+		found := fmt.Sprintf("it has not reached the step %s of tunnel encryption, because %s", cluster.Step, cause)
+		return c.addFor(problem, checkEncryption, model.RefOf(n), found, remedy).
+			establishes(faultEncryptionStep.on(n.Hostname)).causedBy(faultEncryption.on(n.Hostname))
+	}
+	const sameFlag = "give all servers the same --encrypt-tunnels"
+	h := c.DB.Host(n.Hostname)
+	switch {
+	case h == nil || !h.Managed:
+		return add("the leader cannot use its OVSDB", "start the node and its agent, or delete the node")
+	case h.Agent.Version == "":
+		return add("it has no agent", "run kvnet agent there: docs/reference/agent.md#setup")
+	case h.Agent.Encryption.PublicKey == "":
+		return add("its agent reports no key", "start the agent, upgrade it if it is older than the servers, and "+sameFlag)
+	case len(h.Agent.Encryption.Unreachable) == 0 || cluster.ProbeMTU == 0:
+		return add("its agent has yet to apply it", "if this lasts, check that the agent runs and reaches a server, and "+sameFlag)
+	}
+	var peers []string
+	var causes []fault
+	for _, address := range h.Agent.Encryption.Unreachable {
+		name, exists := names[address]
+		if !exists {
+			peers = append(peers, address.String())
+			continue
+		}
+		peers = append(peers, name)
+		causes = append(causes, faultEncryption.on(name))
+		if isWorseOff(c.DB.Host(name), h) {
+			causes = append(causes, faultEncryptionStep.on(name))
+		}
+	}
+	remedy := fmt.Sprintf("check that their agents run; allow UDP port %d and IP fragments between the nodes, and the tunnel ports on the interface kvnet-wg", cluster.Port)
+	return add("no encrypted probe arrives from "+some(peers), remedy+c.firewallCommands([]string{n.Hostname})).causedBy(causes...)
+}
+
+// isWorseOff reports whether the probes between two hosts are more likely lost because of the first, which may be nil.
+func isWorseOff(h, other *model.Host) bool {
+	return h == nil || !h.Managed || h.Agent.Encryption.PublicKey == "" || len(h.Agent.Encryption.Unreachable) > len(other.Agent.Encryption.Unreachable)
+}
+
+// encryptionFailure adds the finding for an agent's problem if that is about encryption, and reports whether it is.
+func (c *checker) encryptionFailure(n *model.Node, text string) bool {
+	if !strings.Contains(text, "can't "+externalids.EncryptionGoal+":") {
+		return false
+	}
+	found, remedy, ok := strings.Cut(text, "; ")
+	if !ok {
+		remedy = "read the agent's log: docs/tasks/logs.md"
+	}
+	c.addFor(problem, checkEncryption, model.RefOf(n), found, remedy).establishes(faultEncryption.on(n.Hostname))
+	return true
+}

@@ -1,0 +1,29 @@
+package defaults
+
+import (
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+func TestTheDefaultMTULeavesRoomForEncryption(t *testing.T) {
+	for underlay, want := range map[int]int32{0: 1390, 1500: 1390, 1499: 1374, 9000: 1450, 1350: 1280, 1300: 1250} {
+		db := state.New()
+		policy := &model.Policy{}
+		policy.Encryption.Enabled = true
+		if err := db.Replace(1, []model.Object{policy, &model.Node{Hostname: "w1"}}); err != nil {
+			t.Fatal(err)
+		}
+		report := model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: underlay}}}
+		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: report}}})
+		if got := FittingTunnelMTU(db.Snapshot().View); got != want {
+			t.Errorf("an underlay of %d gives %d, want %d", underlay, got, want)
+		}
+	}
+	for length, want := range map[int]int{1440: 1500, 1500: 1564} {
+		if got := EncryptedLength(length); got != want {
+			t.Errorf("%d bytes become %d, want %d", length, got, want)
+		}
+	}
+}
