@@ -73,6 +73,7 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	c.kubernetesFlags(f)
 	c.bridgeFlags(f)
 	c.agentFlags(f)
+	c.encryptionFlags(f)
 	c.bgpFlags(f)
 	f.DurationVar(&c.DHCP.Lease, "dhcp-lease-time", 30*24*time.Hour, "duration of a DHCP lease, at least 1m; 0: infinite, and never renewed")
 	f.DurationVar(&c.DHCP.Renew, "dhcp-renew-time", time.Hour, "time until a guest renews its lease, at least 10s; at most half the lease time is used")
@@ -160,7 +161,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}
-	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkKubernetes(), c.checkBGP()); err != nil {
+	if err := errors.Join(c.Check(), c.checkAgents(f), c.checkOpenFlow(), c.checkBridges(), c.checkEncryption(), c.checkKubernetes(), c.checkBGP()); err != nil {
 		return usage.Wrap(err)
 	}
 	c.keepGivenTunnelPorts(f)

@@ -8,6 +8,9 @@ gossip-key-file: @SYSCONFDIR@/kvnet/gossip-key
 agent-listen: 0.0.0.0:8184
 plaintext: false
 
+# Encrypts the tunnels with WireGuard. The nodes must reach each other at UDP port 8186.
+# encrypt-tunnels: true
+
 # For a cluster of three, copy the gossip key to each server before its first start, and add:
 # name: a
 # advertise: 192.0.2.1

@@ -10,6 +10,7 @@ import (
 	"kvnet/cmd/internal/agent/duties/connections"
 	"kvnet/cmd/internal/agent/duties/dns"
 	"kvnet/cmd/internal/agent/duties/egress"
+	"kvnet/cmd/internal/agent/duties/encryption"
 	"kvnet/cmd/internal/agent/duties/inspect"
 	"kvnet/cmd/internal/agent/duties/listener"
 	"kvnet/cmd/internal/agent/duties/megaflows"
@@ -55,7 +56,8 @@ func (n *node) input() duty.Input {
 // newTable lists the duties. What they share is an argument.
 func newTable(c Config, env duty.Env, enrolment *feed.Enrolment, stream *feed.Stream) duty.Table {
 	guard := &conntrack.Guard{Switch: conntrack.Switch{Control: ovs.Control{RunDir: c.OVSRunDir}}}
-	ovsdbListener := listener.New(env, enrolment.Client(), enrolment.StoreErr)
+	wireGuard := encryption.New(env, enrolment.StoreErr)
+	ovsdbListener := listener.New(env, enrolment.Client(), wireGuard.TLSDir)
 	inspector := inspect.New(env, c.preflightHost(), ovsdbListener.ManagerChanged)
 
 	// Calls to ovs-vswitchd can hang. The listener is last, because the leader uses a host as soon as it is open.
@@ -64,6 +66,7 @@ func newTable(c Config, env duty.Env, enrolment *feed.Enrolment, stream *feed.St
 		enrolment,
 		plugin.New(env, c.CNIBinDir),
 		tunnelfilter.New(env, tunnelfilter.Config{Enabled: c.TunnelFilter, DropDNAT: c.inKubernetes()}),
+		wireGuard,
 		megaflows.New(env, inspector.SwitchVersion),
 		zonelimits.New(env, c.ZoneLimit, guard),
 		ovsdbListener,

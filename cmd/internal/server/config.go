@@ -9,6 +9,7 @@ import (
 	"kvnet/cluster/node"
 	"kvnet/cmd/internal/bgp"
 	"kvnet/handlers/dhcp"
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/bridges"
@@ -50,6 +51,8 @@ type Config struct {
 	GuardGiven bool
 	// NoHelpers is --conntrack-helpers=false.
 	NoHelpers bool
+	// Encryption holds --encrypt-tunnels and --wireguard-port.
+	Encryption model.EncryptionSettings
 	// DHCP holds --dhcp-lease-time and --dhcp-renew-time.
 	DHCP dhcp.LeaseTimes
 

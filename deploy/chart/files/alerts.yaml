@@ -78,6 +78,13 @@ groups:
     annotations:
       summary: No server has a BGP session with {{ $labels.peer }}.
       description: That peer drops the routes to routed prefixes and floating IPs after bgp.restartTime. Run `kvnet check`.
+  - alert: KvnetEncryptionIncomplete
+    expr: max(kvnet_encryption_pending_nodes) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Tunnel encryption is not fully on or off on {{ $value }} nodes.
+      description: Tunnels may be in plaintext, or a node may have none. Run `kvnet check`.
   - alert: KvnetRulesRejected
     expr: increase(kvnet_refusals_total[15m]) > 0
     labels: {severity: warning}

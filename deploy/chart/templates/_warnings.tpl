@@ -3,6 +3,11 @@
 {{- $found := list }}
 {{- $capturePort := .Values.ports.capture | default 8185 | int }}
 {{- $ports := .Values.capture | default false | ternary (merge (dict "capture" $capturePort) .Values.ports) (omit .Values.ports "capture") }}
+{{- /* Only gossip uses UDP too. */}}
+{{- $ports = omit $ports "wireguard" }}
+{{- if and .Values.encryptTunnels (eq (.Values.ports.wireguard | default 8186 | int) (int $ports.gossip)) }}
+{{- $found = append $found "ports.gossip and ports.wireguard are equal, and only one of them can listen there. Give each its own port" }}
+{{- end }}
 {{- /* All pods use the host's network, and a server's node has an agent too. */}}
 {{- $users := dict }}
 {{- range $name, $port := $ports }}

@@ -55,6 +55,23 @@
 {{- if and (include "kvnet.customRunDir" .) (not (hasKey (.Values.servers.settings | default dict) "cni-ovs-run-dir")) }}
 {{- $_ := set $settings "cni-ovs-run-dir" (include "kvnet.customRunDir" .) }}
 {{- end }}
+{{- if pick (.Values.servers.settings | default dict) "encrypt-tunnels" "wireguard-port" }}
+{{- fail "servers.settings.encrypt-tunnels and wireguard-port: set encryptTunnels and ports.wireguard instead" }}
+{{- end }}
+{{- /* An upgrade with --reuse-values lacks the port. Turning encryption off still needs it. */}}
+{{- $wireGuardPort := $ports.wireguard | default 8186 | int }}
+{{- if ne $wireGuardPort 8186 }}
+{{- $_ := set $settings "wireguard-port" $wireGuardPort }}
+{{- end }}
+{{- if .Values.encryptTunnels }}
+{{- if .Values.plaintext }}
+{{- fail "encryptTunnels needs plaintext=false, or anybody on the network could replace a node's key" }}
+{{- end }}
+{{- if eq (get (.Values.servers.settings | default dict) "datapath-type" | toString) "netdev" }}
+{{- fail "encryptTunnels needs the kernel datapath, but servers.settings.datapath-type is netdev" }}
+{{- end }}
+{{- $_ := set $settings "encrypt-tunnels" true }}
+{{- end }}
 {{- if .Values.defaultLoadBalancer }}
 {{- $_ := set $settings "default-load-balancer" true }}
 {{- end }}

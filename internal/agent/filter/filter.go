@@ -34,6 +34,8 @@ type Rules struct {
 	// DropDNAT is for hosts where users can create DNAT or IPVS rules, as with Services. It enables
 	// connection tracking for all traffic of the host.
 	DropDNAT bool
+	// Encrypted admits tunnel packets from the WireGuard link, which has authenticated their source.
+	Encrypted bool
 }
 
 var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet"}
@@ -104,6 +106,10 @@ func apply(r Rules, routeInPrerouting bool) (*ruleset.Fingerprint, error) {
 		delivery = tunnelHook("delivery", nftables.ChainHookInput, afterIPVS)
 	}
 
+	misrouted := wrongInterface()
+	if r.Encrypted {
+		misrouted = slices.Concat(notFrom(WireGuardName), misrouted)
+	}
 	notrack := []expr.Any{&expr.Notrack{}}
 	drop := slices.Concat(w.counter(droppedCounter), drop)
 	for _, f := range families {
@@ -113,7 +119,7 @@ func apply(r Rules, routeInPrerouting bool) (*ruleset.Fingerprint, error) {
 		}
 		fromNode, toNode, toOther := f.address(f.source, nodes, true), f.address(f.destination, nodes, true), f.address(f.destination, nodes, false)
 		for _, chain := range routeChains {
-			w.add(chain, fromNode, wrongInterface(), drop)
+			w.add(chain, fromNode, misrouted, drop)
 		}
 		w.add(forward, toNode, f.address(f.source, nodes, false), drop)
 		w.add(input, fromNode, toOther, drop)

@@ -55,6 +55,9 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 			keepUplinks(&settings, old)
 		}
 	}
+	if old := e.settings.Load(); old != nil {
+		settings.Encryption = keepEncryption(settings.Encryption, old.Encryption, settings.Provisional)
+	}
 	e.settings.Store(&settings)
 	e.changed()
 	return resp.etag, nil

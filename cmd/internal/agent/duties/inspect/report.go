@@ -46,7 +46,11 @@ func (d *Duty) reportLinks(h preflight.Host) (map[string]string, error) {
 	data := findUnderlay(s, addresses)
 	var allowTunnels string
 	if data.prefix.Addr().Is4() {
-		allowTunnels = h.Firewalls.Allow(data.prefix, firewall.UDP, h.Switch.TunnelPorts()...)
+		needed := h.Switch.TunnelPorts()
+		if s.Encryption.Port != 0 {
+			needed = append(needed, s.Encryption.Port)
+		}
+		allowTunnels = h.Firewalls.Allow(data.prefix, firewall.UDP, needed...)
 	}
 	var dataInterface string
 	var mtus, ports []string

@@ -12,6 +12,7 @@ import (
 
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/feed"
+	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/preflight"
@@ -27,13 +28,13 @@ var Task = duty.Task{Name: "ovsdb", Goal: "configure Open vSwitch", Readiness: d
 type Duty struct {
 	env            duty.Env
 	client         *feed.Client
-	storeErr       func() error
+	tlsDir         func() (statedir.Dir, error)
 	managerChanged time.Time
 }
 
-// New returns the duty. storeErr says why the state directory does not have the credentials.
-func New(env duty.Env, client *feed.Client, storeErr func() error) *Duty {
-	return &Duty{env: env, client: client, storeErr: storeErr}
+// New returns the duty. tlsDir returns the directory with the credentials, or why none has them.
+func New(env duty.Env, client *feed.Client, tlsDir func() (statedir.Dir, error)) *Duty {
+	return &Duty{env: env, client: client, tlsDir: tlsDir}
 }
 
 // Info implements duty.Duty.
@@ -50,12 +51,13 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 	if !in.IsNode() {
 		return Task.Result(nil)
 	}
-	if err := cmp.Or(in.OVSDB.Err, d.storeErr()); err != nil {
+	dir, dirErr := d.tlsDir()
+	if err := cmp.Or(in.OVSDB.Err, dirErr); err != nil {
 		return Task.Result(err)
 	}
 	s := in.Settings
 	tables := in.OVSDB.Tables
-	ssl, err := sslOperations(tables, d.env.State)
+	ssl, err := sslOperations(tables, dir)
 	result := Task.Result(err)
 	if err != nil {
 		// With another's CA, the port would admit that CA's clients.

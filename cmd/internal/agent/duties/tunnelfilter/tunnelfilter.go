@@ -13,6 +13,7 @@ import (
 	"kvnet/cmd/internal/host/preflight"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"
+	"kvnet/model"
 )
 
 var task = duty.Task{Name: "filter", Goal: "install the tunnel filter", Readiness: duty.MustPass}
@@ -75,6 +76,7 @@ func (d *Duty) install(s *agentapi.Settings) error {
 	// The switch has other ports than the settings while they change, and while a new store has yet to learn them.
 	ports := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.TunnelUDPPorts, d.tunnelPorts))))
 	rules := &filter.Rules{Nodes: s.NodeAddresses, UDPPorts: ports, TCPPorts: s.TunnelTCPPorts, DropDNAT: d.c.DropDNAT}
+	rules.Encrypted = s.Encryption.Step != model.EncryptionOff
 	if reflect.DeepEqual(rules, d.rules) && d.table.Matches() {
 		return nil
 	}

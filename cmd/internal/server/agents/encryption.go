@@ -1,0 +1,27 @@
+package agents
+
+import (
+	"net/netip"
+
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
+)
+
+// encryptionOf adds the cluster's step and peers to what this server's flags say.
+func encryptionOf(snap state.Snapshot, e agentapi.Encryption) agentapi.Encryption {
+	cluster := snap.Policy().TunnelEncryption()
+	if !e.Enabled && cluster.Step == model.EncryptionOff {
+		return agentapi.Encryption{}
+	}
+	e.Step = cluster.Step
+	e.ProbeMTU = cluster.ProbeMTU
+	e.Peers = map[netip.Addr]string{}
+	for n, reported := range decide.EncryptionPeers(snap.View) {
+		if e.Peers[n.DataIP] == "" { // a second node with that address must not erase the key
+			e.Peers[n.DataIP] = reported.PublicKey
+		}
+	}
+	return e
+}

@@ -1,0 +1,102 @@
+package filter
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"kvnet/internal/agent/ruleset"
+)
+
+// WireGuardName is the name of the link that encrypts tunnels, and of its table.
+const WireGuardName = "kvnet-wg"
+
+var wireGuardTable = &nftables.Table{Family: nftables.TableFamilyINet, Name: WireGuardName}
+
+// afterFirewalls follows IPVS and the host's own filter rules.
+const afterFirewalls nftables.ChainPriority = 200
+
+// WireGuard describes the table for encrypted tunnels.
+type WireGuard struct {
+	DataIP      netip.Addr
+	TunnelPorts []uint16
+	// RecordPeers is for ReachablePeers.
+	RecordPeers bool
+	// DropPlaintext drops the tunnel packets that bypass the link, in both directions.
+	DropPlaintext bool
+}
+
+func reachableSet() *nftables.Set {
+	return &nftables.Set{
+		Table: wireGuardTable, ID: 1, Name: "reachable", KeyType: nftables.TypeIPAddr,
+		Dynamic: true, HasTimeout: true, Timeout: 30 * time.Second, Size: 1 << 16,
+	}
+}
+
+// ApplyWireGuard replaces the table in one transaction.
+func ApplyWireGuard(c WireGuard) (*ruleset.Fingerprint, error) {
+	w := replace(wireGuardTable)
+	input := w.hook("input", nftables.ChainHookInput, afterFirewalls)
+	output := w.hook("output", nftables.ChainHookOutput, afterFirewalls)
+	reachable := reachableSet()
+	if c.RecordPeers {
+		if err := w.AddSet(reachable, nil); err != nil {
+			return w.result(err)
+		}
+	}
+	loadSource := []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals(ipv4.protocol),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: ipv4.source, Len: ipv4.key.Bytes},
+	}
+	for _, number := range c.TunnelPorts {
+		tunnel := port{unix.IPPROTO_UDP, number}.destination()
+		if c.RecordPeers {
+			w.add(input, tunnel, from(WireGuardName), loadSource, addTo(reachable))
+		}
+		if c.DropPlaintext {
+			w.add(input, tunnel, notFrom(WireGuardName), notFrom("lo"), drop)
+			w.add(output, tunnel, notTo(WireGuardName), notTo("lo"), drop)
+		}
+		// While the switch has no tunnel port, or a firewall rejects it, the host would quote decrypted packets in plaintext.
+		w.add(output, unreachableFor(netip.AddrPortFrom(c.DataIP, number)), drop)
+	}
+	return w.result(w.Flush())
+}
+
+// unreachableFor matches the ICMP error "destination unreachable" about a UDP packet without IP options.
+func unreachableFor(destination netip.AddrPort) []expr.Any {
+	const (
+		destinationUnreachable = 3
+		quotedIP               = 8
+		quotedProtocol         = quotedIP + 9
+		quotedPort             = quotedIP + 20 + 2
+	)
+	return slices.Concat(protocol(unix.IPPROTO_ICMP), []expr.Any{
+		transportHeader(0, 1), equals(destinationUnreachable),
+		transportHeader(quotedProtocol, 1), equals(unix.IPPROTO_UDP),
+		transportHeader(quotedIP+ipv4.destination, ipv4.key.Bytes), equals(destination.Addr().AsSlice()...),
+	}, comparePort(quotedPort, expr.CmpOpEq, destination.Port()))
+}
+
+// ReachablePeers returns the peers from which a tunnel packet has recently passed the link and the host's firewall.
+func ReachablePeers() (map[netip.Addr]bool, error) {
+	elements, err := new(nftables.Conn).GetSetElements(reachableSet())
+	if err != nil {
+		return nil, fmt.Errorf("read the nftables table %s: %w", WireGuardName, err)
+	}
+	peers := map[netip.Addr]bool{}
+	for _, e := range elements {
+		if peer, ok := netip.AddrFromSlice(e.Key); ok {
+			peers[peer] = true
+		}
+	}
+	return peers, nil
+}
+
+// RemoveWireGuard deletes the table, and reports whether it existed.
+func RemoveWireGuard() (bool, error) { return ruleset.Remove(wireGuardTable) }
