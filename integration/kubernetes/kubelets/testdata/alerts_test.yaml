@@ -23,6 +23,7 @@ tests:
   - {series: 'kvnet_store_syncs_total{instance="cp1"}', values: 0+100x120}
   - {series: 'kvnet_store_slow_syncs_total{instance="cp1"}', values: 0+5x120}
   - {series: 'kvnet_recompute_differences', values: 0x120}
+  - {series: 'kvnet_encryption_pending_nodes', values: 0x80 3x4 0x30}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="w1"}', values: 1296000x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="not-enrolled"}', values: 0x120}
   - {series: 'kvnet_agent_task_failing{instance="w1",task="filter"}', values: 0x80 1x4 0x30}
@@ -50,6 +51,7 @@ tests:
   - {series: 'kvnet_store_syncs_total{instance="cp1"}', values: 0+100x120}
   - {series: 'kvnet_store_slow_syncs_total{instance="cp1"}', values: 0+20x120}
   - {series: 'kvnet_recompute_differences', values: 1x120}
+  - {series: 'kvnet_encryption_pending_nodes', values: 1x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="w1"}', values: 500000x120}
   - {series: 'kvnet_agent_task_failing{instance="w1",task="filter"}', values: 1x120}
   - {series: 'kvnet_agent_conntrack_entries{instance="w1",zone="1"}', values: 91x120}
@@ -69,6 +71,7 @@ tests:
     - {value: 1, labels: '{alertname="KvnetNodeNotComplete"}'}
     - {value: 1, labels: '{alertname="KvnetBGPSessionDown"}'}
     - {value: 1, labels: '{alertname="KvnetBGPPeerLost"}'}
+    - {value: 1, labels: '{alertname="KvnetEncryptionIncomplete"}'}
     - {value: 1, labels: '{alertname="KvnetRulesRejected"}'}
     - {value: 1, labels: '{alertname="KvnetRecomputeDiffers"}'}
     - {value: 1, labels: '{alertname="KvnetCertificateNotRenewed"}'}
