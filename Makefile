@@ -327,7 +327,7 @@ shipped: root deps build
 	@set -e; for part in linux openvswitch; do dir=$$(integration/kernel/prepare $$part); cat "$$dir/version"; done
 
 # The longest package comes first. A machine has one processor, so it runs one test at a time.
-SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup
+SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup ./cmd/internal/agent/duties/encryption
 SHIPPED_TEST      = $(GO) tool gotestsum --hide-summary skipped --raw-command -- env $(GOTEST) -json -exec $(IN_MACHINE) -parallel 1 -timeout 40m
 # Debian's own releases mishandle fragments in userspace, so these run on the image's userspace datapath too.
 FRAGMENT_TESTS   := ^Test(FragmentsStayWithTheirTenantUnlessCheckWarns|ClientsThatStopReadingFreeTheirSlots)$$
@@ -525,6 +525,11 @@ bench-bandwidth: root deps build ## Measure how close one TCP stream comes to it
 bench-vpn: shipped ## Measure a download through a guest's WireGuard, with and without a leader, against v0.7.0
 	@set -e; earlier=$$(GO='$(GO)' .ci/earlier v0.7.0); KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
 		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestRateThroughAGuestsVPN$$' -vpn-download 3s $(TESTFLAGS)
+
+.PHONY: bench-encryption
+bench-encryption: shipped ## Measure a packet's time, a failover and a flood with encrypted tunnels
+	@set -e; for clock in virtual real; do CLOCK=$$clock OVS_DATAPATH=system \
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestEncryptionCost' -encryption-costs $(TESTFLAGS); done
 
 STARVE ?= 10m
 

@@ -160,6 +160,8 @@ type NodeStatus struct {
 	SharedUplink bool `json:"sharedUplink,omitempty"`
 	// HostMACs are the MACs that the host uses on the underlay, as far as they are known, sorted.
 	HostMACs []MAC `json:"hostMacs,omitempty"`
+	// Encryption is what the node's agent has last reported.
+	Encryption NodeEncryption `json:"encryption,omitzero" rules:"-" since:"21"`
 	// KernelDatapath says that the node's bridges are known to forward in the kernel.
 	KernelDatapath bool `json:"kernelDatapath,omitempty"`
 }

@@ -48,6 +48,8 @@ type DeciderConfig struct {
 	NoHelpers bool
 	// LeaseTimes are those of DHCP.
 	LeaseTimes model.LeaseTimes
+	// Encryption is that of tunnels.
+	Encryption model.EncryptionSettings
 	// UnmanagedBridges says that this server reads no host's database. Bindings that an earlier
 	// leader stored are then dropped, because nobody would keep them current.
 	UnmanagedBridges bool

@@ -156,6 +156,7 @@ func full() []model.Object {
 			OtherPorts: []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
 		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, RankedByAge: true, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true}}},
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
+			Encryption:  model.NodeEncryption{Step: model.EncryptionSend, PublicKey: "k"},
 			Unsupported: true, Degraded: true, PluginInterfaces: true, KernelDatapath: true, OnlyExternalUplink: true, SharedUplink: true, HostMACs: []model.MAC{mac}, InterfacesKnown: true, Unconfirmed: true, Unbound: []model.UnboundInterface{{Name: "tap", Bridge: "br-int", Tag: 5, HasMAC: true, HasID: true}}},
 		&model.PortStatus{MAC: mac, Life: 8, NetworkID: "n", Named: "of:1", DeviceID: "of:2", Interface: "tap", Bridge: "br-int", ClusterIngress: "tap2",
 			Targets: []model.Plug{{DeviceID: "of:1", Interface: "tap", Bridge: "br-int", ClusterIngress: "tap2"}}, VirtualIPs: []netip.Addr{ip}, Declined: ip,
@@ -163,6 +164,7 @@ func full() []model.Object {
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535, DNS: &model.DNSStatus{Servers: []netip.Addr{ip}}, Advertisement: &model.Advertisement{Entries: []model.AdvertisedEntry{
 			{Kind: model.AdvertisedRoute, Prefix: netip.MustParsePrefix("::/0"), Router: ip6, WithdrawnUntil: time.Unix(1<<31, 0).UTC()}}}},
 		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Inherited: true, Guard: true, NoHelpers: true, LeaseTimes: model.LeaseTimes{Lease: time.Hour, Renew: time.Minute},
+			Encryption:  model.Encryption{EncryptionSettings: model.EncryptionSettings{Enabled: true, Port: 8186}, Step: model.EncryptionReceive, ProbeMTU: 1450},
 			TunnelPorts: model.TunnelPorts{VXLAN: 14789, Geneve: 16081}, TunnelPortsPending: true, NodeEgressUsed: true, FloatingIPsByAge: true},
 		&model.HoldDown{Identifier: "VLAN 7", Holder: "red", Life: 3, Segment: 4, Name: "n",
 			PhysicalNetwork: "lan", Strict: true, NetworkZone: 1, RouterZone: 2, CombinedZone: 3,

@@ -56,6 +56,9 @@ bgp: {}
 # networks. Their authors can choose any segment or VLAN. "*" is all namespaces.
 legacyNamespaces: []
 
+# Encrypt the tunnels between nodes with WireGuard. It needs the kernel datapath, and ports.wireguard, which openFirewall does not open.
+encryptTunnels: false
+
 # Also use OpenFlow and OVSDB without TLS. Only for the move from deploy/base, or for nodes without an agent.
 plaintext: false
 
@@ -130,6 +133,8 @@ ports:
   openflow: 6654
   # Where servers request captures from the agents, with capture=true.
   capture: 8185
+  # WireGuard between the nodes, over UDP, with encryptTunnels=true.
+  wireguard: 8186
   # The servers' metrics.
   serverMetrics: 9300
   # The agents' metrics and probes.

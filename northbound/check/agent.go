@@ -24,7 +24,7 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 	}
 	subject, r := model.RefOf(n), &h.Agent
 	for _, text := range r.Problems {
-		if c.fragmentDrops(n, text) {
+		if c.fragmentDrops(n, text) || c.encryptionFailure(n, text) {
 			continue
 		}
 		message, remedy := text, c.onAgent(n.Hostname, "kvnet agent check")

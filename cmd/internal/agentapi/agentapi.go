@@ -78,6 +78,8 @@ type Settings struct {
 	// TunnelUDPPorts and TunnelTCPPorts are the destination ports of kvnet's tunnels.
 	TunnelUDPPorts []uint16 `json:"tunnelUdpPorts,omitempty"`
 	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
+	// Encryption is that of the tunnels.
+	Encryption Encryption `json:"encryption,omitzero"`
 	// Zones are the conntrack zones that the node may use, ascending. Servers up to v0.3.0 send those of all nodes.
 	Zones []uint16 `json:"zones,omitempty"`
 	// Namespaces say whose the Zones and EgressRouters are. Servers up to v0.6.0 send none.

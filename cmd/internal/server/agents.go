@@ -47,6 +47,7 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		DB: s.db, CatchUp: s.catchUp, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry, Connections: s.connections,
 		Settings: agentapi.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
+			Encryption: agentapi.Encryption{Enabled: s.c.Encryption.Enabled, Port: s.c.Encryption.Port},
 		},
 		CheckCorrected: s.checkCorrected,
 		TunnelPorts:    s.c.TunnelPorts,

@@ -93,6 +93,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	decider := leader.NewDecider(leader.DeciderConfig{
 		DB: s.db, Store: s.node.Store(), Term: t, ZoneBase: s.c.SNATZoneBase, SecurityGroups: model.SecurityGroupMode(s.c.SecurityGroups), Guard: s.c.guardSetting(), NoHelpers: s.c.NoHelpers,
 		LeaseTimes:       model.LeaseTimes(s.c.DHCP),
+		Encryption:       s.c.Encryption,
 		HoldDownZones:    true,
 		RouteReserved:    watcher.RouteReserved,
 		RoutesReleased:   watcher.RoutesReleased(),

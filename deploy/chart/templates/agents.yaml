@@ -1,10 +1,11 @@
 {{- $agents := .Values.agents }}
 {{- $cniBinDir := include "kvnet.cniBinDir" . }}
+{{- $runDir := include "kvnet.customRunDir" . | default "/var/run/openvswitch" }}
 {{- $settings := dict
   "server" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace .Values.ports.enrollment)
   "service-account-token-file" "/etc/kvnet-agent/token"
   "state-dir" $agents.stateDir
-  "ovs-run-dir" "/host/ovs"
+  "ovs-run-dir" $runDir
   "cni-bin-dir" "/host/cni"
   "metrics-listen" (printf "%s:%v" (include "kvnet.metricsHost" .) .Values.ports.agentMetrics) }}
 {{- if .Values.nodeEgress }}
@@ -96,9 +97,9 @@ spec:
           # The default type, container_t, may not write the host's directories. Ignored without SELinux.
           seLinuxOptions: {type: spc_t, level: s0}
         volumeMounts:
-        # Open vSwitch reads these files, so the path is the host's.
+        # Open vSwitch reads files in these two, so the paths are the host's.
         - {name: state, mountPath: {{ quote $agents.stateDir }}}
-        - {name: ovs, mountPath: /host/ovs}
+        - {name: ovs, mountPath: {{ quote $runDir }}}
         - {name: cni, mountPath: /host/cni}
         {{- if $agents.connectionLogDir }}
         - {name: log, mountPath: /host/log}

@@ -13,6 +13,7 @@ import (
 	"kvnet/internal/localdns"
 	"kvnet/internal/pki"
 	"kvnet/internal/testsample"
+	"kvnet/model"
 )
 
 var settingsOfFormat1 = &agentapi.Settings{
@@ -89,6 +90,13 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 	expect("../testdata/format-1-v0.8.0")
 
 	full := want
+	full.Encryption = agentapi.Encryption{
+		Enabled: true, Port: 8186, Step: model.EncryptionReceive, ProbeMTU: 1450,
+		Peers: map[netip.Addr]string{full.DataIP: "L+V9o0fNYkMVKNqsX7spBzD/9oSvxM/C7ZCZX1jLO3Q=", full.DataIP.Next(): ""},
+	}
+	want = agentapi.Settings{OVSDBPort: 6651, PlaintextOVSDBPort: 6650, Encryption: full.Encryption}
+	expect("../testdata/format-1-encryption")
+
 	want = agentapi.Settings{DataIP: full.DataIP, OVSDBPort: 6651, PlaintextOVSDBPort: 6650, DataAddresses: []netip.Addr{full.DataIP, full.DataIP.Next()}}
 	expect("../testdata/format-1-data-addresses")
 	testsample.RequireAllFields(t, full, want)

@@ -13,6 +13,7 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -83,6 +84,8 @@ func affectsSettings(c model.Change) bool {
 		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool {
 			return n.Type == model.NetworkSTT || usesUplinkIPv6(n) || n.IsNodeEgress()
 		})
+	case model.KindNodeStatus:
+		return decide.ChangesEncryptionPeers(c)
 	case model.KindNode, model.KindPolicy:
 		return true
 	default:
@@ -110,6 +113,7 @@ func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
 	settings.DataAddresses = slices.SortedFunc(slices.Values(endpoints), netip.Addr.Compare)
 	ports := s.c.TunnelPorts.OrStored(snap.Policy())
 	settings.TunnelUDPPorts = []uint16{ports.Of("vxlan"), ports.Of("geneve")}
+	settings.Encryption = encryptionOf(snap, settings.Encryption)
 	var egress *model.Network // a host has one bridge, so the oldest counts
 	for n := range snap.Networks() {
 		if n.IsNodeEgress() && (egress == nil || model.Older(n, egress)) {
