@@ -252,7 +252,7 @@ test-kubernetes: test-apiserver test-kubelets ## Run test-apiserver and test-kub
 
 .PHONY: test-apiserver
 test-apiserver: root kubernetes build ## Test against a real kube-apiserver
-	@set -e; for release in v0.5.0 v0.6.0; do GO='$(GO)' .ci/earlier $$release; done # the tests have no network to build them
+	@set -e; for release in v0.5.0 v0.6.0 v0.7.0; do GO='$(GO)' .ci/earlier $$release; done # the tests have no network to build them
 	$(GOTEST) -timeout 60m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
 
 # These tests cover most of the Kubernetes code in under five minutes.
@@ -340,7 +340,7 @@ test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch 
 .PHONY: test-workload
 test-workload: shipped ## Run one workload through all disturbances: migrations, failovers, restarts, an upgrade, no leader
 	earlier=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
-		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^Test(WorkloadSurvives|Migrated.*)$$' $(TESTFLAGS)
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^Test(WorkloadSurvives.*|Migrated.*|Encryption.*)$$' $(TESTFLAGS)
 
 # kube-apiserver spins while it starts.
 .PHONY: test-quiet

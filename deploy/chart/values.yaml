@@ -14,7 +14,7 @@ openvswitch:
   # Create the DaemonSet kvnet-switch.
   enabled: false
   # By default image.repository with "-openvswitch", and image.tag, as `make image` names it.
-  # Under Helm 4, an upgrade keeps the installed image unless you set this.
+  # Under Helm 4, an upgrade keeps the installed image unless you set this. If you do, an idle pod pulls it on each node.
   image: {repository: "", tag: ""}
   # By default agents.nodeSelector.
   nodeSelector: {}
