@@ -136,7 +136,9 @@ func (s selected) policyRules(family model.Family) []flow.Rule {
 				parts.addPart(l.priority, l.clause(firewallSides), l.sides()...)
 				parts.addPart(l.priority, l.clause(firewallServices), l.services...)
 				if !p.isLong {
-					parts.addPeers(l)
+					for peer := range l.peers.all() {
+						parts.addPart(l.priority, l.clause(firewallPeers), l.peerMatches(peer)...)
+					}
 				}
 				rules = append(rules, p.verdicts(l)...)
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -54,19 +55,18 @@ func peerSetOf(prefixes []netip.Prefix) peerSet {
 
 func (s peerSet) len() int { return strings.Count(string(s), " ") }
 
-// addPeers adds the list's dimension firewallPeers.
-func (c *clauses) addPeers(l *firewallList) {
-	part := l.clause(firewallPeers)
-	for text := range strings.FieldsSeq(string(l.peers)) {
-		switch m := inFamily(l.family, remote(l.egress, netip.MustParsePrefix(text))); l.view {
-		case viewConnection:
-			c.addPart(l.priority, part, m)
-		case viewOwnTuple:
-			c.addPart(l.priority, part, ownHeaders(m)...)
-		case viewUDPReply:
-			c.addPart(l.priority, part, flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst})
-		}
+func (s peerSet) all() iter.Seq[string] { return strings.FieldsSeq(string(s)) }
+
+// peerMatches returns the matches for one of the list's peers.
+func (l *firewallList) peerMatches(peer string) []flow.Match {
+	m := inFamily(l.family, remote(l.egress, netip.MustParsePrefix(peer)))
+	switch l.view {
+	case viewOwnTuple:
+		return ownHeaders(m)
+	case viewUDPReply:
+		m = flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst}
 	}
+	return []flow.Match{m}
 }
 
 // view says by which addresses and ports a list matches.

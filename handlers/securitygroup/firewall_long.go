@@ -89,32 +89,48 @@ func longLists(db state.View, settings *model.Policy, give handlers.Give) {
 	}
 	for _, family := range model.Families {
 		db, give := handlers.InFamily(db, family, give)
-		policies := longPolicies.Of(db, struct{}{})
-		if len(policies) == 0 {
-			continue
+		var lists []*firewallList
+		for _, p := range longPolicies.Of(db, struct{}{}) {
+			lists = append(lists, p.listsIn(family)...)
 		}
-		peers := append(peerRules(family, policies), versionRule(db, versionOfPeers))
-		rules := longBridges.AppendAll(make([]flow.Rule, 0, len(peers)), db, struct{}{}, peers)
-		give(handlers.OwnerOf(name, "prefixes"), flow.Set{Rules: rules}, nil)
+		if len(lists) > 0 {
+			give(handlers.OwnerOf(name, "prefixes"), flow.Set{Rules: peerRules(db, lists)}, nil)
+		}
 	}
 }
 
-// peerRules reserves its memory at once, because growing it would take a large part of the time.
-func peerRules(family model.Family, policies []*firewallPolicy) []flow.Rule {
-	var lists []*firewallList
-	for _, p := range policies {
-		lists = append(lists, p.listsIn(family)...)
-	}
-	size := 1 // for the version
+// peerKey stands for the matches of a peer, which lists may share. It is far smaller than they are.
+type peerKey struct {
+	peer     string
+	priority uint16
+	egress   bool
+	view     view
+}
+
+// peerRules returns the rules for the peers of some lists, and for their version.
+func peerRules(db state.View, lists []*firewallList) []flow.Rule {
+	actions := map[peerKey][]flow.Action{}
 	for _, l := range lists {
-		size += l.peers.len()
-		if l.view == viewOwnTuple { // which has two rules for each
-			size += l.peers.len()
+		part := l.clause(firewallPeers)
+		for peer := range l.peers.all() {
+			key := peerKey{peer, l.priority, l.egress, l.view}
+			actions[key] = append(actions[key], part)
 		}
 	}
-	parts := clauses{table: firewallTable(family), rules: make([]flow.Rule, 0, size), index: make(map[clauseKey]int, size)}
+	rules := make([]flow.Rule, 0, 1+len(actions)*3/2) // viewOwnTuple has two for each
+	rules = longBridges.Append(rules, db, struct{}{}, versionRule(db, versionOfPeers))
 	for _, l := range lists {
-		parts.addPeers(l)
+		for peer := range l.peers.all() {
+			key := peerKey{peer, l.priority, l.egress, l.view}
+			r := flow.Rule{Table: firewallTable(l.family), Priority: l.priority, Actions: actions[key]}
+			if r.Actions == nil { // an earlier list has given it
+				continue
+			}
+			delete(actions, key)
+			for _, r.Match = range l.peerMatches(peer) {
+				rules = longBridges.Append(rules, db, struct{}{}, r)
+			}
+		}
 	}
-	return parts.rules
+	return rules
 }
