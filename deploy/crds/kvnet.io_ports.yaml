@@ -99,9 +99,9 @@ spec:
                 maxItems: 32
                 type: array
               connections:
-                description: The last ten distinct denied or audited connections,
-                  newest first, if a group or policy has log or audit. They change
-                  at most once a minute.
+                description: The last 10 denied and 100 audited connections, one for
+                  each service, newest first, if a group or policy has log or audit.
+                  They change at most once a minute.
                 items:
                   description: Connection is one that was denied, or that only a group
                     with audit allowed.
@@ -116,11 +116,20 @@ spec:
                       maxLength: 4096
                       type: string
                     peer:
-                      description: The address of the other end.
+                      description: The address of the latest peer.
                       maxLength: 45
                       type: string
+                    peers:
+                      description: Prefixes that cover all peers, if there are several.
+                      items:
+                        maxLength: 49
+                        type: string
+                      maxItems: 4
+                      type: array
                     port:
-                      description: The destination port.
+                      description: The destination port. Audited TCP, UDP or SCTP
+                        without one stands for the ports that the list has no room
+                        for.
                       format: int32
                       type: integer
                     protocol:
@@ -140,7 +149,7 @@ spec:
                       maxLength: 63
                       type: string
                   type: object
-                maxItems: 10
+                maxItems: 110
                 type: array
               conntrackZone:
                 description: 'In an ONOS-style network, which has no status: the conntrack
