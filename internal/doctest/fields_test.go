@@ -105,7 +105,7 @@ var teamKinds = []teamKind{
 	}},
 	{"firewallpolicies", "FirewallPolicy", map[string]string{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
-		"namespaceSelector": "", "vmSelector": "",
+		"cidrs": "", "namespaceSelector": "", "vmSelector": "",
 	}},
 	{plural: "ports"},
 	{plural: "availablenetworks"},
