@@ -83,10 +83,11 @@ var routesOf = state.NewFact(func(db state.View, router string) (routes connlog.
 	return routes
 })
 
-func (p *loggedPort) floatingIPs(db state.View) (out []connlog.FloatingIP) {
+func (p *loggedPort) floatingIPs(db state.View) *[]connlog.FloatingIP {
 	if p.logs&logsAllowed == 0 {
 		return nil
 	}
+	var out []connlog.FloatingIP
 	for r := range db.RoutersByInternal(p.network) {
 		for _, ip := range heldAddresses(db, db.Port(p.mac)) {
 			for f := range db.FloatingIPsByTarget(r.Name, ip) {
@@ -100,5 +101,8 @@ func (p *loggedPort) floatingIPs(db state.View) (out []connlog.FloatingIP) {
 			}
 		}
 	}
-	return out
+	if out == nil {
+		return nil
+	}
+	return &out
 }

@@ -55,11 +55,11 @@ func (s *site) replaceAudit(mac string, anyServer bool) {
 		s.t.Logf("%s: %s %s/%d %s %v", mac, c.Direction, c.Protocol, c.Port, c.Peer, c.Peers)
 		peer := netip.MustParseAddr(c.Peer)
 		if anyServer && c.Direction == "egress" {
-			c.Peers = []string{netip.PrefixFrom(peer, 0).Masked().String()}
-		} else if len(c.Peers) == 0 {
-			c.Peers = []string{netip.PrefixFrom(peer, peer.BitLen()).String()}
+			c.Peers = &[]string{netip.PrefixFrom(peer, 0).Masked().String()}
+		} else if c.Peers == nil {
+			c.Peers = &[]string{netip.PrefixFrom(peer, peer.BitLen()).String()}
 		}
-		for _, prefix := range c.Peers {
+		for _, prefix := range *c.Peers {
 			rule := testbed.Object{"direction": c.Direction, "protocol": c.Protocol}
 			if c.Port != 0 {
 				rule = portRule(c.Direction, c.Protocol, int(c.Port))

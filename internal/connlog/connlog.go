@@ -74,8 +74,8 @@ type Port struct {
 	Rate uint32 `json:"rate,omitempty"`
 	// Audit is set if the port has an audit group.
 	Audit *PortAudit `json:"audit,omitempty"`
-	// FloatingIPs are set if the port logs allowed connections.
-	FloatingIPs []FloatingIP `json:"floatingIps,omitempty"`
+	// FloatingIPs are set if the port logs allowed connections. The pointer keeps Port comparable, as released.
+	FloatingIPs *[]FloatingIP `json:"floatingIps,omitempty"`
 }
 
 // PortAudit is what the agent needs to report a port's established connections and floods.

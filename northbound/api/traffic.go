@@ -47,7 +47,7 @@ type LoggedConnection struct {
 	// PeerName is its local DNS name, if the VM can resolve that.
 	PeerName string `json:"peerName,omitempty" example:"web.internal"`
 	// Peers are up to four prefixes that cover all peers, if there are several.
-	Peers []string `json:"peers,omitempty" example:"10.0.0.6/32,10.0.1.0/28"`
+	Peers *[]string `json:"peers,omitempty" example:"10.0.0.6/32,10.0.1.0/28"`
 	// Port is the destination port. Audited TCP, UDP or SCTP without one stands for the ports that the list has no room for.
 	Port uint16 `json:"port,omitempty" example:"25"`
 	// Group is the id of the audit group.

@@ -75,8 +75,8 @@ func connectionCells(c api.LoggedConnection) []string {
 	if c.PeerName != "" {
 		peer += " (" + c.PeerName + ")"
 	}
-	if len(c.Peers) > 0 {
-		peer += ", all in " + strings.Join(c.Peers, " ")
+	if c.Peers != nil {
+		peer += ", all in " + strings.Join(*c.Peers, " ")
 	}
 	cause := "no security group allows it"
 	if c.Policy != "" {

@@ -93,9 +93,13 @@ func (s *Server) getTraffic(c *gin.Context) error {
 
 func (s *Server) connectionsOf(p *model.Port) (out []api.LoggedConnection) {
 	for _, c := range s.connections.Of(connlog.PortID{MAC: p.Key(), Created: p.Created}) {
+		var peers *[]string // a slice would make the released type incomparable
+		if list := c.Peers.Strings(); list != nil {
+			peers = &list
+		}
 		out = append(out, api.LoggedConnection{
 			Time: c.Time, Verdict: string(c.Verdict), Direction: string(c.Direction), Protocol: c.Protocol,
-			Peer: c.Peer.String(), PeerName: c.PeerName, Peers: c.Peers.Strings(), Port: c.Port, Group: c.Group, Policy: c.Policy,
+			Peer: c.Peer.String(), PeerName: c.PeerName, Peers: peers, Port: c.Port, Group: c.Group, Policy: c.Policy,
 		})
 	}
 	return out

@@ -140,7 +140,7 @@ func withAuditAndPublicAddresses(s connlog.Sources) *connlog.Sources {
 	p := s.Ports[mac]
 	p.Rate = 2000
 	p.Audit = &connlog.PortAudit{ID: 3, Meter: p.Meter + 1, Bridges: s.Bridges, Unbound: true}
-	p.FloatingIPs = []connlog.FloatingIP{{Fixed: fixed, Public: netip.MustParseAddr("192.0.2.5"), Routes: routes, EgressOnly: true}}
+	p.FloatingIPs = &[]connlog.FloatingIP{{Fixed: fixed, Public: netip.MustParseAddr("192.0.2.5"), Routes: routes, EgressOnly: true}}
 	s.Ports = map[string]connlog.Port{mac: p}
 	names := map[netip.Addr]connlog.PortName{fixed: {Namespace: "blue", VM: "web", Network: "blue/app", MAC: mac}}
 	s.Routers = map[uint16]connlog.Router{1: {Ports: names, Routes: routes, NodeEgress: true}}

@@ -335,7 +335,9 @@ func (l *Log) lineOf(e event, mac string, port connlog.Port, d connlog.Decision)
 	}
 	if e.port != handlers.ClusterSubjectOf(e.port.MAC()) { // that peer is no VM, whatever its address
 		out.PeerName = l.nameOf(port.NetworkID, out.peer())
-		out.addFloatingIP(port.FloatingIPs)
+		if port.FloatingIPs != nil {
+			out.addFloatingIP(*port.FloatingIPs)
+		}
 	}
 	return out
 }
