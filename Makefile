@@ -175,7 +175,7 @@ test-long: RACE := rest
 test-long: PARALLEL := -p 1 -parallel 3
 test-long: ALONE := -p 1 -parallel 1
 test-long: export ONLY_SHARD := $(SHARD)
-test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test $(if $(SHARD),,test-workload) ## Run vet, test with all cases and repetitions, and test-workload (SHARD=3/16: a part of that and of test-kubernetes)
+test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test $(if $(SHARD),,test-workload test-qemu-nodes) ## Run vet, test with all cases and repetitions, test-workload and test-qemu-nodes (SHARD=3/16: a part of that and of test-kubernetes)
 
 valid-shard:
 	@[ -z "$$ONLY_SHARD" ] || GO='$(GO)' .ci/shard "$$ONLY_SHARD" >/dev/null
@@ -275,16 +275,30 @@ kubelets: root deps image
 BEFORE_CHART := 5e669ac
 
 # The releases' manifests are unpacked without Go files, which ./... would take for packages of this module.
-# A test runs make release without a network, so package and image-sources fetch what it needs before.
-.PHONY: test-kubelets
-test-kubelets: kubelets package image-sources ## Test the Helm chart under real kubelets
-	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
-		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
-	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'
+.PHONY: last-release
+last-release:
 	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
 		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-image-released.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix released/ $$(awk '/^[0-9a-f]/ {last = $$1} END {print last}' integration/compat/releases.txt) deploy | tar -x -C bin --exclude '*.go'
+
+# A test runs make release without a network, so package and image-sources fetch what it needs before.
+.PHONY: test-kubelets
+test-kubelets: kubelets last-release package image-sources ## Test the Helm chart under real kubelets
+	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
+		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
+	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'
 	$(GOTEST) -timeout 90m -v ./integration/kubernetes/kubelets -kubelets $(TESTFLAGS)
+
+.PHONY: qemu-nodes
+qemu-nodes: root deps image last-release
+	@integration/kubernetes/build nodes
+	@integration/kubernetes/qemu/node build
+	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
+		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-openvswitch-image-released.tar $(DEBIAN)
+
+.PHONY: test-qemu-nodes
+test-qemu-nodes: qemu-nodes ## Install, upgrade and remove the chart on two emulated nodes with the kernel datapath (needs micromamba)
+	$(GOTEST) -timeout 2h -v ./integration/kubernetes/kubelets -qemu-nodes -run '^TestTheChartOnTheKernelDatapath$$' $(TESTFLAGS)
 
 .PHONY: test-install
 test-install: root deps package ## Run the first network from the packages and from make install

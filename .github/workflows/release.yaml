@@ -11,8 +11,24 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yaml
 
+  chart:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    container:
+      image: golang:1.26-trixie
+      # The nodes' disk is made from an overlay in /tmp, which must not be an overlay itself.
+      options: --privileged --init
+      volumes: [/tmp]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the test builds the last release
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: make test-qemu-nodes
+
   publish:
-    needs: test
+    needs: [test, chart]
     runs-on: ubuntu-24.04 # it has Helm, docker and gh
     timeout-minutes: 60
     permissions:

@@ -18,6 +18,8 @@ import (
 
 const (
 	switchPods = "-n kvnet -l app.kubernetes.io/name=kvnet-switch"
+	// switchContainers changes when a switch restarts.
+	switchContainers = "kubectl get pods " + switchPods + " -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'"
 	// switchImage prints the image that a new switch pod would get.
 	switchImage = "kubectl -n kvnet get daemonset kvnet-switch -o 'jsonpath={.spec.template.spec.containers[0].image}'"
 	// upgradeAndWait follows the name of a Helm binary.
@@ -65,9 +67,8 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 	}
 	refused(t, c.Shell, `kubectl run host --image none --dry-run=server --overrides '{"spec":{"hostNetwork":true}}'`, `PodSecurity "baseline`)
 	t.Run("defaults fit the distribution", func(t *testing.T) { testDistributions(t, c.Cluster) })
-	install := fromManual(t, "README.md", `(?s)PUSH=1\n(.*?)\nkubectl apply`)
 	start := time.Now()
-	c.Run(t, strings.NewReplacer("registry.example.net", "localhost", "tag=v1", "tag=latest").Replace(install))
+	c.Run(t, readmeInstall(t, "deploy/chart", "latest"))
 	for i, name := range []string{"blue", "red"} {
 		c.Run(t, "kubectl create namespace "+name+"; "+fromManual(t, "README.md", `(kubectl apply -f \S+)`)+" -n "+name)
 		c.vms[name] = c.StartVM(t, name, "vm1", c.Nodes[i])
@@ -107,12 +108,35 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 		c.Node(node).Run(t, "ovs-vsctl del-br br-phy; ip link delete eth2") // the cluster script's
 	}
 	c.Run(t, uninstall)
-	cleanup := fromManual(t, "docs/tasks/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace")
-	c.Run(t, strings.ReplaceAll(cleanup, "-f values.yaml", ""))
+	c.Run(t, hostCleanup(t, "latest"))
 	for _, node := range c.Nodes {
-		if after := c.Node(node).Run(t, bareHost); after != before[node] {
-			t.Errorf("%s after the cleanup:\n%s\nand before:\n%s", node, after, before[node])
-		}
+		c.requireBare(t, node, before[node])
+	}
+}
+
+// readmeInstall returns the README's commands for a chart and an image's tag.
+func readmeInstall(t *testing.T, chart, tag string) string {
+	t.Helper()
+	install := fromManual(t, "README.md", `(?s)PUSH=1\n(.*?)\nkubectl apply`)
+	return strings.NewReplacer("registry.example.net", "localhost", "deploy/chart", chart, "tag=v1", "tag="+tag).Replace(install)
+}
+
+// switchUpdate returns the manual's commands that give a node's switch the tag v2.
+func switchUpdate(t *testing.T, node string) string {
+	t.Helper()
+	return strings.ReplaceAll(fromManual(t, "docs/reference/open-vswitch.md", "(?s)## Restarting a switch.*?```sh\n(.*?)```"), "node1", node)
+}
+
+// hostCleanup returns the manual's commands that remove kvnet from the hosts.
+func hostCleanup(t *testing.T, tag string) string {
+	t.Helper()
+	return strings.ReplaceAll(fromManual(t, "docs/tasks/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace"), "-f values.yaml", "--set image.tag="+tag)
+}
+
+func (c *bareCluster) requireBare(t *testing.T, node, before string) {
+	t.Helper()
+	if after := c.Node(node).Run(t, bareHost); after != before {
+		t.Errorf("%s after the cleanup:\n%s\nand before:\n%s", node, after, before)
 	}
 }
 
@@ -231,8 +255,7 @@ func (c *bareCluster) requireClosed(t *testing.T, from *netns.NS, to netip.AddrP
 }
 
 func (c *bareCluster) testUpgrades(t *testing.T) {
-	const containers = "kubectl get pods " + switchPods + " -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'"
-	before := c.Run(t, containers)
+	before := c.Run(t, switchContainers)
 	if len(strings.Fields(before)) != len(c.Nodes) {
 		t.Fatalf("the switches are %q", before)
 	}
@@ -253,7 +276,7 @@ func (c *bareCluster) testUpgrades(t *testing.T) {
 		if got := c.Run(t, switchImage); !strings.HasSuffix(got, ":"+step.switchTag) {
 			t.Errorf("%s: new switches get %s, want the tag %s", step.name, got, step.switchTag)
 		}
-		if after := c.Run(t, containers); after != before {
+		if after := c.Run(t, switchContainers); after != before {
 			t.Fatalf("%s: the switches were %s, and are %s", step.name, before, after)
 		}
 	}
@@ -266,8 +289,7 @@ func (c *bareCluster) testUpgrades(t *testing.T) {
 // testSwitchRestart gives one node a new image, as the manual does.
 func (c *bareCluster) testSwitchRestart(t *testing.T) {
 	node := c.vms["blue"].Simulated.Node()
-	commands := fromManual(t, "docs/reference/open-vswitch.md", "(?s)## Restarting a switch.*?```sh\n(.*?)```")
-	c.Run(t, strings.ReplaceAll(commands, "node1", node))
+	c.Run(t, switchUpdate(t, node))
 	const images = "kubectl get pods " + switchPods + " -o 'jsonpath={range .items[*]}{.spec.nodeName}={.spec.containers[0].image} {end}'"
 	c.Until(t, images, node+"=localhost/kvnet-openvswitch:v2")
 	c.Run(t, "helm"+upgradeAndWait)

@@ -34,7 +34,7 @@ type Cluster struct {
 	Dir string
 	// Nodes are the node names. Those that start with cp have a control plane's label and taint. If they start
 	// with node, all have only the label, and one interface in the Linux bridge br0. Those that start with bare have
-	// the label, a plain interface, and no Open vSwitch.
+	// the label, a plain interface, and no Open vSwitch. Of these, bare-qemu1 and so on have kernels of their own.
 	Nodes []string
 	// External is the hub's network namespace, which acts as a host outside the cluster.
 	External *netns.NS
@@ -42,12 +42,16 @@ type Cluster struct {
 	api kubevirt.API
 }
 
-// Start starts a cluster that ends with the test, and imports the image of `make image`. With
-// -cluster it uses that cluster instead, and skips the test if its nodes differ.
+// Start starts a cluster that ends with the test, and imports the image of `make image` unless the nodes are emulated.
+// With -cluster it uses that cluster instead, and skips the test if its nodes differ.
 func Start(t testing.TB, nodes ...string) *Cluster {
 	t.Helper()
-	skipUnlessEnabled(t)
 	c := &Cluster{Dir: *existing, Nodes: nodes}
+	if c.emulated() {
+		allowForEmulation(t)
+	} else {
+		skipUnlessEnabled(t)
+	}
 	if c.Dir == "" {
 		var err error
 		// t.TempDir can be too long for the sockets in it.
@@ -62,6 +66,11 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 	} else if has := strings.Fields(readFile(t, c.Dir+"/nodes")); !slices.Equal(has, nodes) {
 		t.Skipf("this test needs the nodes %v, and the cluster has %v", nodes, has)
 	}
+	if c.emulated() {
+		c.runMachines(t)
+	} else {
+		c.Import(t, Image)
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			c.LogState(t)
@@ -72,7 +81,6 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 	if c.api, err = kubevirt.Connect(c.Run(t, "kubectl config view --raw --flatten"), c.External); err != nil {
 		t.Fatal(err)
 	}
-	c.Import(t, "bin/kvnet-image-"+runtime.GOARCH+".tar")
 	return c
 }
 
@@ -121,6 +129,9 @@ func (c *Cluster) do(t testing.TB, args ...string) string {
 	}
 	return out
 }
+
+// Image is the archive of `make image` with kvnet alone.
+const Image = "bin/kvnet-image-" + runtime.GOARCH + ".tar"
 
 // SwitchImage is the archive of `make image` that has Open vSwitch.
 const SwitchImage = "bin/kvnet-openvswitch-image-" + runtime.GOARCH + ".tar"

@@ -16,7 +16,7 @@ import (
 )
 
 // commandLimit bounds one script. A rollout on a busy machine takes longest.
-const commandLimit = 10 * time.Minute
+var commandLimit = 10 * time.Minute
 
 // Shell runs bash scripts somewhere in a cluster, in the root of the repository. A script stops
 // at its first failing command.
@@ -81,8 +81,8 @@ func (s Shell) script(input string, args ...string) (string, error) {
 	return out, nil
 }
 
-// Limit is how long a test waits for a state on a busy machine.
-const Limit = 3 * time.Minute
+// Limit is how long a test waits for a state on a busy machine. It is longer with emulated nodes.
+var Limit = 3 * time.Minute
 
 // Eventually repeats check until it returns nil, and fails the test after Limit.
 func Eventually(t testing.TB, what string, check func() error) {

@@ -72,7 +72,11 @@ func (c *Cluster) StartGuest(t testing.TB, namespace, name, node string) *VM {
 func (c *Cluster) startVM(t testing.TB, namespace, name, node string, inQEMU bool) *VM {
 	t.Helper()
 	n := &nodes{c: c, t: t, sandboxes: map[*kubevirt.Pod]string{}}
-	simulated, err := (&kubevirt.Simulator{API: c.api, Nodes: n, Kubelets: true}).VM(t.Context(), namespace, name)
+	simulator := &kubevirt.Simulator{API: c.api, Nodes: n, Kubelets: true}
+	if c.emulated() {
+		simulator.Nodes = &cabledNodes{nodes: n, cables: map[string]int{}}
+	}
+	simulated, err := simulator.VM(t.Context(), namespace, name)
 	if err != nil {
 		t.Fatal(err)
 	}
