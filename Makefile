@@ -252,7 +252,7 @@ test-kubernetes: test-apiserver test-kubelets ## Run test-apiserver and test-kub
 
 .PHONY: test-apiserver
 test-apiserver: root kubernetes build ## Test against a real kube-apiserver
-	@set -e; for release in v0.5.0 v0.6.0; do GO='$(GO)' .ci/earlier $$release; done # the tests have no network to build them
+	@set -e; for release in v0.5.0 v0.6.0 v0.7.0; do GO='$(GO)' .ci/earlier $$release; done # the tests have no network to build them
 	$(GOTEST) -timeout 60m -v ./integration/kubernetes -apiserver $(TESTFLAGS)
 
 # These tests cover most of the Kubernetes code in under five minutes.
@@ -341,7 +341,7 @@ shipped: root deps build
 	@set -e; for part in linux openvswitch; do dir=$$(integration/kernel/prepare $$part); cat "$$dir/version"; done
 
 # The longest package comes first. A machine has one processor, so it runs one test at a time.
-SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup
+SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup ./cmd/internal/agent/duties/encryption
 SHIPPED_TEST      = $(GO) tool gotestsum --hide-summary skipped --raw-command -- env $(GOTEST) -json -exec $(IN_MACHINE) -parallel 1 -timeout 40m
 # Debian's own releases mishandle fragments in userspace, so these run on the image's userspace datapath too.
 FRAGMENT_TESTS   := ^Test(FragmentsStayWithTheirTenantUnlessCheckWarns|ClientsThatStopReadingFreeTheirSlots)$$
@@ -354,7 +354,7 @@ test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch 
 .PHONY: test-workload
 test-workload: shipped ## Run one workload through all disturbances: migrations, failovers, restarts, an upgrade, no leader
 	earlier=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
-		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^Test(WorkloadSurvives|Migrated.*)$$' $(TESTFLAGS)
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^Test(WorkloadSurvives.*|Migrated.*|Encryption.*)$$' $(TESTFLAGS)
 
 # kube-apiserver spins while it starts.
 .PHONY: test-quiet
@@ -539,6 +539,11 @@ bench-bandwidth: root deps build ## Measure how close one TCP stream comes to it
 bench-vpn: shipped ## Measure a download through a guest's WireGuard, with and without a leader, against v0.7.0
 	@set -e; earlier=$$(GO='$(GO)' .ci/earlier v0.7.0); KVNET_EARLIER_BINARY=$$earlier OVS_DATAPATH=system \
 		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestRateThroughAGuestsVPN$$' -vpn-download 3s $(TESTFLAGS)
+
+.PHONY: bench-encryption
+bench-encryption: shipped ## Measure a packet's time, a failover and a flood with encrypted tunnels
+	@set -e; for clock in virtual real; do CLOCK=$$clock OVS_DATAPATH=system \
+		$(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestEncryptionCost' -encryption-costs $(TESTFLAGS); done
 
 STARVE ?= 10m
 

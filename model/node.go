@@ -150,6 +150,8 @@ type NodeStatus struct {
 	// to a port or is among Unbound.
 	InterfacesKnown bool               `json:"interfacesKnown,omitempty"`
 	Unbound         []UnboundInterface `json:"unbound,omitempty"`
+	// Unconfirmed says that the port bindings on the node, and all else that its OVSDB has told, come from a backup.
+	Unconfirmed bool `json:"unconfirmed,omitempty" rules:"-" since:"21"`
 	// PluginInterfaces says that br-int has interfaces of kvnet's CNI plugin. They are never among Unbound.
 	PluginInterfaces bool `json:"pluginInterfaces,omitempty"`
 	// OnlyExternalUplink says that a gateway's br-int had no uplink but the external one when it was last connected.
@@ -158,6 +160,8 @@ type NodeStatus struct {
 	SharedUplink bool `json:"sharedUplink,omitempty"`
 	// HostMACs are the MACs that the host uses on the underlay, as far as they are known, sorted.
 	HostMACs []MAC `json:"hostMacs,omitempty"`
+	// Encryption is what the node's agent has last reported.
+	Encryption NodeEncryption `json:"encryption,omitzero" rules:"-" since:"21"`
 	// KernelDatapath says that the node's bridges are known to forward in the kernel.
 	KernelDatapath bool `json:"kernelDatapath,omitempty"`
 }

@@ -48,6 +48,8 @@ type DeciderConfig struct {
 	NoHelpers bool
 	// LeaseTimes are those of DHCP.
 	LeaseTimes model.LeaseTimes
+	// Encryption is that of tunnels.
+	Encryption model.EncryptionSettings
 	// UnmanagedBridges says that this server reads no host's database. Bindings that an earlier
 	// leader stored are then dropped, because nobody would keep them current.
 	UnmanagedBridges bool
@@ -497,6 +499,7 @@ func (d *Decider) decide(ctx context.Context, snap state.Snapshot) (again bool, 
 			} else {
 				st.KernelDatapath = d.c.KernelDatapath
 			}
+			st.Unconfirmed = !d.c.UnmanagedBridges && decide.Unconfirmed(snap, n)
 			st.PluginInterfaces = !d.c.UnmanagedBridges && decide.HasPluginInterfaces(snap, n)
 			if n.IsGateway() && st.ExternalMAC.IsZero() {
 				d.macs.waiting[h] = struct{}{}

@@ -14,7 +14,7 @@ openvswitch:
   # Create the DaemonSet kvnet-switch.
   enabled: false
   # By default image.repository with "-openvswitch", and image.tag, as `make image` names it.
-  # Under Helm 4, an upgrade keeps the installed image unless you set this.
+  # Under Helm 4, an upgrade keeps the installed image unless you set this. If you do, an idle pod pulls it on each node.
   image: {repository: "", tag: ""}
   # By default agents.nodeSelector.
   nodeSelector: {}
@@ -55,6 +55,9 @@ bgp: {}
 # Namespaces, besides the release's, whose NetworkAttachmentDefinitions may define ONOS-style
 # networks. Their authors can choose any segment or VLAN. "*" is all namespaces.
 legacyNamespaces: []
+
+# Encrypt the tunnels between nodes with WireGuard. It needs the kernel datapath, and ports.wireguard, which openFirewall does not open.
+encryptTunnels: false
 
 # Also use OpenFlow and OVSDB without TLS. Only for the move from deploy/base, or for nodes without an agent.
 plaintext: false
@@ -99,6 +102,9 @@ agents:
   # The host's directory in which Multus looks for CNI plugins. By default that of k3s or GKE, or else /opt/cni/bin.
   # An upgrade keeps the installed directory unless you set this.
   cniBinDir: ""
+  # The host's directory for the connection log, such as /var/log/kvnet. The agent then writes and rotates
+  # connections.log there, and `kubectl logs` no longer shows the lines.
+  connectionLogDir: ""
   # Flags of `kvnet agent`, such as {conntrack-zone-limit: "10%"}.
   settings: {}
   # The nodes that get an agent. Pods on a node without an agent can send packets to the tunnel endpoints.
@@ -127,6 +133,8 @@ ports:
   openflow: 6654
   # Where servers request captures from the agents, with capture=true.
   capture: 8185
+  # WireGuard between the nodes, over UDP, with encryptTunnels=true.
+  wireguard: 8186
   # The servers' metrics.
   serverMetrics: 9300
   # The agents' metrics and probes.

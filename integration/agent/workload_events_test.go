@@ -45,7 +45,6 @@ func (s *workloadSite) plugTargets(vms ...*workloadVM) {
 
 // handOver lets VMs run on their other worker, and repeats their RARP as QEMU does.
 func (s *workloadSite) handOver(vms ...*workloadVM) {
-	s.handovers = append(s.handovers, time.Now())
 	for _, vm := range vms {
 		vm.worker = vm.otherWorker()
 		s.must(vm.Run(s.ctx, s.Node(vm.worker)))
@@ -240,6 +239,27 @@ func restoreAfter(event func(*workloadSite)) func(*workloadSite) {
 		event(s)
 		restore()
 		s.waitManaged()
+	}
+}
+
+// restoreWithout restores a backup while w1 is cut off. Two of the three VMs that it has there have left since.
+func restoreWithout(cut func(s *site, node string) (reconnect func())) []step {
+	var restore, reconnect func()
+	return []step{
+		{"the migrations since the backup", func(s *workloadSite) {
+			restore = s.backUp()
+			s.migrate(s.consumer, s.appliance)
+		}, handover},
+		{"the restore", func(s *workloadSite) {
+			reconnect = cut(s.site, w1)
+			restore()
+			time.Sleep(40 * time.Second) // longer than a leader waits for any bridge or port
+		}, noLoss},
+		{"the node's return", func(s *workloadSite) {
+			reconnect()
+			s.waitFindings(unreadHost, 0)
+			s.waitManaged()
+		}, noLoss},
 	}
 }
 

@@ -25,15 +25,17 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
-		{"lan", "block-smtp"}, {"quarantine"}, {"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
+		{"lan", "block-smtp"}, {"quarantine"}, {"lan", "ssh", "default-deny"}, {"lan", "no-internet"},
+		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the next eight. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "audit", "upgrading", "velero")
 	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
-	followed = append(followed, "kubernetes", "install", "moving-from-onos", "upgrading-older")
+	followed = append(followed, "kubernetes", "encrypt", "install", "moving-from-onos", "upgrading-older")
 	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
 	followed = append(followed, "without-helm", "alerts")
 	followed = append(followed, "downgrade") // by downgrade_test.go
+	followed = append(followed, "keep-log")  // by integration/agent
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)

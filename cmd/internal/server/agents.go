@@ -47,9 +47,11 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 		DB: s.db, CatchUp: s.catchUp, CertLifetime: c.CertLifetime, Logger: s.log, Registry: registry, Connections: s.connections,
 		Settings: agentapi.Settings{
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
+			Encryption: agentapi.Encryption{Enabled: s.c.Encryption.Enabled, Port: s.c.Encryption.Port},
 		},
-		TunnelPorts:  s.c.TunnelPorts,
-		StoreCreated: func(ctx context.Context) (time.Time, error) { return s.node.Store().Created(ctx) },
+		CheckCorrected: s.checkCorrected,
+		TunnelPorts:    s.c.TunnelPorts,
+		StoreCreated:   func(ctx context.Context) (time.Time, error) { return s.node.Store().Created(ctx) },
 	}
 	if config.Authority, err = pki.NewAuthority(key); err != nil {
 		return nil, err

@@ -1,10 +1,11 @@
 {{- $agents := .Values.agents }}
 {{- $cniBinDir := include "kvnet.cniBinDir" . }}
+{{- $runDir := include "kvnet.customRunDir" . | default "/var/run/openvswitch" }}
 {{- $settings := dict
   "server" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace .Values.ports.enrollment)
   "service-account-token-file" "/etc/kvnet-agent/token"
   "state-dir" $agents.stateDir
-  "ovs-run-dir" "/host/ovs"
+  "ovs-run-dir" $runDir
   "cni-bin-dir" "/host/cni"
   "metrics-listen" (printf "%s:%v" (include "kvnet.metricsHost" .) .Values.ports.agentMetrics) }}
 {{- if .Values.nodeEgress }}
@@ -28,6 +29,13 @@
 {{- $_ := set $settings "capture-port" (.Values.ports.capture | default 8185) }}
 {{- else if pick ($agents.settings | default dict) "capture" "capture-port" }}
 {{- fail "agents.settings.capture and capture-port: set capture=true and ports.capture instead" }}
+{{- end }}
+{{- if $agents.connectionLogDir }}
+{{- $_ := set $settings "connection-log-file" "/host/log/connections.log" }}
+{{- else }}
+{{- range $flag, $_ := pick ($agents.settings | default dict) "connection-log-file" "connection-log-max-size" "connection-log-max-backups" }}
+{{- fail (printf "agents.settings.%s has no effect without agents.connectionLogDir" $flag) }}
+{{- end }}
 {{- end }}
 {{- range $flag, $_ := $agents.settings }}
 {{- if hasKey $settings $flag }}
@@ -89,10 +97,13 @@ spec:
           # The default type, container_t, may not write the host's directories. Ignored without SELinux.
           seLinuxOptions: {type: spc_t, level: s0}
         volumeMounts:
-        # Open vSwitch reads these files, so the path is the host's.
+        # Open vSwitch reads files in these two, so the paths are the host's.
         - {name: state, mountPath: {{ quote $agents.stateDir }}}
-        - {name: ovs, mountPath: /host/ovs}
+        - {name: ovs, mountPath: {{ quote $runDir }}}
         - {name: cni, mountPath: /host/cni}
+        {{- if $agents.connectionLogDir }}
+        - {name: log, mountPath: /host/log}
+        {{- end }}
         - {name: token, mountPath: /etc/kvnet-agent, readOnly: true}
       volumes:
       - name: state
@@ -101,6 +112,10 @@ spec:
         hostPath: {path: {{ quote $agents.ovsRunDir }}, type: DirectoryOrCreate}
       - name: cni
         hostPath: {path: {{ quote $cniBinDir }}, type: DirectoryOrCreate}
+      {{- with $agents.connectionLogDir }}
+      - name: log
+        hostPath: {path: {{ quote . }}, type: DirectoryOrCreate}
+      {{- end }}
       - name: token
         projected:
           sources:

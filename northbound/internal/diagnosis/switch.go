@@ -48,7 +48,8 @@ var nodeLost = state.NewFact(func(db state.View, hostname string) bool {
 // Learned reports whether a switch writes rules into a table by itself.
 func Learned(table uint8) bool {
 	switch table {
-	case flow.TableGwAffinity, flow.TableGwLearned, flow.TableLearned, flow.TableMigrated, flow.TableRunning, flow.TableDrops, flow.TableDNSLease, flow.TableAgentLease:
+	case flow.TableGwAffinity, flow.TableGwLearned, flow.TableLearned, flow.TableMigrated, flow.TableRunning, flow.TableDrops, flow.TableDNSLease, flow.TableAgentLease,
+		flow.TableLogFilter:
 		return true
 	}
 	return false

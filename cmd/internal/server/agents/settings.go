@@ -13,6 +13,7 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -35,7 +36,12 @@ func (s *Service) watchState(ctx context.Context) {
 	var changes []model.Change
 	provisional := true
 	for {
-		provisional = provisional && !hasOwnSwitch(snap)
+		if provisional && hasOwnSwitch(snap) && s.c.CheckCorrected(ctx) == nil {
+			provisional = false
+			var corrections []model.Change
+			snap, corrections = sub.Take()
+			changes = append(changes, corrections...)
+		}
 		if snap.Complete() {
 			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
 			s.respond.update(snap.View, changes)
@@ -52,8 +58,8 @@ func (s *Service) watchState(ctx context.Context) {
 		if !pause.For(ctx, batchDelay) {
 			return
 		}
-		if s.shared.Load() == nil {
-			snap, changes = sub.Take() // an empty store completes without a change
+		if s.shared.Load() == nil || provisional && hasOwnSwitch(snap) {
+			snap, changes = sub.Take() // an empty store completes without a change, and so does a correction
 			continue
 		}
 		var err error
@@ -78,6 +84,8 @@ func affectsSettings(c model.Change) bool {
 		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool {
 			return n.Type == model.NetworkSTT || usesUplinkIPv6(n) || n.IsNodeEgress()
 		})
+	case model.KindNodeStatus:
+		return decide.ChangesEncryptionPeers(c)
 	case model.KindNode, model.KindPolicy:
 		return true
 	default:
@@ -105,6 +113,7 @@ func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
 	settings.DataAddresses = slices.SortedFunc(slices.Values(endpoints), netip.Addr.Compare)
 	ports := s.c.TunnelPorts.OrStored(snap.Policy())
 	settings.TunnelUDPPorts = []uint16{ports.Of("vxlan"), ports.Of("geneve")}
+	settings.Encryption = encryptionOf(snap, settings.Encryption)
 	var egress *model.Network // a host has one bridge, so the oldest counts
 	for n := range snap.Networks() {
 		if n.IsNodeEgress() && (egress == nil || model.Older(n, egress)) {

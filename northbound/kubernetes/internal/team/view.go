@@ -86,6 +86,8 @@ type PortStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
 	GrantedAddresses []netip.Prefix `json:"grantedAddresses,omitempty"`
+	// In an ONOS-style network, which has no status: the conntrack zone of the VM's connections.
+	ConntrackZone uint16 `json:"conntrackZone,omitempty"`
 	// The node that runs the VM.
 	// +kubebuilder:validation:MaxLength=253
 	Node string `json:"node,omitempty"`
@@ -97,8 +99,8 @@ type PortStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=4096
 	FirewallPolicies []string `json:"firewallPolicies,omitempty"`
-	// The last ten distinct denied or audited connections, newest first, if a group or policy has log or audit. They change at most once a minute.
-	// +kubebuilder:validation:MaxItems=10
+	// The last 10 denied and 100 audited connections, one for each service, newest first, if a group or policy has log or audit. They change at most once a minute.
+	// +kubebuilder:validation:MaxItems=110
 	Connections []Connection `json:"connections,omitempty"`
 }
 
