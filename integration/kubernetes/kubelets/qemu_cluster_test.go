@@ -7,18 +7,18 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	imagename "github.com/google/go-containerregistry/pkg/name"
 	imageregistry "github.com/google/go-containerregistry/pkg/registry"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"kvnet/integration/harness"
 	"kvnet/integration/kubernetes/internal/testcluster"
-	"kvnet/integration/probe"
 )
 
 // qemuTeams have names for which the election puts the first router on the first node, and the second on the second.
@@ -30,8 +30,7 @@ type qemuCluster struct {
 	bareCluster
 	// scenario is the test that owns the VMs and their connections.
 	scenario *testing.T
-	service  *probe.Service
-	held     map[string]*probe.Connection // by team
+	held     map[string]heldConnection // by team
 }
 
 func must(t *testing.T, err error) {
@@ -55,27 +54,51 @@ func (c *qemuCluster) startVM(t *testing.T, team, node string) {
 	c.hold(t, team)
 }
 
+// heldConnection is a TCP connection of a VM to the outside. It is idle between the checks, and has no lifetime, unlike those of serveTCP.
+type heldConnection struct{ client, server net.Conn }
+
 func (c *qemuCluster) hold(t *testing.T, team string) {
 	t.Helper()
 	c.waitSource(t, team)
-	conn, err := probe.OpenTCP(harness.Context(t, testcluster.Limit), c.vms[team].NS, c.outside)
+	var listener *net.TCPListener
+	must(t, c.External.Do(func() (err error) {
+		listener, err = net.ListenTCP("tcp4", &net.TCPAddr{IP: testcluster.ExternalIP.AsSlice()})
+		return err
+	}))
+	defer listener.Close()
+	client, err := dial(c.vms[team].NS, "tcp", netip.MustParseAddrPort(listener.Addr().String()))
 	must(t, err)
-	c.scenario.Cleanup(func() { _ = conn.Close() }) // it may have been reset
-	c.held[team] = conn
+	must(t, listener.SetDeadline(time.Now().Add(testcluster.Limit)))
+	server, err := listener.Accept()
+	must(t, err)
+	for _, end := range []net.Conn{client, server} {
+		c.scenario.Cleanup(func() { _ = end.Close() }) // it may have been reset
+		must(t, end.(*net.TCPConn).SetKeepAlive(false))
+	}
+	c.held[team] = heldConnection{client, server}
 }
 
 // requireConnections lets the server speak first, which only conntrack admits, and then the VMs.
 func (c *qemuCluster) requireConnections(t *testing.T) {
 	t.Helper()
-	c.service.Say("news")
 	for team, conn := range c.held {
-		if gateway := c.gateway(t, team); c.NodeIP(gateway) != conn.Seen.Addr() {
+		source := netip.MustParseAddrPort(conn.server.RemoteAddr().String())
+		if gateway := c.gateway(t, team); c.NodeIP(gateway) != source.Addr() {
 			t.Fatalf("the router of %s has moved to %s", team, gateway)
 		}
-		must(t, conn.Hear("news", testcluster.Limit))
-		must(t, conn.Echo("still there", testcluster.Limit))
-		t.Logf("%s's connection from %s works", team, conn.Seen)
+		requireDelivery(t, conn.server, conn.client)
+		requireDelivery(t, conn.client, conn.server)
+		t.Logf("%s's connection from %s works", team, source)
 	}
+}
+
+func requireDelivery(t *testing.T, from, to net.Conn) {
+	t.Helper()
+	sent, err := io.WriteString(from, "still there")
+	must(t, err)
+	must(t, to.SetReadDeadline(time.Now().Add(testcluster.Limit)))
+	_, err = io.CopyN(io.Discard, to, int64(sent))
+	must(t, err)
 }
 
 // waitComplete also waits until the server has no remark about a node, as it has until OVSDB is connected.

@@ -21,11 +21,10 @@ import (
 // TestTheChartOnTheKernelDatapath is the life of one installation, so each step needs those before it. With -cluster,
 // -run selects the steps that are left.
 func TestTheChartOnTheKernelDatapath(t *testing.T) {
-	c := &qemuCluster{scenario: t, held: map[string]*probe.Connection{}}
+	c := &qemuCluster{scenario: t, held: map[string]heldConnection{}}
 	c.Cluster = testcluster.Start(t, "bare-qemu1", "bare-qemu2")
 	c.vms = map[string]*testcluster.VM{}
-	c.service = harness.ServeTCP(t, c.External, netip.AddrPortFrom(testcluster.ExternalIP, 7000))
-	c.outside = c.service.Address
+	c.outside = serveTCP(t, c.Cluster)
 	step := func(name string, run func(*testing.T)) {
 		if !t.Run(name, run) {
 			t.FailNow()
@@ -44,6 +43,7 @@ func TestTheChartOnTheKernelDatapath(t *testing.T) {
 	step("restarts", c.testRestarts)
 	step("duties", c.testDuties)
 	step("reboot", c.testReboot)
+	step("encryption", c.testEncryption)
 	step("migration", c.testMigration)
 	step("removal", c.testRemoval)
 }
@@ -121,7 +121,7 @@ metadata: {name: no-smtp}
 spec: {priority: 100, action: Deny, log: Denied, namespaceSelector: {}, egress: [{protocol: TCP, port: 25}]}
 `
 
-var failingTask = regexp.MustCompile(`kvnet_agent_task_failing\S* 1`)
+var failingTask = regexp.MustCompile(`(?m)^kvnet_agent_task_failing\S* 1`)
 
 // testDuties has the agent work with the chart's capabilities, under seccomp and AppArmor.
 func (c *qemuCluster) testDuties(t *testing.T) {
