@@ -81,6 +81,9 @@ func (c *checker) connectionLog(n *model.Node) {
 	if h != nil && h.Agent.LogsConnections || !c.hasLoggedPorts(n) {
 		return
 	}
+	if st := c.DB.NodeStatus(n.Hostname); st != nil && st.Unconfirmed { // its agent's report has not been read
+		return
+	}
 	cause := "it has no agent"
 	remedy := "run kvnet agent there: docs/reference/agent.md#setup"
 	if h != nil && h.Agent.Version != "" {

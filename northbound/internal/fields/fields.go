@@ -76,6 +76,7 @@ var otherForms = map[string][]struct{ beside, hint string }{
 	"routerBandwidth":   {{"ipPool", "write each router's bandwidth"}},
 	"externalAddress":   {{"peerRouter", "write external.ip"}},
 	"vmSelector":        {{"audit", "name the group in each port's securityGroups"}, {"action", "list the MACs in ports"}},
+	"cidrs":             {{"remoteIpPrefix", "write a rule with remoteIpPrefix for each prefix"}},
 	"selector":          {{"action", "list the ids of networks in networks, or MACs in ports"}},
 	"namespaceSelector": {{"action", "list the ids of the networks in networks"}},
 }
