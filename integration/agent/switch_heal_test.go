@@ -46,6 +46,8 @@ func (s *site) requireTraffic(red tenant) {
 }
 
 func TestSwitchKeepsItsRulesWithoutItsDatabase(t *testing.T) {
+	// ovs-vswitchd spins on its unread sockets while it lacks its database, which nearly stops a virtual clock.
+	harness.LongUnless(t, !ovs.VirtualClock())
 	t.Parallel()
 	s, red, _ := newSupervisedSite(t)
 	s.must(s.Kill())
