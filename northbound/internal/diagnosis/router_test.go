@@ -54,7 +54,7 @@ func TestARouterOnAWorkerNeedsEnableGatewayAndItsBridge(t *testing.T) {
 		t.Errorf("a plain worker: %s", got)
 	}
 	n.EnableGateway = true
-	if got := warnings(n, n.GatewayDPID()); strings.Contains(got, "enableGateway") || !strings.Contains(got, `waits for gateway "w1"`) {
+	if got := warnings(n, n.GatewayDPID()); strings.Contains(got, "enableGateway") || !strings.Contains(got, "on node w1, which is not connected") {
 		t.Errorf("a combined node whose br-gw is silent: %s", got)
 	}
 }
