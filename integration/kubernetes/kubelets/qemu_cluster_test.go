@@ -104,10 +104,10 @@ func requireDelivery(t *testing.T, from, to net.Conn) {
 // waitComplete also waits until the server has no remark about a node, as it has until OVSDB is connected.
 func (c *qemuCluster) waitComplete(t *testing.T) {
 	t.Helper()
-	account := c.Run(t, `kubectl -n kvnet get secret kvnet -o go-template='{{.data.username | base64decode}}:{{.data.password | base64decode}}'`)
+	c.Run(t, `kubectl -n kvnet get secret kvnet -o go-template='user = "{{.data.username | base64decode}}:{{.data.password | base64decode}}"' >$RUN/rest-account`)
 	c.Run(t, restCA+" >$RUN/rest-ca.crt")
-	c.Until(t, fmt.Sprintf(`curl -fsS --max-time 120 -u '%s' --cacert $RUN/rest-ca.crt %s/onos/kubevirtnode/node | jq -j '.nodes[] | .state, .reason // "", ";"'`,
-		account, restAt(c.Cluster, c.Nodes[0])), strings.Repeat("COMPLETE;", len(c.Nodes)))
+	c.Until(t, fmt.Sprintf(`curl -fsS --max-time 120 --config $RUN/rest-account --cacert $RUN/rest-ca.crt %s/onos/kubevirtnode/node | jq -j '.nodes[] | .state, .reason // "", ";"'`,
+		restAt(c.Cluster, c.Nodes[0])), strings.Repeat("COMPLETE;", len(c.Nodes)))
 }
 
 // waitPod waits until a node has a ready pod of a DaemonSet, and returns its name.

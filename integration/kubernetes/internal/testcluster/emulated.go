@@ -25,7 +25,7 @@ func allowForEmulation(t testing.TB) {
 	if !*emulation && *existing == "" {
 		t.Skip("make test-qemu-nodes runs this")
 	}
-	const slower = 4
+	const slower = 10
 	Limit *= slower
 	commandLimit *= slower
 	t.Cleanup(func() {
