@@ -9,6 +9,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/internal/testenv"
 )
