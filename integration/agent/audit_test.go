@@ -98,7 +98,7 @@ func (s *loggedSite) heartbeat(to netip.AddrPort) func() error {
 		network = "udp6"
 	}
 	var receiver *net.UDPConn
-	s.must(s.red.vm1.NS.Do(func() (err error) {
+	s.must(s.red.vm1.NS.Bind(func() (err error) {
 		receiver, err = net.ListenUDP(network, &net.UDPAddr{Port: int(to.Port())})
 		return err
 	}))

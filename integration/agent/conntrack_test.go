@@ -135,7 +135,7 @@ func (s *site) sysctl(node, name string) (n int) {
 // serveSilently accepts connections, and closes each after its client.
 func (s *site) serveSilently(ns *netns.NS, address string) {
 	var l net.Listener
-	s.must(ns.Do(func() (err error) { l, err = net.Listen("tcp", address); return err }))
+	s.must(ns.Bind(func() (err error) { l, err = net.Listen("tcp", address); return err }))
 	s.t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {

@@ -96,7 +96,7 @@ func (s *egressSite) connect(port uint16) (client, accepted net.Conn) {
 	s.t.Helper()
 	address := netip.AddrPortFrom(internet, port)
 	var listener *net.TCPListener
-	s.must(s.outside().Do(func() (err error) {
+	s.must(s.outside().Bind(func() (err error) {
 		listener, err = net.ListenTCP("tcp4", net.TCPAddrFromAddrPort(address))
 		return err
 	}))
@@ -145,7 +145,7 @@ func (s *egressSite) requireActiveFTP() {
 
 func (s *site) listenUDP(ns *netns.NS, address netip.AddrPort) (conn *net.UDPConn) {
 	s.t.Helper()
-	s.must(ns.Do(func() (err error) {
+	s.must(ns.Bind(func() (err error) {
 		conn, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(address))
 		return err
 	}))

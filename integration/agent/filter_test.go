@@ -82,7 +82,7 @@ func (n network) arrives(p path) bool {
 	listen := func(protocol, address string) (conn net.PacketConn) {
 		// A process that another test starts holds the previous call's socket until its exec.
 		harness.Eventually(n.t, harness.Timeout, "listen on "+address, func() error {
-			return p.to.Do(func() (err error) {
+			return p.to.Bind(func() (err error) {
 				conn, err = net.ListenPacket(protocol, address)
 				return err
 			})

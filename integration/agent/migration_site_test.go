@@ -166,7 +166,7 @@ func (s *migrationSite) dial(c *card, local net.Addr, to netip.AddrPort) (conn n
 func (s *migrationSite) openTCP(f model.Family, client *card, from int, server *card, to int) (x session) {
 	s.t.Helper()
 	var listener net.Listener
-	s.must(server.ns.Do(func() (err error) {
+	s.must(server.ns.Bind(func() (err error) {
 		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(s.ctx, "tcp", server.at(f, to).String())
 		return err
 	}))

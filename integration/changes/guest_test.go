@@ -87,7 +87,7 @@ func (g *guest) setHealthy(healthy bool) error {
 		defer func() { g.health = nil }()
 		return g.health.Close()
 	}
-	return g.do(func() (err error) {
+	return g.ns.Bind(func() (err error) {
 		if g.health, err = net.Listen("tcp", fmt.Sprint(":", healthPort)); err == nil {
 			go accept(g.health, func(*net.TCPConn) {})
 		}

@@ -27,7 +27,7 @@ import (
 // sendSteadily sends a text by UDP from a fixed port until the test ends.
 func sendSteadily(t *testing.T, from *netns.NS, port int, to netip.AddrPort, text string) {
 	var conn *net.UDPConn
-	if err := from.Do(func() (err error) {
+	if err := from.Bind(func() (err error) {
 		conn, err = net.ListenUDP("udp4", &net.UDPAddr{Port: port})
 		return err
 	}); err != nil {

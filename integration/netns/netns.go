@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,6 +19,8 @@ import (
 
 // runDir is where iproute2 keeps named namespaces.
 const runDir = "/run/netns"
+
+const bindTimeout = 10 * time.Second
 
 // NS is a named network namespace.
 type NS struct{ Name string }
@@ -109,6 +112,19 @@ func (n *NS) Do(f func() error) error {
 		result <- err
 	}()
 	return <-result
+}
+
+// Bind is Do for an f that binds one socket, perhaps to a port that this process has just closed. A child that another
+// goroutine has forked keeps a copy of each socket until its exec, so Bind calls f again while the address is in use.
+func (n *NS) Bind(f func() error) error {
+	deadline := time.Now().Add(bindTimeout)
+	for {
+		err := n.Do(f)
+		if !errors.Is(err, unix.EADDRINUSE) || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // Dial connects from the namespace.

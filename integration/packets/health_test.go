@@ -105,7 +105,7 @@ func TestHealthChecks(t *testing.T) {
 func (w *balancerWorld) serveHealth(v vm) (stop func()) {
 	w.t.Helper()
 	var ln net.Listener
-	if err := w.Host(v.name).NS.Do(func() (err error) {
+	if err := w.Host(v.name).NS.Bind(func() (err error) {
 		ln, err = net.Listen("tcp4", v.ip+":8080")
 		return err
 	}); err != nil {

@@ -34,7 +34,7 @@ type Service struct {
 // is seen with, then echoes.
 func ServeTCP(ns *netns.NS, address netip.AddrPort) (*Service, error) {
 	var ln net.Listener
-	if err := ns.Do(func() (err error) {
+	if err := ns.Bind(func() (err error) {
 		ln, err = net.Listen(inFamily("tcp", address.Addr()), address.String())
 		return err
 	}); err != nil {
@@ -216,7 +216,7 @@ func dialIn(ctx context.Context, ns *netns.NS, d *net.Dialer, network string, to
 
 func listenUDP(ns *netns.NS, address netip.AddrPort) (net.PacketConn, error) {
 	var conn net.PacketConn
-	err := ns.Do(func() (err error) {
+	err := ns.Bind(func() (err error) {
 		conn, err = net.ListenPacket(inFamily("udp", address.Addr()), address.String())
 		return err
 	})

@@ -105,7 +105,7 @@ func (s *site) serveHTTP(h *host, port uint16) {
 	var serving sync.WaitGroup
 	s.t.Cleanup(func() { _ = service.Close(); serving.Wait() })
 	for _, network := range []string{"tcp4", "tcp6"} {
-		s.must(h.Do(func() error {
+		s.must(h.Bind(func() error {
 			listener, err := net.Listen(network, fmt.Sprint(":", port))
 			if err == nil {
 				serving.Go(func() { _ = service.Serve(listener) })

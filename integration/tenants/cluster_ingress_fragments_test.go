@@ -11,7 +11,7 @@ import (
 func fragmentedResponses(s *site, l layout) {
 	vm := s.addPublishedVM(l, wholeProtocol("UDP"))
 	var server *net.UDPConn
-	s.must(vm.guest.Do(func() (err error) {
+	s.must(vm.guest.Bind(func() (err error) {
 		server, err = net.ListenUDP("udp4", &net.UDPAddr{Port: udpPort})
 		return err
 	}))

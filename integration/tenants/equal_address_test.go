@@ -9,7 +9,7 @@ import (
 func connectionsOfDeletedPort(s *site, l layout) {
 	red := s.addTenant("red", l)
 	var farEnd *net.UDPConn
-	s.must(s.ext.Do(func() (err error) {
+	s.must(s.ext.Bind(func() (err error) {
 		farEnd, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.ext.ip, udpPort)))
 		return err
 	}))

@@ -71,7 +71,7 @@ func (f fileTransfer) openFTP(at netip.Addr) (client, server ftpEnd) {
 	}
 	address := netip.AddrPortFrom(f.server.ip, ftpPort).String()
 	var listener net.Listener
-	f.must(f.server.Do(func() (err error) {
+	f.must(f.server.Bind(func() (err error) {
 		listener, err = net.Listen("tcp4", address)
 		return err
 	}))

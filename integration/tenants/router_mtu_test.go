@@ -75,7 +75,7 @@ func fragmentationNeeded(s *site, l layoutPair) {
 func (s *site) openUDP(h *host, port uint16) *net.UDPConn {
 	s.t.Helper()
 	var conn *net.UDPConn
-	s.must(h.Do(func() (err error) {
+	s.must(h.Bind(func() (err error) {
 		conn, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(h.ip, port)))
 		return err
 	}))

@@ -37,7 +37,7 @@ func Serve(t testing.TB, ns *netns.NS, at netip.Addr, lines ...string) {
 		known = append(known, rr)
 	}
 	var conn *net.UDPConn
-	err := ns.Do(func() (err error) {
+	err := ns.Bind(func() (err error) {
 		conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(at, 53)))
 		return err
 	})

@@ -24,7 +24,7 @@ func (p servedPath) checkDHCP(ctx context.Context) error {
 }
 
 func (p servedPath) checkDHCPv6(context.Context) error {
-	return p.Client.Do(func() error {
+	return p.Client.Bind(func() error {
 		eth0, err := net.InterfaceByName("eth0")
 		if err != nil {
 			return err

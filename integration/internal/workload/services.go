@@ -45,18 +45,24 @@ func (s *Services) Serve(ns *netns.NS, at netip.AddrPort) error {
 		return nil
 	}
 	s.serving[key] = true
-	return ns.Do(func() error {
-		// Keepalives would send on an idle connection.
-		config := net.ListenConfig{KeepAlive: -1}
-		config.SetMultipathTCP(false)
-		listener, err := config.Listen(context.Background(), byFamily(at, "tcp4", "tcp6"), at.String())
-		if err != nil {
-			return err
-		}
-		s.own(listener)
-		s.readers.Go(func() { s.accept(listener) })
-		return s.serveUDP(at)
-	})
+	if err := ns.Bind(func() error { return s.serveTCP(at) }); err != nil {
+		return err
+	}
+	return ns.Bind(func() error { return s.serveUDP(at) })
+}
+
+// serveTCP listens in the namespace of the calling thread.
+func (s *Services) serveTCP(at netip.AddrPort) error {
+	// Keepalives would send on an idle connection.
+	config := net.ListenConfig{KeepAlive: -1}
+	config.SetMultipathTCP(false)
+	listener, err := config.Listen(context.Background(), byFamily(at, "tcp4", "tcp6"), at.String())
+	if err != nil {
+		return err
+	}
+	s.own(listener)
+	s.readers.Go(func() { s.accept(listener) })
+	return nil
 }
 
 func (s *Services) accept(listener net.Listener) {

@@ -83,12 +83,10 @@ func (c *qemuCluster) sendSecretsTo(t *testing.T, team string) (stop func()) {
 	router := net.UDPAddrFromAddrPort(service.Peers()[0])
 	must(t, service.Close())
 	var conn *net.UDPConn
-	testcluster.Eventually(t, "the service's port is free", func() error {
-		return c.External.Do(func() (err error) {
-			conn, err = net.DialUDP("udp4", net.UDPAddrFromAddrPort(address), router)
-			return err
-		})
-	})
+	must(t, c.External.Bind(func() (err error) {
+		conn, err = net.DialUDP("udp4", net.UDPAddrFromAddrPort(address), router)
+		return err
+	}))
 	ctx, cancel := context.WithCancel(t.Context())
 	var sender sync.WaitGroup
 	sender.Go(func() {
