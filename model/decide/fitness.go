@@ -234,7 +234,7 @@ func (f GatewayFault) String() string {
 		return "VMs have no way out through it: " + f.Egress.Cause
 	case f.Network == nil:
 		return "it reaches no worker through its tunnels"
-	case f.NextHop == nil && len(f.Uplinks) == 0:
+	case f.isMissingUplink():
 		return "it has no uplink for network " + model.Shown(f.Network.ID)
 	case f.NextHop == nil:
 		return fmt.Sprintf("its uplink for network %s is down", model.Shown(f.Network.ID))
@@ -242,6 +242,10 @@ func (f GatewayFault) String() string {
 		return fmt.Sprintf("upstream router %s does not respond to it in network %s", f.NextHop.IP, model.Shown(f.Network.ID))
 	}
 	return "it receives nothing from the workers in network " + model.Shown(f.Network.ID)
+}
+
+func (f GatewayFault) isMissingUplink() bool {
+	return f.Egress.IsZero() && f.NextHop == nil && len(f.Uplinks) == 0
 }
 
 // FaultsOn lists what a gateway does not reach of all that a router needs.

@@ -148,11 +148,13 @@ func (g Gateways) Moves(db state.Snapshot, r *model.Router) bool {
 }
 
 // Recovered reports whether a status has a FailedGateway that could serve the router again, or is deleted.
+// One that has no uplink configured for the router's networks has not failed either.
 func (g Gateways) Recovered(db state.Snapshot, r *model.Router, st *model.RouterStatus) bool {
 	if st == nil || st.FailedGateway == "" {
 		return false
 	}
-	if n := db.Node(st.FailedGateway); n == nil || !n.IsGateway() || st.FailedGateway == st.Gateway {
+	n := db.Node(st.FailedGateway)
+	if n == nil || !n.IsGateway() || st.FailedGateway == st.Gateway || slices.ContainsFunc(FaultsOn(db, r, n), GatewayFault.isMissingUplink) {
 		return true
 	}
 	rate := g.fitnessFor(db, r)
