@@ -66,23 +66,8 @@ func EachTranslation(zones []uint16, f func(Translation)) error {
 
 // Masqueraded returns the source with which a translated connection leaves the host. That is invalid if the host has no such entry.
 func Masqueraded(t Translation) (public netip.AddrPort, err error) {
-	const echoRequest = 8
-	tuple := nl.NewRtAttr(nl.CTA_TUPLE_ORIG|unix.NLA_F_NESTED, nil)
-	ip := tuple.AddRtAttr(nl.CTA_TUPLE_IP|unix.NLA_F_NESTED, nil)
-	ip.AddRtAttr(nl.CTA_IP_V4_SRC, t.Public.Addr().AsSlice())
-	ip.AddRtAttr(nl.CTA_IP_V4_DST, t.Destination.Addr().AsSlice())
-	transport := tuple.AddRtAttr(nl.CTA_TUPLE_PROTO|unix.NLA_F_NESTED, nil)
-	transport.AddRtAttr(nl.CTA_PROTO_NUM, []byte{t.Protocol})
-	if t.Protocol == unix.IPPROTO_ICMP {
-		transport.AddRtAttr(ctaICMPID, nl.BEUint16Attr(t.Public.Port()))
-		transport.AddRtAttr(ctaICMPType, []byte{echoRequest})
-		transport.AddRtAttr(ctaICMPCode, []byte{0})
-	} else {
-		transport.AddRtAttr(nl.CTA_PROTO_SRC_PORT, nl.BEUint16Attr(t.Public.Port()))
-		transport.AddRtAttr(nl.CTA_PROTO_DST_PORT, nl.BEUint16Attr(t.Destination.Port()))
-	}
-	get := request(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_ACK, unix.AF_INET)
-	get.AddData(tuple)
+	tuple := Tuple{Source: endpointAt(t.Public), Destination: endpointAt(t.Destination), Protocol: t.Protocol}
+	get := tupleRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_ACK, 0, tuple)
 	err = get.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
 		ofHost, _ := parseEntry(message).translation()
 		public = ofHost.Public

@@ -128,6 +128,7 @@ func addStatus(to *nl.NetlinkRequest, r Record) {
 	to.AddData(info)
 }
 
+// tupleAttribute takes an ICMP tuple for an echo request, whose identifier is the source port.
 func tupleAttribute(kind int, t Tuple) *nl.RtAttr {
 	tuple := nl.NewRtAttr(kind|unix.NLA_F_NESTED, nil)
 	ip := tuple.AddRtAttr(nl.CTA_TUPLE_IP|unix.NLA_F_NESTED, nil)
@@ -140,6 +141,13 @@ func tupleAttribute(kind int, t Tuple) *nl.RtAttr {
 	}
 	protocol := tuple.AddRtAttr(nl.CTA_TUPLE_PROTO|unix.NLA_F_NESTED, nil)
 	protocol.AddRtAttr(nl.CTA_PROTO_NUM, []byte{t.Protocol})
+	if t.Protocol == unix.IPPROTO_ICMP {
+		const echoRequest = 8
+		protocol.AddRtAttr(ctaICMPID, nl.BEUint16Attr(t.Source.Port))
+		protocol.AddRtAttr(ctaICMPType, []byte{echoRequest})
+		protocol.AddRtAttr(ctaICMPCode, []byte{0})
+		return tuple
+	}
 	protocol.AddRtAttr(nl.CTA_PROTO_SRC_PORT, nl.BEUint16Attr(t.Source.Port))
 	protocol.AddRtAttr(nl.CTA_PROTO_DST_PORT, nl.BEUint16Attr(t.Destination.Port))
 	return tuple
