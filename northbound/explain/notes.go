@@ -86,12 +86,22 @@ func (f *fabric) noteSwitches(bridges []*trace.Bridge) {
 		blocked[v.DPID] = v.Blocked
 	}
 	for _, b := range bridges {
-		for _, why := range []string{effect.Uncontrolled(f.DB.Switch(b.DPID)), blocked[b.DPID]} {
+		for _, why := range []string{effect.Uncontrolled(f.DB.Switch(b.DPID)), blocked[b.DPID], f.waitsAfterRestore(b)} {
 			if why != "" {
 				f.note("The rules on %s may be out of date: %s.", bridgeName(b), why)
 			}
 		}
 	}
+}
+
+// waitsAfterRestore says why a bridge may still have the rules from before a restore, or is empty.
+func (f *fabric) waitsAfterRestore(b *trace.Bridge) string {
+	if n := f.DB.NodeByBridge(b.DPID); n != nil {
+		if st := f.DB.NodeStatus(n.Hostname); st != nil && st.Unconfirmed {
+			return "its node's OVSDB has not been read since the restore"
+		}
+	}
+	return ""
 }
 
 // notePlug notes what the trace assumes about the interface of a VM.

@@ -134,7 +134,7 @@ func (v *Snapshot) GroupState(winner, claim ruleset.GroupClaim) (State, string) 
 
 func (v *Snapshot) pendingReason() string {
 	if v.status.Blocked == "" && !v.status.Connected {
-		return "the switch is not connected, or has another master"
+		return "the switch is not connected, has another master, or waits after a restore"
 	}
 	return v.status.Blocked
 }
