@@ -40,7 +40,23 @@ func (w *world) allowances() string {
 		get port | jq -c '.[][] | {vmName, group: .securityGroups[]}'`, w.kvnet.REST, networking))
 }
 
-// The test follows docs/tasks/downgrade.md with each release's own CRDs, which prune the fields that it does not know.
+// blocksOfSection returns the matches of codeBlock between a heading and the next one.
+func blocksOfSection(t *testing.T, page, heading string) [][]string {
+	t.Helper()
+	text, err := os.ReadFile("../../" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	blocks := codeBlock.FindAllStringSubmatch(section, -1)
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return blocks
+}
+
+// The test follows docs/tasks/downgrade.md and the changelog with each release's own CRDs, which prune the fields that it does not know.
 func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 	w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
 	machine, instance := machineAndInstance(0, "app", "")
@@ -54,20 +70,14 @@ func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 	w.until(networking+"/firewall-policy", "passed", "listed", "lengthy")
 	before := w.allowances()
 
-	page, err := os.ReadFile("../../docs/tasks/downgrade.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	sections := strings.Split(string(page), "\n## ")[1:]
-	for _, block := range codeBlock.FindAllStringSubmatch(sections[0], -1) {
+	for _, block := range blocksOfSection(t, "docs/tasks/downgrade.md", "To v0.7.0") {
 		if strings.Contains(block[2], "Pass") { // the other steps to v0.7.0 change no object
 			w.sh(kvnet + block[2])
 		}
 	}
 	w.until(networking+"/firewall-policy", "no-smtp", "!passed", "!listed", "!lengthy")
-	sections = sections[1:]
 	for i, release := range []string{"v0.6.0", "v0.5.0"} {
-		for _, block := range codeBlock.FindAllStringSubmatch(sections[i], -1) {
+		for _, block := range blocksOfSection(t, "CHANGELOG.md", "Downgrading to "+release) {
 			w.sh("set -o pipefail\n" + block[2])
 		}
 		w.sh(fmt.Sprintf(`cd ../..; git archive $(awk '$2 == %q {print $1}' integration/compat/releases.txt) deploy/chart/files/crds | tar -x -C %s

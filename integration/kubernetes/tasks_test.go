@@ -30,8 +30,8 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	}
 	// integration/commands follows the first of these, and package kubelets the next eight. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "audit", "upgrading", "velero")
-	// Other tests run some commands of these: package kubelets, integration/install, and integration/packets and integration/onos.
-	followed = append(followed, "kubernetes", "encrypt", "install", "moving-from-onos", "upgrading-older")
+	// Other tests run some commands of these: package kubelets, integration/install and integration/packets.
+	followed = append(followed, "kubernetes", "encrypt", "install", "moving-from-onos")
 	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
 	followed = append(followed, "without-helm", "alerts")
 	followed = append(followed, "downgrade") // by downgrade_test.go
