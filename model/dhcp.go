@@ -118,7 +118,12 @@ func LintDHCPOptions(n *Network) fieldtext.List {
 
 // HostName returns the VM's name up to its first dot, as a DNS label: other characters become hyphens. It is empty
 // if nothing is left.
-func (p *Port) HostName() string { return hostLabel(p.VMName) }
+func (p *Port) HostName() string {
+	if p.IsPod() {
+		return hostLabel(p.Origin.Name)
+	}
+	return hostLabel(p.VMName)
+}
 
 func hostLabel(name string) string {
 	name, _, _ = strings.Cut(name, ".")

@@ -67,6 +67,8 @@ type Interface struct {
 	Pod string
 	// ClusterIngress names the switch port by which the pod forwards to the VM behind this interface; empty: it has none.
 	ClusterIngress string
+	// IPRequest is zero unless the plugin configures the interface for a pod.
+	IPRequest IPRequest
 }
 
 // HasTagOf reports whether the interface's VLAN tag fits a network. On br-int any other tag puts it into

@@ -34,7 +34,7 @@ type captureFlags struct {
 func captureCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "capture VM -w FILE [--tcp PORT | --udp PORT | --icmp]",
-		Short: "Capture the packets of a VM as pcap",
+		Short: "Capture the packets of a VM or pod as pcap",
 		Long: `Capture what a VM sends and receives, as pcap. It needs an admin, and an agent with --capture
 on the VM's node. VM is a name, NAME.INTERFACE, or the MAC or address of one of its ports.
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -18,6 +19,7 @@ func (c *serverFlags) kubernetesFlags(f *pflag.FlagSet) {
 		"the nodes' directory with Open vSwitch's sockets, for the generated NetworkAttachmentDefinitions; default: /run/openvswitch")
 	f.BoolVar(&c.DefaultLoadBalancer, "default-load-balancer", false,
 		"also serve LoadBalancer Services without a class that select VMs; for clusters with no other default load balancer")
+	f.BoolVar(&c.AttachPods, "attach-pods", false, "let pods join the networks of kvnet.io; the server must be allowed to list and watch pods")
 	settings.StructureVar[kubernetes.NodeRoles](f, &c.nodeRoles, "node-roles",
 		"gateways and uplinks of Kubernetes nodes, as a JSON or YAML list of {nodes, nodeSelector, gateway, runVMs, uplinks}")
 }
@@ -31,6 +33,9 @@ func (c *serverFlags) checkKubernetes() (err error) {
 	}
 	if c.CNIOVSRunDir != "" && !path.IsAbs(c.CNIOVSRunDir) {
 		return fmt.Errorf("--cni-ovs-run-dir: %q is not an absolute path", c.CNIOVSRunDir)
+	}
+	if c.AttachPods && !c.ManageBridges {
+		return errors.New("--attach-pods needs --manage-bridges, because pods get their addresses through OVSDB")
 	}
 	if c.NodeRoles, err = kubernetes.ParseNodeRoles(c.nodeRoles); err != nil {
 		return fmt.Errorf("--node-roles: %w", err)

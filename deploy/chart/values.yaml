@@ -34,6 +34,9 @@ capture: false
 # Also serve the LoadBalancer Services that name no class and select VMs in a Network. Leave it off if another load balancer takes those.
 defaultLoadBalancer: false
 
+# Let pods join Networks and ProviderNetworks. The servers may then read all pods. Turning it off disconnects those that have joined.
+attachPods: false
+
 # Nodes that run routers, selected by `nodes`, `nodeSelector` or both. With `runVMs` they run VMs too.
 # `network` names the physical network. `interface` leads there: a bridge of the host, which may have
 # the node's address, or a spare interface without an address.

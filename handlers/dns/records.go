@@ -64,6 +64,7 @@ func recordOf(db state.View, o model.Object) *localdns.Record {
 		switch x := db.In(f).As(o).(type) {
 		case *model.Port:
 			ip = x.IP
+			r.Pod = x.IsPod()
 			r.Label = x.HostName()
 			r.Namespace = x.Origin.Namespace
 		case *model.LoadBalancer:
@@ -87,8 +88,26 @@ func recordOf(db state.View, o model.Object) *localdns.Record {
 func NameOf(db state.View, o model.Object) string {
 	n := db.Network(networkOf(o))
 	r := recordOf(db, o)
-	if n == nil || n.DNSDomain == "" || r == nil {
+	if n == nil || n.DNSDomain == "" || r == nil || r.Pod && isTaken(db, n, r) {
 		return ""
 	}
 	return domainOf(n).Name(r)
+}
+
+// isTaken reports whether the name of a pod leads to a VM or a load balancer instead.
+func isTaken(db state.View, n *model.Network, pod *localdns.Record) bool {
+	name := domainOf(n).Name(pod)
+	for _, id := range append(neighboursOf(db, n.ID), n.ID) {
+		for p := range db.PortsByHostName(id, pod.Label) {
+			if !p.IsPod() && NameOf(db, p) == name {
+				return true
+			}
+		}
+		for lb := range db.LoadBalancersByHostName(id, pod.Label) {
+			if NameOf(db, lb) == name {
+				return true
+			}
+		}
+	}
+	return false
 }

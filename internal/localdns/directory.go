@@ -62,6 +62,7 @@ type Record struct {
 	Namespace    string       `json:"namespace,omitempty"`
 	LoadBalancer bool         `json:"loadBalancer,omitempty"`
 	Addresses    []netip.Addr `json:"addresses"`
+	Pod          bool         `json:"pod,omitempty"`
 }
 
 // Name returns the name of a record, without the final dot.

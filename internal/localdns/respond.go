@@ -124,9 +124,9 @@ func (d *Directory) lookUp(from ZoneID, server netip.Addr, q dns.Question) (a an
 	return a, local
 }
 
-// lookUpName prefers a VM to a load balancer of the same name, and then the first zone.
+// lookUpName prefers a VM to a load balancer of the same name, that to a pod, and then the first zone.
 func lookUpName(visible []*zone, name string, q dns.Question) (a answer, local bool) {
-	var balancers []*Record
+	var balancers, pods []*Record
 	for _, z := range visible {
 		h, inZone := z.parse(name)
 		if !inZone {
@@ -135,20 +135,24 @@ func lookUpName(visible []*zone, name string, q dns.Question) (a answer, local b
 		local = true
 		a.origin = dns.Fqdn(z.Domain)
 		found := z.byHost[h]
-		vms := slices.DeleteFunc(slices.Clone(found), func(r *Record) bool { return r.LoadBalancer })
+		vms := slices.DeleteFunc(slices.Clone(found), func(r *Record) bool { return r.LoadBalancer || r.Pod })
 		if len(vms) > 0 {
 			return answer{a.origin, isHost, addresses(vms, q)}, true
 		}
-		if balancers == nil {
-			balancers = found
+		if len(balancers) == 0 {
+			balancers = slices.DeleteFunc(slices.Clone(found), func(r *Record) bool { return r.Pod })
+		}
+		if len(pods) == 0 {
+			pods = slices.DeleteFunc(slices.Clone(found), func(r *Record) bool { return !r.Pod })
 		}
 		if h.namespace == z.Namespace && z.namespaces[h.label] > 0 {
 			a.status = isParent
 		}
 	}
-	if len(balancers) > 0 {
-		a.status = isHost
-		a.records = addresses(balancers, q)
+	for _, records := range [][]*Record{balancers, pods} {
+		if len(records) > 0 {
+			return answer{a.origin, isHost, addresses(records, q)}, true
+		}
 	}
 	return a, local
 }

@@ -461,7 +461,7 @@ func newTables(db *statedb.DB) *tables {
 		switches:             newTable[*model.Switch](db, "switches"),
 		switchPorts:          newTable[*model.SwitchPort](db, "switch-ports", switchPortBySwitch),
 		hosts:                newTable[*model.Host](db, "hosts"),
-		interfaces:           newTable[*model.Interface](db, "interfaces", interfaceByHost, interfaceByBridge, interfaceByID, interfaceByMAC),
+		interfaces:           newTable[*model.Interface](db, "interfaces", interfaceByHost, interfaceByBridge, interfaceByID, interfaceByMAC, interfaceByPod, interfaceByGrant),
 		nextHops:             newTable[*model.NextHop](db, "next-hops"),
 	}
 	t.byKind = map[model.Kind]anyTable{

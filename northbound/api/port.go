@@ -10,7 +10,7 @@ import (
 
 // Port is ONOS's form of a port.
 type Port struct {
-	// The name of the VM.
+	// The name of the VM. The port of a pod has pod:NAME.
 	VMName *string `json:"vmName" validate:"required" example:"vm1"`
 	// The namespace of the VM, if the port comes from Kubernetes. Read-only. ONOS has no such field.
 	VMNamespace *string `json:"vmNamespace,omitempty" read:"-" readonly:"true" example:"default" onos:"-"`

@@ -88,7 +88,7 @@ func (c *checker) plug(host string, i vswitch.PortSettings) {
 	if mac, err := model.ParseMAC(i.AttachedMAC); err != nil {
 		if ports = slices.Collect(c.DB.PortsByInterface(i.ID)); len(ports) == 0 && i.Plugin {
 			c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because no VM's port names it (pod UID and interface %s)", i.ID),
-				"nothing, if the VM is starting; else kubectl describe vm shows its events. A pod without a VM gets no port")
+				"nothing, if the VM is starting; else kubectl describe vm shows its events. For a pod without a VM, see kubectl describe pod")
 		}
 	} else if p := c.DB.Port(mac); p != nil {
 		ports = append(ports, p)

@@ -51,7 +51,7 @@ func (c *checker) physicalNetworks(hostname, network string) []string {
 	return handlers.UplinksOf(c.DB.View, hostname, network).Names
 }
 
-func vmName(p *model.Port) string { return "VM " + effect.VMName(p) }
+func vmName(p *model.Port) string { return model.Workload(effect.VMName(p)) }
 
 // failovers says where the routers of a failed gateway are now.
 func (c *checker) failovers(gateway string) (actions []string) {

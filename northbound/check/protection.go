@@ -43,7 +43,9 @@ func (c *checker) policy() {
 	}
 }
 
-func vmOf(p *model.Port) string { return fmt.Sprintf("%s (VM %s)", p.MAC, p.QualifiedVMName()) }
+func vmOf(p *model.Port) string {
+	return fmt.Sprintf("%s (%s)", p.MAC, model.Workload(p.QualifiedVMName()))
+}
 
 // bindings reports the ports that are bound to no interface. Those that an interface names have a finding of
 // their own, if anything is wrong with it.

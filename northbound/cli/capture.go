@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 	"kvnet/northbound/internal/slowreader"
@@ -42,7 +43,7 @@ func (s Session) Capture(ctx context.Context, q api.CaptureQuery, file string) e
 func (s Session) capture(ctx context.Context, q api.CaptureQuery, w io.Writer) (started bool, err error) {
 	status, err := s.Client.Capture(ctx, q, w, func(status api.CaptureStatus) {
 		started = true
-		s.notef("Capturing VM %s on %s, interface %s, for at most %s.\n", status.VM, status.Node, status.Interface, q.Duration())
+		s.notef("Capturing %s on %s, interface %s, for at most %s.\n", model.Workload(status.VM), status.Node, status.Interface, q.Duration())
 	})
 	switch {
 	case client.Refused(err, http.StatusNotFound):

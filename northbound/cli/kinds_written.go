@@ -36,12 +36,33 @@ var ports = &Kind{
 	store:   typedStore[api.Port]{client.Ports, []string{"macAddress"}, noDefaults[api.Port], api.Read[api.Port], previewPort},
 	Filters: []string{"network"},
 	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES", "NODE", "STATE"},
-	list: withBindings(listOf(client.Ports, func(p api.Port) row {
+	list: withBindings(withPodNames(listOf(client.Ports, func(p api.Port) row {
 		mac := strings.ToLower(text(p.MAC))
 		path := defaults.VMPath(text(p.VMNamespace), text(p.VMName), text(p.NetworkID))
 		return row{key: mac, aliases: []string{path, text(p.VMName), text(p.IP), text(p.IP6), strings.ToUpper(mac)}, cells: []string{
 			p.QualifiedVMName(), text(p.NetworkID), mac, bothFamilies(p.IP, p.IP6), commas(p.SecurityGroups), text(p.DeviceID), commas(p.AllowedAddresses)}}
-	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) })),
+	}, func(p api.Port, f Filter) bool { return picks(f.Network, text(p.NetworkID)) }))),
+}
+
+// withPodNames lets a pod be named without model.PodPrefix, unless a VM has that name.
+func withPodNames(list func(context.Context, Session) ([]row, error)) func(context.Context, Session) ([]row, error) {
+	return func(ctx context.Context, s Session) ([]row, error) {
+		rows, err := list(ctx, s)
+		taken := map[string]bool{}
+		for _, r := range rows {
+			for _, alias := range r.aliases {
+				taken[alias] = taken[alias] || s.Namespace == "" || r.namespace() == s.Namespace
+			}
+		}
+		for i, r := range rows {
+			for _, alias := range r.aliases {
+				if name, isPod := model.CutPodPrefix(alias); isPod && !taken[name] {
+					rows[i].aliases = append(rows[i].aliases, name)
+				}
+			}
+		}
+		return rows, err
+	}
 }
 
 // withBindings adds each port's node and state in the format wide.

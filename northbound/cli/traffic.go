@@ -38,6 +38,10 @@ func (p *page) traffic(k *Kind, t api.Traffic) {
 	switch k {
 	case ports:
 		sent, received = "sent by the VM:", "received by the VM:"
+		if _, isPod := model.CutPodPrefix(t.Name); isPod {
+			sent = "sent by the pod:"
+			received = "received by the pod:"
+		}
 	case loadBalancers:
 		sent, received = "replies:", "requests:"
 	}

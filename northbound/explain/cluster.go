@@ -40,7 +40,7 @@ func resolveCluster(db state.Snapshot, to string, p trace.Packet) (machine, trac
 	if forwarded >= 0 && vmname.OfOneVM(ports) {
 		ports = ports[forwarded : forwarded+1]
 	}
-	if len(ports) == 0 {
+	if len(ports) == 0 || ports[0].IsPod() {
 		return machine{}, p, invalid("to: %q is not a VM, which a trace from the %s needs", model.Shown(to), cluster)
 	}
 	port, err := vmname.One("to", to, ports)

@@ -284,7 +284,7 @@ func (w watch) silence() string {
 	answer := w.exchange[1]
 	text := fmt.Sprintf("NO reply came from %s (%s). ", answer.packet.Source(), answer.sender)
 	if answer.sender.port != nil {
-		text += "Check that the VM is running, has this address and a route back, and that its firewall allows the packet."
+		text += "Check that the " + answer.sender.port.WorkloadKind() + " is running, has this address and a route back, and that its firewall allows the packet."
 	} else {
 		text += fmt.Sprintf("Check that the next hop has MAC %s, is in the same VLAN and has a route back, and that the server is running.", w.exchange[0].path.Packet.EthDst)
 	}

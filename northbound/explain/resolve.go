@@ -42,7 +42,7 @@ const outside = "outside"
 // anybody is its address in each family if there is no upstream router (RFC 5737, RFC 3849).
 var anybody = [...]netip.Addr{netip.MustParseAddr("198.51.100.99"), netip.MustParseAddr("2001:db8:ffff::99")}
 
-func vmName(p *model.Port) string { return "VM " + cmp.Or(p.QualifiedVMName(), p.Key()) }
+func vmName(p *model.Port) string { return model.Workload(cmp.Or(p.QualifiedVMName(), p.Key())) }
 
 func invalid(format string, args ...any) error {
 	return &model.InvalidError{Message: fmt.Sprintf(format, args...)}

@@ -28,5 +28,6 @@ func TestOnlyAPlainPodWithoutAPortGetsAnEvent(t *testing.T) {
 	for _, e := range s.events.Queued() {
 		got = append(got, fmt.Sprintf("%s %s/%s %s: %s", e.Kind, e.Namespace, e.Name, e.UID, e.Text))
 	}
-	wantEqual(t, "events", got, "[Pod blue/plain uid-0: interface net1 passes no traffic: only VMs can attach to a kvnet network]")
+	wantEqual(t, "events", got, "[Pod blue/plain uid-0: interface net1 passes no traffic: only VMs can attach to a kvnet network, "+
+		"unless it is a Network or ProviderNetwork, and the chart value attachPods was in effect when the pod started]")
 }

@@ -23,15 +23,21 @@ var podNetworkAdvice = `the VM is on the pod network too, so its guest may send 
 	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/reference/teams.md, ` +
 	`and then give the VM's template the annotation ` + warning.IgnoreAnnotation + `: ` + diagnosis.AsymmetricRouting.Name
 
+// getsNoAddress reports whether an interface, which may be nil, stays without one from the plugin.
+func getsNoAddress(i *model.Interface) bool {
+	return i != nil && (i.IPRequest.State == model.IPNotRequested || i.IPRequest.State == model.IPIgnored)
+}
+
 // warnPlainPod writes an event for a pod whose new interface has no port. A VM's pod gets none: its port may come later.
 func warnPlainPod(db state.View, events *kubeevent.Writer, i *model.Interface) {
 	path := strings.Split(i.Pod, "/")
-	if len(path) != 3 || strings.HasPrefix(path[1], "virt-launcher-") || len(slices.Collect(db.PortsByInterface(i.ID))) > 0 {
+	if len(path) != 3 || strings.HasPrefix(path[1], source.LauncherPrefix) || len(slices.Collect(db.PortsByInterface(i.ID))) > 0 {
 		return
 	}
 	uid, name, _ := strings.Cut(i.ID, "/")
 	events.Add(kubeevent.Event{Tenant: path[0], APIVersion: "v1", Kind: "Pod", Namespace: path[0], Name: path[1], UID: types.UID(uid),
-		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network"})
+		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network, " +
+			"unless it is a Network or ProviderNetwork, and the chart value attachPods was in effect when the pod started"})
 }
 
 // adviser gives each VM an event of one reason only once.

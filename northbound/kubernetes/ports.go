@@ -16,13 +16,14 @@ const maxPlans = 8 * source.MaxInterfaces
 
 // portReconciler writes what package vmport decides.
 type portReconciler struct {
-	tracker  *tracker
-	inputs   *source.Inputs
-	ledger   *claim.Ledger
-	writer   *writer
-	reserver *reserver
-	crds     crds
-	waiters  *addressWaiters
+	tracker   *tracker
+	inputs    *source.Inputs
+	ledger    *claim.Ledger
+	writer    *writer
+	reserver  *reserver
+	crds      crds
+	waiters   *addressWaiters
+	responses podResponses
 }
 
 func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
@@ -31,6 +32,10 @@ func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
 			plan = vmport.Decide(in, p.ledger.At(in), task)
 			return plan.Exists
 		})
+		if len(plan.Writes) > 0 {
+			plan.Responses = nil // the next plan has the results
+		}
+		p.responses.set(x.key, plan.Responses)
 		return plan, in
 	})
 	p.waiters.set(x, awaitedByPort(err))
@@ -92,7 +97,9 @@ func (p *portReconciler) write(ctx context.Context, in source.Input, w vmport.Wr
 func (p *portReconciler) reportLost(values []vmport.Lost) {
 	for _, lost := range values {
 		why := lost.Why
-		if lost.Value.Address.IsValid() && lost.VM.VM != nil && lost.VM.VM.Phase == source.PhaseRunning {
+		if lost.VM.IsPod() {
+			why = fmt.Errorf("%w. Recreate the pod", why)
+		} else if lost.Value.Address.IsValid() && lost.VM.VM != nil && lost.VM.VM.Phase == source.PhaseRunning {
 			why = fmt.Errorf("%w. A guest that still uses it is cut off: renew its DHCP lease, or restart the VM", why)
 		}
 		p.writer.reportLost(lost.VM, lost.Value.String(), why)

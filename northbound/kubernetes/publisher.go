@@ -76,12 +76,18 @@ func (p *publisher) reconcilePool(x subject) {
 // reconcileDefinition writes a NetworkAttachmentDefinition.
 func (p *publisher) reconcileDefinition(ctx context.Context, x subject) error {
 	var write *viewWrite
+	var pending error
 	in := p.tracker.RunLatest(x, func(in source.Input) (exists bool) {
+		awaitsUpgrade := podsAwaitUpgrade(in.Settings)
+		in.AttachPods = in.AttachPods && !awaitsUpgrade
 		write, exists = generatedDefinition(in, x.key)
+		if awaitsUpgrade && exists {
+			pending = errViewPending // no snapshot has the servers' versions
+		}
 		return exists
 	})
 	if write == nil {
-		return nil
+		return pending
 	}
 	err := p.send(ctx, *write, definitionTimeout)
 	if err == nil || apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
@@ -130,6 +136,7 @@ func (p *publisher) send(ctx context.Context, w viewWrite, timeout time.Duration
 	u.SetNamespace(w.namespace)
 	u.SetName(w.name)
 	u.SetLabels(w.want.labels)
+	u.SetAnnotations(w.want.annotations)
 	owner := w.want.owner
 	u.SetOwnerReferences([]metav1.OwnerReference{{
 		APIVersion: owner.Kind.Resource.GroupVersion().String(), Kind: owner.Kind.Name, Name: owner.Name, UID: owner.UID, Controller: new(true),

@@ -141,12 +141,12 @@ func readRecords(in source.Input) record.Records {
 		}
 	}
 	for _, o := range in.All(source.PortViews) {
-		vm := in.VM(source.PortViewSource(o))
+		vm := in.VMShownBy(o)
 		if vm == nil {
 			continue
 		}
 		if shown := in.ShownPort(vm, o.Name); shown.Interface != "" {
-			key := record.Interface{Namespace: vm.Namespace, VM: vm.Name, Name: shown.Interface}
+			key := record.Interface{Namespace: vm.Namespace, VM: vm.VMName(), Name: shown.Interface}
 			out.Ports[key] = record.Port{PortStatus: shown, NetworkID: translator.NetworkOf(vm.Namespace, shown)}
 		}
 	}
@@ -307,24 +307,17 @@ func (r restorer) preparingSteps() (steps []restoreStep) {
 // vmsToRestore returns the running or the stopped VMs that show a port which is not stored.
 func (r restorer) vmsToRestore(running bool) (out []subject) {
 	in := r.inputs.Latest()
-	var keys []string
 	for _, view := range in.All(source.PortViews) {
-		keys = append(keys, source.PortViewSource(view))
-	}
-	for _, key := range dedup.List(keys) {
-		vm := in.VM(key)
+		vm := in.VMShownBy(view)
 		if vm == nil || vm.IsStarted() != running {
 			continue
 		}
-		stored := in.PortsOf(vm)
-		if slices.ContainsFunc(in.By(source.PortViews, source.BySource, key), func(view *source.Object) bool {
-			isStored := slices.ContainsFunc(stored, func(p *model.Port) bool { return source.PortViewName(vm.Name, p.Origin.Part) == view.Name })
-			return !isStored && in.ShownPort(vm, view.Name).Interface != ""
-		}) {
-			out = append(out, subject{model.KindPort, key})
+		isStored := slices.ContainsFunc(in.PortsOf(vm), func(p *model.Port) bool { return source.PortViewName(vm.Name, p.Origin.Part) == view.Name })
+		if !isStored && in.ShownPort(vm, view.Name).Interface != "" {
+			out = append(out, subject{model.KindPort, vm.Path()})
 		}
 	}
-	return out
+	return dedup.List(out)
 }
 
 func (r restorer) portSteps(running bool) (steps []restoreStep) {

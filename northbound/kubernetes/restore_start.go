@@ -72,6 +72,9 @@ func (r restorer) prepare(ctx context.Context) error {
 	if err := r.awaitPolicies(ctx, intact); err != nil {
 		return err
 	}
+	if err := r.awaitPods(ctx, intact); err != nil {
+		return err
+	}
 	if err := r.writer.ledger.Reservations.Load(notes); err != nil {
 		r.log.Warn("cannot take over all reservations in ProviderNetworks", "error", err)
 	}
@@ -92,6 +95,28 @@ func (r restorer) prepare(ctx context.Context) error {
 	})
 }
 
+// allButPods leaves out the longest list, which few restores need.
+var allButPods = slices.DeleteFunc(slices.Clone(source.Kinds), func(k *source.Kind) bool { return k == source.Pods })
+
+// lacksShownPods reports whether Ports show the addresses of pods that have not been listed.
+func lacksShownPods(objects source.Snapshot) bool {
+	return !objects.Listed(source.Pods) && slices.ContainsFunc(objects.All(source.PortViews), source.ShowsPod)
+}
+
+// awaitPods keeps a store that is not intact from giving those addresses away. It fails only with ctx.
+func (r restorer) awaitPods(ctx context.Context, intact bool) error {
+	if intact || !lacksShownPods(r.inputs.Cache.Snapshot()) {
+		return nil
+	}
+	r.log.Info("no port is restored until pods have been listed, because a Port shows one")
+	for lacksShownPods(r.inputs.Cache.Snapshot()) {
+		if !pause.For(ctx, restorePause) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
 // awaitLists reports whether all has been listed that restore reads.
 func (r restorer) awaitLists(ctx context.Context, restored, intact bool) bool {
 	forPorts := []*source.Kind{
@@ -101,7 +126,7 @@ func (r restorer) awaitLists(ctx context.Context, restored, intact bool) bool {
 	sources := slices.Concat(forPorts, source.AnnotatedKinds, []*source.Kind{source.PortViews, source.Nodes})
 	timeout := forbiddenTimeout
 	if restored {
-		sources = source.Kinds
+		sources = allButPods
 	} else if intact {
 		timeout = listTimeout
 	}
@@ -136,7 +161,10 @@ func (w *Watcher) awaitedCorrection() Refused {
 	remedy := "let the servers reach the API server; if it is gone for good, start them without --kubeconfig, and DELETE /onos/kubevirtnode/api-config/ENDPOINT if they have one"
 	if a := w.now.Load(); a != nil && a.session != nil {
 		in := a.session.inputs.Latest()
-		kinds := unlisted(in.Snapshot, source.Kinds)
+		kinds := unlisted(in.Snapshot, allButPods)
+		if len(kinds) == 0 && lacksShownPods(in.Snapshot) {
+			kinds = append(kinds, source.Pods)
+		}
 		var names []string
 		for _, k := range kinds {
 			names = append(names, k.Resource.GroupResource().String())
@@ -145,7 +173,7 @@ func (w *Watcher) awaitedCorrection() Refused {
 		case slices.ContainsFunc(kinds, in.Forbidden):
 			until = "kvnet may list " + strings.Join(names, ", ")
 			remedy = applyManifests
-		case len(kinds) == len(source.Kinds):
+		case len(kinds) == len(allButPods):
 		case len(kinds) > 0:
 			until = "Kubernetes has listed " + strings.Join(names, ", ")
 		case !in.Listed(source.FirewallPolicies) && lostPolicy(in) != "":

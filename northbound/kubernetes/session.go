@@ -71,7 +71,7 @@ type session struct {
 // newSession returns a session whose gate is closed. It must be given informers, and run.
 func newSession(c Config, objects *source.Cache, client dynamic.Interface, definitions crds) *session {
 	patience := cmp.Or(c.patience, patience)
-	settings := source.Settings{Legacy: c.LegacyNamespaces, OVSRunDir: c.OVSRunDir, ServersBefore: c.ServersBefore}
+	settings := source.Settings{Legacy: c.LegacyNamespaces, OVSRunDir: c.OVSRunDir, ServersBefore: c.ServersBefore, AttachPods: c.AttachPods}
 	s := &session{
 		inputs:          &source.Inputs{Settings: settings, Cache: objects, DB: c.DB},
 		objects:         objects.Subscribe(),
@@ -173,7 +173,7 @@ func (s *session) takeChanges() {
 		for _, x := range s.waiters.released(in, c) {
 			s.add(x)
 		}
-		if old, next := model.OldNew[*model.Interface](c); old == nil && next != nil {
+		if old, next := model.OldNew[*model.Interface](c); !getsNoAddress(old) && getsNoAddress(next) {
 			warnPlainPod(in.DB.View, s.events, next)
 		}
 	}

@@ -85,7 +85,7 @@ func teamWarnings(o *source.Object, in statusInput) warning.List {
 func vmWarnings(in source.Input, vm *source.Object) (out warning.List) {
 	ports := in.PortsOf(vm)
 	if joined := in.VM(vm.Path()); len(ports) > 0 && joined != nil && joined.VM != nil && diagnosis.SwitchDown(in.DB.View, joined.VM.Node) {
-		out.Add(diagnosis.UnfitNode, "the switch of node %s is down or unreachable, so the VM may have no traffic: %s", joined.VM.Node, diagnosis.AskAdministrator)
+		out.Add(diagnosis.UnfitNode, "the switch of node %s is down or unreachable, so the %s may have no traffic: %s", joined.VM.Node, ports[0].WorkloadKind(), diagnosis.AskAdministrator)
 	}
 	for _, p := range ports {
 		for _, f := range vmChecks.Run(in.DB, p, lint.Advisory).Renamed(func(path string) string { return vmFieldName(vm.VM, p, path) }) {

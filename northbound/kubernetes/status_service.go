@@ -21,7 +21,7 @@ func unreachableVMs(in source.Input, service *source.Object) string {
 		return ""
 	}
 	for _, o := range in.SelectVMs(service.Namespace, service.Service.SelectsPodOf) {
-		if len(o.VM.PodInterfaces) > 0 {
+		if o.IsPod() || len(o.VM.PodInterfaces) > 0 {
 			continue
 		}
 		stored := in.PortsOf(o)

@@ -19,6 +19,9 @@ type subject struct {
 }
 
 func (s subject) String() string {
+	if name, isPod := model.CutPodPrefix(s.key); isPod && s.kind == model.KindPort {
+		return fmt.Sprintf("ports of pod %q", name)
+	}
 	if s.kind == model.KindPort {
 		return fmt.Sprintf("ports of VM %q", s.key)
 	}
@@ -36,7 +39,7 @@ func (s subject) Tenant() string {
 const (
 	// definitionKind is a generated NetworkAttachmentDefinition.
 	definitionKind model.Kind = "NetworkAttachmentDefinition"
-	// portViewKind covers the Ports of the VM and the Service with a namespace/name.
+	// portViewKind covers the Ports of the VM, the pod and the Service with a namespace/name.
 	portViewKind model.Kind = "Port view"
 	// providerViewKind is one AvailableNetwork.
 	providerViewKind model.Kind = "AvailableNetwork"
@@ -89,9 +92,9 @@ func subjectsOfObject(objects source.Snapshot, o *source.Object) []subject {
 		out = append(out, subject{allocatedKind, o.Path()})
 	}
 	switch providers := source.TeamKinds[team.KindProviderNetwork]; o.Kind {
-	case source.Machines, source.Instances, source.TeamKinds[team.KindService]:
+	case source.Machines, source.Instances, source.Pods, source.TeamKinds[team.KindService]:
 		if isServed {
-			out = append(out, subject{portViewKind, o.Path()})
+			out = append(out, subject{portViewKind, o.Origin().Path()})
 		}
 	case source.PortViews:
 		out = append(out, subject{portViewKind, source.PortViewSource(o)})

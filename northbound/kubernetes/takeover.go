@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"slices"
 
 	"kvnet/model"
@@ -13,7 +14,7 @@ func (s *session) openGate() {
 	in := s.inputs.Latest()
 	var unchanged []subject
 	for x := range s.gate.open() {
-		if (x.kind == model.KindPort || x.kind == portViewKind || x.kind == allocatedKind) && isInPlace(in, in.VM(x.key)) {
+		if (x.kind == model.KindPort || x.kind == portViewKind || x.kind == allocatedKind) && isInPlace(in, cmp.Or(in.VM(x.key), in.PodNamed(x.key))) {
 			unchanged = append(unchanged, x)
 		} else {
 			s.add(x)

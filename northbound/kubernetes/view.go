@@ -17,10 +17,11 @@ import (
 // view is an object of a read-only kind as it must be.
 type view struct {
 	// owner is what the view shows. Kubernetes deletes the view with it, also when kvnet does not run.
-	owner  *source.Object
-	labels map[string]string
-	status any
-	spec   any // in the place of the status, for a NetworkAttachmentDefinition
+	owner       *source.Object
+	labels      map[string]string
+	annotations map[string]string
+	status      any
+	spec        any // in the place of the status, for a NetworkAttachmentDefinition
 }
 
 // equals reports whether an object shows the view. It may have further labels.

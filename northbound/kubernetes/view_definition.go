@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -32,6 +33,10 @@ func generatedDefinition(in source.Input, key string) (write *viewWrite, exists 
 		write = new(writeView(in, source.NetworkDefinitions, key, nil))
 	case n != nil && owner != nil && (present == nil || !isCurrent(in, present, owner, n)):
 		want := &view{owner: owner, labels: map[string]string{source.GeneratedLabel: "true"}, spec: map[string]any{"config": pluginConfig(in, name, n)}}
+		if present != nil { // other tools, such as Forklift, are configured there
+			want.annotations = maps.Clone(present.Annotations)
+			delete(want.annotations, source.NetworkAnnotation)
+		}
 		write = new(writeView(in, source.NetworkDefinitions, key, want))
 	}
 	return write, exists
@@ -44,6 +49,9 @@ func pluginConfig(in source.Input, name string, n *model.Network) string {
 	}
 	if n.ClusterIngress {
 		optional += `,"clusterIngress":true`
+	}
+	if in.AttachPods {
+		optional += `,"attachPods":true`
 	}
 	return fmt.Sprintf(`{"cniVersion":"1.0.0","name":%q,"type":%q,"mtu":%d%s}`, name, source.PluginKvnet, n.MTU, optional)
 }

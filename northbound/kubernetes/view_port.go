@@ -15,17 +15,25 @@ import (
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// vmLabel has the name of a Port's VM, if that is short enough for a label.
-const vmLabel = "kvnet.io/vm"
+// These have the name of a Port's VM or pod, if that is short enough for a label.
+const (
+	vmLabel  = "kvnet.io/vm"
+	podLabel = "kvnet.io/pod"
+)
 
-// portViews returns the writes for the Ports of the VM and the Service with a namespace/name.
+// portViews returns the writes for the Ports of the VM, the pod and the Service with a namespace/name.
 func portViews(in source.Input, key string, connections *connectionViews) (writes []viewWrite, exists bool) {
 	wanted := map[string]*view{} // by path
 	for _, o := range in.By(source.PortViews, source.BySource, key) {
 		exists = true
-		wanted[o.Path()] = nil
+		if !source.ShowsPod(o) || in.Listed(source.Pods) {
+			wanted[o.Path()] = nil
+		}
 	}
-	if vm := in.VM(key); vm != nil {
+	for _, vm := range []*source.Object{in.PodNamed(key), in.VM(key)} { // the VM gets a name that both need
+		if vm == nil {
+			continue
+		}
 		exists = true
 		for _, p := range in.PortsOf(vm) {
 			if name := source.PortViewName(vm.Name, p.Origin.Part); name != "" {
@@ -83,8 +91,12 @@ func vmPortView(db state.View, owner *source.Object, p *model.Port, connections 
 		status.Node = machine.Node
 	}
 	w := &view{owner: owner, status: status}
+	label := vmLabel
+	if owner.IsPod() {
+		label = podLabel
+	}
 	if len(validation.IsValidLabelValue(owner.Name)) == 0 {
-		w.labels = map[string]string{vmLabel: owner.Name}
+		w.labels = map[string]string{label: owner.Name}
 	}
 	return w
 }

@@ -37,6 +37,8 @@ type Config struct {
 	OVSRunDir string
 	// DefaultLoadBalancer has kvnet serve the LoadBalancer Services that name no class and select its VMs.
 	DefaultLoadBalancer bool
+	// AttachPods lets pods join the networks of kvnet.io. Without it no pod is read, and the ports of pods are deleted.
+	AttachPods bool
 	// NodeRoles apply to the nodes that lack ONOS's annotations.
 	NodeRoles NodeRoles
 	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.
@@ -185,7 +187,7 @@ func (w *Watcher) watch(ctx context.Context, settings *model.APIConfig) error {
 	w.c.Logger.Info("watching Kubernetes", "server", config.Host)
 	client := dynamic.New(api)
 	s := newSession(w.c, source.NewCache(), client, source.NewCRDs(client, meta))
-	options := source.Options{AnnotateNode: w.c.NodeRoles.annotate, DefaultLoadBalancer: w.c.DefaultLoadBalancer}
+	options := source.Options{AnnotateNode: w.c.NodeRoles.annotate, DefaultLoadBalancer: w.c.DefaultLoadBalancer, AttachPods: w.c.AttachPods}
 	s.informers = source.NewInformers(api, s.inputs.Cache, options, w.c.Logger)
 	s.prepared = w.release
 	s.reserver.routesReleased = w.routesReleased

@@ -134,6 +134,9 @@ func instanceList(db state.Snapshot) []any {
 	list := []any{}
 	byName := map[string]*instanceJSON{}
 	for p := range db.Ports() {
+		if p.IsPod() {
+			continue
+		}
 		vm := byName[p.VMName]
 		if vm == nil {
 			vm = &instanceJSON{Name: p.VMName}

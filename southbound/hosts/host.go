@@ -61,7 +61,7 @@ func (m *Manager) newHost(a netip.Addr) *host {
 		address: a, reports: m.reports, stop: func() {}, done: done,
 		config: vswitch.Config{
 			Remote: remote, OVSDB: ovsdb.Config{TLS: m.c.TLS}, Cluster: m.c.Cluster, Generation: m.c.Generation, Logger: m.c.Logger,
-			MACOf: m.macOf, Connected: m.connected,
+			MACOf: m.macOf, IPOf: m.ipOf, Connected: m.connected,
 		},
 	}
 }
@@ -77,10 +77,30 @@ func (h *host) sameMachine(other *host) bool {
 	return h.report.Database == other.report.Database && (h.node == other.node || !enrolled(h) || !enrolled(other))
 }
 
-// macOf responds only for a bridge that obeys this leader, as the plugin expects. After a rebuild that
+// obeys reports whether the bridge of an interface obeys this leader, as the plugin expects. After a rebuild that
 // is so although the host's database still names the former cluster.
+func (m *Manager) obeys(i vswitch.Interface) bool {
+	sw := m.c.DB.Snapshot().Switch(i.Switch)
+	return sw != nil && sw.Connected && sw.Role == model.RoleMaster
+}
+
+func (m *Manager) ipOf(i vswitch.Interface) (response string, known bool) {
+	if !m.obeys(i) {
+		return "", false
+	}
+	if m.c.IPOf == nil {
+		return "", true
+	}
+	for observed := range m.c.DB.Snapshot().InterfacesByID(i.ID) {
+		if observed.Name == i.Name && observed.DPID == i.Switch {
+			return m.c.IPOf(observed)
+		}
+	}
+	return "", false
+}
+
 func (m *Manager) macOf(i vswitch.Interface) (mac model.MAC, known bool) {
-	if sw := m.c.DB.Snapshot().Switch(i.Switch); sw == nil || !sw.Connected || sw.Role != model.RoleMaster {
+	if !m.obeys(i) {
 		return mac, false
 	}
 	if m.c.MACOf == nil {

@@ -40,6 +40,8 @@ type Config struct {
 	Dial func(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error)
 	// MACOf is vswitch.Config.MACOf, by the namespace of the pod and the ID of the interface. It may be nil.
 	MACOf func(namespace, id string) (mac model.MAC, known bool)
+	// IPOf is vswitch.Config.IPOf. It may be nil.
+	IPOf func(*model.Interface) (response string, known bool)
 	// Adopted is vswitch.Config.Adopted for the host of a node. It may be nil.
 	Adopted func(node string, generation uint64) bool
 	// DatapathType is the type of new bridges: "" for any that a host has.

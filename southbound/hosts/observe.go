@@ -54,7 +54,7 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 		mac, _ := model.ParseMAC(i.AttachedMAC) // a text that is no address says of no VM
 		o.Interfaces = append(o.Interfaces, model.Interface{
 			Hostname: name, Name: i.Name, Bridge: i.Bridge, DPID: i.Switch, Up: i.Up, AttachedMAC: mac, ID: i.ID, Tag: i.Tag, Plugin: i.Plugin, Pod: i.Pod,
-			ClusterIngress: i.ClusterIngress,
+			ClusterIngress: i.ClusterIngress, IPRequest: i.IPRequest,
 		})
 	}
 	return o, true

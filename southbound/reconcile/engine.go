@@ -12,6 +12,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile/internal/announce"
 	"kvnet/southbound/reconcile/internal/holddown"
 	"kvnet/southbound/reconcile/internal/plan"
@@ -144,6 +145,18 @@ func (e *Engine) Planned() bool { return e.progress.Load() != nil }
 func (e *Engine) HasPlanned(revision int64) bool {
 	p := e.progress.Load()
 	return p != nil && p.DB.Revision() >= revision
+}
+
+// HasPlannedFor reports whether the rules that switches get follow a state that passes a test, or a later one.
+func (e *Engine) HasPlannedFor(test func(state.Snapshot) bool) bool {
+	p := e.progress.Load()
+	return p != nil && test(p.DB)
+}
+
+// HasConfirmed reports whether a switch has installed all that is planned for the picked owners.
+func (e *Engine) HasConfirmed(d model.DPID, picks func(flow.Owner) bool) bool {
+	t := e.existing(d)
+	return t != nil && t.Snapshot().Confirms(picks)
 }
 
 // Run works until ctx ends. It may be called once.

@@ -77,6 +77,8 @@ type Interface struct {
 	Pod string
 	// ClusterIngress is as in model.Interface. The port that it names is not listed.
 	ClusterIngress string
+	// IPRequest is as in model.Interface.
+	IPRequest model.IPRequest
 }
 
 // localPort is the number of a bridge's own port as the database has it, which is that
@@ -108,6 +110,7 @@ func (v *view) list() []Interface {
 		x.AttachedMAC = vm.MAC
 		x.ID = vm.ID
 		x.Pod = vm.Pod
+		x.IPRequest = ipRequestOf(i)
 		out = append(out, x)
 	}
 	slices.SortFunc(out, func(a, b Interface) int { return strings.Compare(a.Name, b.Name) })

@@ -32,6 +32,8 @@ type Config struct {
 	// MACOf returns the MAC for an interface whose CNI plugin asks for one, or zero if any will do. It is called
 	// until that is known, and must not block. If it is nil, any will do.
 	MACOf func(Interface) (mac model.MAC, known bool)
+	// IPOf is MACOf for the addresses of a pod, and returns the value of the key kvnet-ip. If it is nil, pods get none.
+	IPOf func(Interface) (response string, known bool)
 	// Adopted reports whether a host that a leader of another cluster has managed is this cluster's now. It may be nil.
 	Adopted func(generation uint64) bool
 	// Connected reports whether a switch is connected to this server, which the database learns up to 5 s late.
@@ -185,12 +187,12 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 		if err != nil {
 			return lasted, err
 		}
-		pending, err := k.respondWithMACs(ctx, s, replica.Tables())
+		pending, err := k.respondToPlugins(ctx, s, replica.Tables())
 		if err != nil {
 			return lasted, err
 		}
 		if pending {
-			again = earliest(again, macRetry)
+			again = earliest(again, responseRetry)
 		}
 		lasted = true
 		var timer <-chan time.Time

@@ -38,6 +38,9 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 		return err
 	}
 	defer db.close()
+	if r.needsAddresses {
+		db.firstSlot = launcherSlots
+	}
 	bridge, err := db.controlledBridge(ctx)
 	if err != nil {
 		return err
@@ -54,8 +57,14 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, rollBack(ctx, c.OVSDB, r.attachment))
+			if r.needsAddresses {
+				cleanUpPod(args.Netns, r.attachment)
+			}
 		}
 	}()
+	if err := preparePod(ctx, db, s, r); err != nil {
+		return err
+	}
 	userspace := ovsdb.Atom[string](bridge, "datapath_type") == "netdev"
 	host, container, err := s.configureVeth(pair, userspace)
 	if err != nil {
@@ -74,7 +83,12 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 	if err := assignMAC(ctx, db, s, r, container); err != nil {
 		return err
 	}
+	subnets, err := configurePod(ctx, db, s, r, container)
+	if err != nil {
+		return err
+	}
 	result.Interfaces = append(result.Interfaces, describe(host, ""), describe(container, args.Netns))
+	addToResult(result, subnets)
 	return types.PrintResult(result, resultVersion(c.CNIVersion))
 }
 
@@ -109,7 +123,7 @@ func describe(link netlink.Link, sandbox string) *types100.Interface {
 }
 
 // resultVersion returns the version in which to answer a configuration. A result before 0.3.0 consists of
-// addresses, and this one has none. libcni goes by the version that a result states.
+// addresses, and a VM's has none. libcni goes by the version that a result states.
 func resultVersion(configured string) string {
 	switch configured {
 	case "", "0.1.0", "0.2.0":

@@ -35,6 +35,7 @@ type config struct {
 	OVSDB          string `json:"ovsdb"`
 	MTU            int    `json:"mtu"`
 	ClusterIngress bool   `json:"clusterIngress"`
+	AttachPods     bool   `json:"attachPods"`
 	RuntimeConfig  struct {
 		MAC string `json:"mac"`
 	} `json:"runtimeConfig"`
@@ -95,6 +96,8 @@ type request struct {
 	mtu int
 
 	clusterIngress bool
+	// needsAddresses says that the interface is for the pod itself, and not for a guest.
+	needsAddresses bool
 }
 
 func parseRequest(c *config, args *skel.CmdArgs) (*request, error) {
@@ -108,6 +111,10 @@ func parseRequest(c *config, args *skel.CmdArgs) (*request, error) {
 	// Without its UID a pod would be bound by its MAC, which its author chooses.
 	if p := r.pod; p != (pod{}) && (p.namespace == "" || p.name == "" || p.uid == "") {
 		return nil, errorf(types.ErrInvalidEnvironmentVariables, "CNI_ARGS must have all of K8S_POD_NAMESPACE, K8S_POD_NAME and K8S_POD_UID, or none")
+	}
+	r.needsAddresses = c.AttachPods && r.pod != (pod{}) && !r.pod.isLauncher()
+	if err := r.checkPodLinkName(); err != nil {
+		return nil, err
 	}
 	if mac = cmp.Or(c.RuntimeConfig.MAC, mac); mac != "" {
 		var err error

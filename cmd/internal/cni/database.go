@@ -29,9 +29,10 @@ const deadVLAN = 4095
 
 // database is a session with the host's OVSDB.
 type database struct {
-	session *ovsdb.Session
-	replica *ovsdb.Replica
-	hasSlot bool // see takeWaitingSlot
+	session   *ovsdb.Session
+	replica   *ovsdb.Replica
+	hasSlot   bool // see takeWaitingSlot
+	firstSlot int
 }
 
 // switchPort is a port that the plugin has created.
@@ -45,6 +46,8 @@ type switchPort struct {
 	// macResponse is empty until the leader has responded.
 	macResponse  string
 	macRequested bool
+	// ipResponse is the same for the addresses of a pod.
+	ipResponse string
 	// isIngress tells the attachment's second port, by which its pod forwards to the VM.
 	isIngress bool
 }
@@ -97,18 +100,24 @@ func (d *database) integrationBridge() (*ovsdb.Record, error) {
 }
 
 // ports returns the switch ports that the plugin has created for a configuration.
-func (d *database) ports(configuration string) (out []switchPort) {
+func (d *database) ports(configuration string) []switchPort {
+	return d.portsWith(externalids.Configuration, configuration)
+}
+
+// portsWith returns those of any configuration that have a value in external_ids.
+func (d *database) portsWith(key, value string) (out []switchPort) {
 	tables := d.replica.Tables()
 	for p := range tables.All(tablePort) {
 		i := tables.Get(tableInterface, ovsdb.Atom[ovsdb.UUID](p, "interfaces"))
 		if i == nil {
 			continue
 		}
-		if name, ours := i.Key("external_ids", externalids.Configuration); !ours || name != configuration {
+		if found, ok := i.Key("external_ids", key); !ok || found != value {
 			continue
 		}
 		port := switchPort{row: p.ID, name: ovsdb.Atom[string](i, "name"), number: ovsdb.Atom[int64](i, "ofport"), failure: ovsdb.Atom[string](i, "error")}
-		port.configuration = configuration
+		port.configuration, _ = i.Key("external_ids", externalids.Configuration)
+		port.ipResponse, _ = i.Key("external_ids", externalids.IPResponse)
 		port.containerID, _ = i.Key("external_ids", externalids.ContainerID)
 		port.ifName, _ = i.Key("external_ids", externalids.IfName)
 		port.macResponse, _ = i.Key("external_ids", externalids.MACResponse)
@@ -141,6 +150,9 @@ func (d *database) addPorts(ctx context.Context, bridge ovsdb.UUID, r *request, 
 	// Also with a MAC of its own: a port is bound by its pod, so KubeVirt must not migrate a VM to one that the leader does not know.
 	if r.pod.isLauncher() && d.leaderAssignsMACs() {
 		ids[externalids.MACRequest] = "true"
+	}
+	if r.needsAddresses {
+		ids[externalids.IPRequest] = "true"
 	}
 	if ingress {
 		name := r.ingress().hostName()

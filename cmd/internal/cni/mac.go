@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
@@ -21,42 +20,33 @@ func assignMAC(ctx context.Context, db *database, s *sandbox, r *request, contai
 	if err != nil || r.mac != nil || port.macResponse == "" || port.macResponse == externalids.NoMAC {
 		return err
 	}
-	mac, err := model.ParseMAC(port.macResponse)
+	return setMAC(ctx, db, s, r, container, port.macResponse)
+}
+
+// setMAC gives the container's interface a MAC from the leader.
+func setMAC(ctx context.Context, db *database, s *sandbox, r *request, container netlink.Link, text string) error {
+	mac, err := model.ParseMAC(text)
 	if err == nil {
 		err = s.links.LinkSetHardwareAddr(container, mac[:])
 	}
 	if err != nil {
-		return fmt.Errorf("give interface %s the MAC %q: %w", r.ifName, model.Shown(port.macResponse), err)
+		return fmt.Errorf("give interface %s the MAC %q: %w", r.ifName, model.Shown(text), err)
 	}
 	container.Attrs().HardwareAddr = net.HardwareAddr(mac[:])
 	_, err = db.session.Transact(ctx, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{
 		{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(externalids.AttachedMAC)},
 		{Column: "external_ids", Mutator: "insert", Value: ovsdb.Map{externalids.AttachedMAC: mac.String()}},
-	}, ovsdb.Condition{Column: "name", Function: "==", Value: ovsdb.Of(port.name)}))
+	}, ovsdb.Condition{Column: "name", Function: "==", Value: ovsdb.Of(r.hostName())}))
 	return err
 }
 
 // waitMAC returns the switch port once the leader has responded, or is known not to.
 func (d *database) waitMAC(ctx context.Context, a attachment) (switchPort, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
 	missing := errorf(types.ErrTryAgainLater, "the kvnet leader has sent no MAC for interface %s: "+
 		"it must reach this node's OVSDB, and find the pod in a VirtualMachineInstance; see kvnet check", a.ifName)
-	var slotAt time.Time
-	responses := -1
-	for {
-		port, _ := d.port(a)
-		if !port.macRequested || port.macResponse != "" || !d.leaderAssignsMACs() {
-			return port, nil
-		}
-		if n := d.countResponses(); n > responses {
-			responses = n
-			slotAt = time.Now().Add(responseGrace)
-		}
-		if err := d.awaitChange(ctx, slotAt, missing); err != nil {
-			return port, err
-		}
-	}
+	return d.awaitResponse(ctx, a, responseGrace, missing, func(p switchPort) bool {
+		return !p.macRequested || p.macResponse != "" || !d.leaderAssignsMACs()
+	})
 }
 
 func (d *database) leaderAssignsMACs() bool {

@@ -1,6 +1,7 @@
 // Package cni is the CNI plugin {"type":"kvnet"}. It connects a container to br-int with a veth pair
 // and records in OVSDB whose interface that is. It neither knows nor chooses a network: the server
-// binds the interface to a port, and until then the switch drops its frames.
+// binds the interface to a port, and until then the switch drops its frames. A pod that runs no VM
+// also gets its addresses and routes from the server.
 //
 // The plugin runs as root, and a tenant may have written its configuration, the MAC and the name of
 // the interface. Only the container's id, its namespace and the pod's identity come from the runtime.

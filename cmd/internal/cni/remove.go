@@ -12,11 +12,19 @@ import (
 
 // del implements DEL. It also follows an ADD that has failed, and a pod cannot end until it succeeds.
 func del(ctx context.Context, args *skel.CmdArgs) error {
-	var t target
+	var t struct {
+		target
+		AttachPods json.RawMessage `json:"attachPods"`
+	}
 	if json.Unmarshal(args.StdinData, &t) != nil {
 		t.OVSDB = "" // it is not a string, so ADD has refused it
 	}
-	return detach(ctx, t.OVSDB, attachment{t.Name, args.ContainerID, args.IfName})
+	a := attachment{t.Name, args.ContainerID, args.IfName}
+	err := detach(ctx, t.OVSDB, a)
+	if t.AttachPods != nil {
+		cleanUpPod(args.Netns, a)
+	}
+	return err
 }
 
 // detach removes the switch port and the veth pair of an attachment. Without a veth pair it does not
@@ -67,6 +75,11 @@ func collect(ctx context.Context, args *skel.CmdArgs) error {
 	stale := slices.DeleteFunc(db.ports(c.Name), func(p switchPort) bool {
 		return slices.Contains(valid, types.GCAttachment{ContainerID: p.containerID, IfName: p.ifName})
 	})
+	return removeAttachments(ctx, db, stale)
+}
+
+// removeAttachments removes switch ports with their veth pairs.
+func removeAttachments(ctx context.Context, db *database, stale []switchPort) error {
 	errs := []error{db.removePorts(ctx, stale...)}
 	for _, p := range stale {
 		errs = append(errs, removeVeths(p.attachment))

@@ -140,8 +140,10 @@ func enableIPv4Setting(link, setting string) error {
 	return os.WriteFile("/proc/sys/net/ipv4/conf/"+link+"/"+setting, []byte("1"), 0)
 }
 
-func disableIPv6(link string) error {
-	err := os.WriteFile("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6", []byte("1"), 0)
+func disableIPv6(link string) error { return setIPv6Setting(link, "disable_ipv6", "1") }
+
+func setIPv6Setting(link, setting, value string) error {
+	err := os.WriteFile("/proc/sys/net/ipv6/conf/"+link+"/"+setting, []byte(value), 0)
 	if errors.Is(err, fs.ErrNotExist) { // the kernel has no IPv6
 		return nil
 	}

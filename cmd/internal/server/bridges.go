@@ -8,11 +8,12 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/hosts"
+	"kvnet/southbound/reconcile"
 )
 
 // makeBridges makes the bridges of all nodes under a term, until ctx ends. It does nothing
 // if others make them.
-func (s *server) makeBridges(ctx context.Context, t store.Term, watcher *kubernetes.Watcher) error {
+func (s *server) makeBridges(ctx context.Context, t store.Term, watcher *kubernetes.Watcher, engine *reconcile.Engine) error {
 	if !s.c.ManageBridges {
 		return nil
 	}
@@ -27,6 +28,6 @@ func (s *server) makeBridges(ctx context.Context, t store.Term, watcher *kuberne
 	return hosts.New(hosts.Config{
 		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.OVSDBPort, TLS: s.ovsdbTLS,
 		Dial: s.ovsdbDialer, Controllers: s.controllers, DatapathType: s.c.DatapathType, TunnelPorts: s.c.TunnelPorts, Logger: s.log,
-		MACOf: watcher.MACOf, Adopted: s.ownsHost,
+		MACOf: watcher.MACOf, IPOf: newPodResponder(s.db, engine, watcher.IPOf).respond, Adopted: s.ownsHost,
 	}).Run(ctx)
 }

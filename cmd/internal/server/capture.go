@@ -153,6 +153,6 @@ func (t captureTarget) complete(db state.Snapshot, status *api.CaptureStatus) {
 		}
 	case len(plugs) == 0 || plugs[0].Interface != t.iface:
 		status.End = api.CaptureEndInterface
-		status.Reason = "the VM's interface is gone"
+		status.Reason = "the " + t.port.WorkloadKind() + "'s interface is gone"
 	}
 }

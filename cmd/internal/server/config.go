@@ -28,6 +28,7 @@ type Config struct {
 	Kubeconfig                string
 	CNIOVSRunDir              string
 	DefaultLoadBalancer       bool
+	AttachPods                bool
 	LegacyNamespaces          []string
 	NodeRoles                 kubernetes.NodeRoles
 

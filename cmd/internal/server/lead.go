@@ -80,6 +80,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 	watcher := kubernetes.New(kubernetes.Config{DB: s.db, Store: s.node.Store(), Term: t, Kubeconfig: s.c.Kubeconfig, Logger: s.log,
 		LegacyNamespaces: s.c.LegacyNamespaces, NodeRoles: s.c.NodeRoles, OVSRunDir: s.c.CNIOVSRunDir, ServersBefore: s.node.ServersBefore,
 		DefaultLoadBalancer: s.c.DefaultLoadBalancer,
+		AttachPods:          s.c.AttachPods,
 		Connections:         s.connections,
 		Problems:            func() []*model.Problem { return problems(s.db.Snapshot(), engine) }})
 	corrected := watcher.Correction(ctx)
@@ -134,7 +135,7 @@ func (s *server) work(ctx context.Context, t store.Term, planner *standby) error
 			})
 			return nil
 		}},
-		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t, watcher) }},
+		{"manage node bridges", func(ctx context.Context) error { return s.makeBridges(ctx, t, watcher, engine) }},
 		{"read counters of switches", counters.Run},
 		{"watch for switches with a newer leader", func(ctx context.Context) error { return s.watchStale(ctx, t) }},
 	}

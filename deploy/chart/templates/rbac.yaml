@@ -47,6 +47,11 @@ rules:
   resources: [virtualmachines, virtualmachineinstances]
   verbs: [patch]
 {{- end }}
+{{- if .Values.attachPods }}
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch]
+{{- end }}
 {{- if .Values.nodeEgress }}
 # To create the ProviderNetwork node-egress.
 - apiGroups: [kvnet.io]

@@ -72,6 +72,9 @@
 {{- end }}
 {{- $_ := set $settings "encrypt-tunnels" true }}
 {{- end }}
+{{- if .Values.attachPods }}
+{{- $_ := set $settings "attach-pods" true }}
+{{- end }}
 {{- if .Values.defaultLoadBalancer }}
 {{- $_ := set $settings "default-load-balancer" true }}
 {{- end }}

@@ -35,6 +35,22 @@ func (d *details) add(name string, values ...string) {
 	*d = append(*d, api.Detail{Name: name, Value: text, List: list})
 }
 
+// addWorkloads lists the VMs among the shownNames of ports, and the pods if there are any.
+func (d *details) addWorkloads(names []string) {
+	var vms, pods []string
+	for _, name := range names {
+		if pod, isPod := model.CutPodPrefix(name); isPod {
+			pods = append(pods, pod)
+		} else {
+			vms = append(vms, name)
+		}
+	}
+	d.add("VMs", vms...)
+	if len(pods) > 0 {
+		d.add("pods", pods...)
+	}
+}
+
 func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
 	for o := range objects {
 		name := o.Key()
@@ -57,7 +73,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if x.HasFloatingPool() {
 			d.add("free floating IPs", fmt.Sprint(decide.FloatingPoolOf(db.View, x).Free()))
 		}
-		d.add("VMs", shownNames(db.PortsByNetwork(x.ID))...)
+		d.addWorkloads(shownNames(db.PortsByNetwork(x.ID)))
 		d.add("router", shownNames(db.RoutersByInternal(x.ID))...)
 		d.add("external network of", shownNames(db.RoutersByExternal(x.ID))...)
 		d.add("load balancers", shownNames(db.LoadBalancersByNetwork(x.ID))...)
@@ -108,7 +124,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.LoadBalancer:
 		d.balancer(db, x)
 	case *model.SecurityGroup:
-		d.add("VMs", shownNames(db.PortsByGroup(x.ID))...)
+		d.addWorkloads(shownNames(db.PortsByGroup(x.ID)))
 		d.add("used as remote group by", shownNames(db.SecurityGroupsByRemote(x.ID))...)
 	case *model.Node:
 		d.node(db, x)

@@ -13,7 +13,7 @@ func (d *details) firewallPolicy(db state.Snapshot, p *model.FirewallPolicy) {
 		d.add("selects", "all ports")
 	}
 	ports := slices.Collect(db.PortsSelectedBy(p))
-	d.add("VMs", slices.Compact(shownNames(slices.Values(ports)))...)
+	d.addWorkloads(slices.Compact(shownNames(slices.Values(ports))))
 	unfiltered := slices.DeleteFunc(ports, func(port *model.Port) bool { return len(port.ForeignInterfaces) == 0 })
 	if len(unfiltered) > 0 {
 		d.add("VMs with interfaces outside kvnet", slices.Compact(shownNames(slices.Values(unfiltered)))...)

@@ -63,7 +63,7 @@ func hasLocalNames(n *model.Network) bool { return n != nil && n.DNSDomain != ""
 // sharedNameOfVM says that a port's DNS name is that of another VM, or hides that of a load balancer.
 func sharedNameOfVM(db state.Snapshot, p *model.Port) lint.Findings {
 	n := db.Network(p.NetworkID)
-	if !hasLocalNames(n) || p.Addressless() || p.HostName() == "" {
+	if !hasLocalNames(n) || p.IsPod() || p.Addressless() || p.HostName() == "" {
 		return nil
 	}
 	name := localNameOf(n, p.HostName(), p.Origin)
@@ -73,7 +73,7 @@ func sharedNameOfVM(db state.Snapshot, p *model.Port) lint.Findings {
 		}
 	}
 	for other := range db.PortsByHostName(n.ID, name.label) {
-		if other.MAC != p.MAC && other.VMName != p.VMName && !other.Addressless() && localNameOf(n, other.HostName(), other.Origin) == name {
+		if other.MAC != p.MAC && other.VMName != p.VMName && !other.IsPod() && !other.Addressless() && localNameOf(n, other.HostName(), other.Origin) == name {
 			return lint.Found("the DNS name %s is also that of %s, so clients reach either: make the names differ before the first dot",
 				name.in(n), nameOfVM(p, other))
 		}
@@ -89,7 +89,7 @@ func sharedNameOfLoadBalancer(db state.Snapshot, lb *model.LoadBalancer) lint.Fi
 	}
 	name := localNameOf(n, lb.HostName(), lb.Origin)
 	for p := range db.PortsByHostName(n.ID, name.label) {
-		if !p.Addressless() && localNameOf(n, p.HostName(), p.Origin) == name && !isOnlyMember(lb, p) {
+		if !p.IsPod() && !p.Addressless() && localNameOf(n, p.HostName(), p.Origin) == name && !isOnlyMember(lb, p) {
 			return lint.Found("the DNS name %s leads to %s instead of the vip: rename one of them", name.in(n), nameOfVM(lb, p)).At("name")
 		}
 	}

@@ -31,7 +31,7 @@ func harmed(before, after state.Snapshot, objects []model.Object, reported lint.
 		done[ref] = true
 		name := ref.String()
 		if p, ok := o.(*model.Port); ok {
-			name = "VM " + model.Shown(p.QualifiedVMName())
+			name = model.Workload(model.Shown(p.QualifiedVMName()))
 		}
 		for _, f := range newFindings(before, after, o) {
 			if names[f.Check] == nil {

@@ -63,7 +63,7 @@ func closedToIPv6(db state.Snapshot, p *model.Port) lint.Findings {
 			return nil
 		}
 	}
-	return lint.Found("no security group of the port has an IPv6 rule, so its VM gets an IPv6 address and no IPv6 traffic: add rules with {etherType} IPv6")
+	return lint.Found("no security group of the port has an IPv6 rule, so its %s gets an IPv6 address and no IPv6 traffic: add rules with {etherType} IPv6", p.WorkloadKind())
 }
 
 // idleIPv6Rules warns of a group that has IPv6 rules, and ports of which none has IPv6.

@@ -13,7 +13,8 @@ import (
 
 // nameOfVM is lint.Name for the VM of a port.
 func nameOfVM(subject model.Object, p *model.Port) lint.Mention {
-	vm := model.Ref{Kind: "VM", Key: p.QualifiedVMName()}
+	name, _ := model.CutPodPrefix(p.QualifiedVMName())
+	vm := model.Ref{Kind: model.Kind(p.WorkloadKind()), Key: name}
 	return lint.Mention{Ref: model.RefOf(p), Text: vm.NameFor(subject, p.Origin.Namespace)}
 }
 

@@ -52,9 +52,9 @@ func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
 	}
 	policies, _ := db.FirewallPoliciesOf(p)
 	if slices.ContainsFunc(policies, func(policy *model.FirewallPolicy) bool { return policy.Action == model.FirewallAllow }) {
-		return lint.Found("the port has no security group, so its VM has only the traffic that firewall policies allow")
+		return lint.Found("the port has no security group, so its %s has only the traffic that firewall policies allow", p.WorkloadKind())
 	}
-	return lint.Found("the port has no security group, so its VM has no traffic but DHCP and ARP")
+	return lint.Found("the port has no security group, so its %s has no traffic but DHCP and ARP", p.WorkloadKind())
 }
 
 func openPort(db state.Snapshot, p *model.Port) lint.Findings {
@@ -117,7 +117,7 @@ func declinedLease(db state.Snapshot, p *model.Port) lint.Findings {
 
 // clusterIngressWarnings says why the rules with cluster admit nobody to a port of a network with clusterIngress.
 func clusterIngressWarnings(db state.Snapshot, p *model.Port) lint.Findings {
-	if n := db.Network(p.NetworkID); n == nil || !n.ClusterIngress {
+	if n := db.Network(p.NetworkID); n == nil || !n.ClusterIngress || p.IsPod() {
 		return nil
 	}
 	hasRule := slices.ContainsFunc(p.SecurityGroups, func(id string) bool { return hasClusterRule(db.SecurityGroup(id)) })

@@ -33,7 +33,7 @@ func DownMembers(db state.Snapshot, lb *model.LoadBalancer) (out []*model.Proble
 		if port := db.In(model.FamilyOf(listed)).HolderOfAddress(lb.NetworkID, listed); port != nil {
 			p.Cause = model.RefOf(port)
 			if lb.Origin.Namespace == "" || lb.Origin.Namespace == port.Origin.Namespace { // a team sees no names of others
-				p.Message += "; it is VM " + model.Shown(port.QualifiedVMName())
+				p.Message += "; it is " + model.Workload(model.Shown(port.QualifiedVMName()))
 			}
 		}
 		out = append(out, p)

@@ -68,7 +68,7 @@ func leftOutside(db state.Snapshot, old, n *model.Network) lint.Findings {
 	}
 	for p := range db.PortsByNetwork(n.ID) {
 		if p.IP.Is4() && !prefix.Contains(p.IP) {
-			outside = append(outside, mention(p, "VM %s (%s)", model.Shown(p.QualifiedVMName()), p.IP))
+			outside = append(outside, mention(p, "%s (%s)", model.Workload(model.Shown(p.QualifiedVMName())), p.IP))
 		}
 	}
 	// An external address may be outside on purpose, so it counts only if this write has put it there.

@@ -97,7 +97,7 @@ func (t Test) Mismatch(seen tap.Seen) string {
 		default:
 			sends, has = ip, own.IP
 		}
-		return fmt.Sprintf("VM %s sends from %s, but its port has %s, so port security drops the packets", diagnosis.VMName(t.port), sends, has)
+		return fmt.Sprintf("%s sends from %s, but its port has %s, so port security drops the packets", model.Workload(diagnosis.VMName(t.port)), sends, has)
 	}
 	return ""
 }
@@ -115,5 +115,5 @@ func isFromIdleInterface(frame []byte) bool {
 
 // Silence says that the guest does not respond.
 func (t Test) Silence() string {
-	return fmt.Sprintf("VM %s does not respond to a request for the MAC of %s", diagnosis.VMName(t.port), t.ip)
+	return fmt.Sprintf("%s does not respond to a request for the MAC of %s", model.Workload(diagnosis.VMName(t.port)), t.ip)
 }

@@ -123,6 +123,9 @@ func termsOf(db state.Snapshot, o model.Object) []string {
 		if st := db.PortStatus(x); st != nil {
 			terms = append(terms, st.Interface)
 		}
+		if x.IsPod() {
+			terms = append(terms, x.Origin.Name, x.Origin.Path())
+		}
 		return append(terms, x.VMName, defaults.VMPath(x.Origin.Namespace, x.VMName, x.NetworkID))
 	case *model.Router:
 		return append(terms, x.MAC.String(), db.ActiveRouterMAC(x).String())

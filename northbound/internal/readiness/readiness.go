@@ -132,7 +132,7 @@ func missingDependencies(db state.Snapshot, o model.Object) (out []*model.Proble
 			network(p.NetworkID)
 			for _, id := range MissingGroups(db, p) {
 				group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
-				out = append(out, model.Problemf(model.CodeNotFound, group, "%s of VM %s", group, p.QualifiedVMName()))
+				out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, model.Workload(p.QualifiedVMName())))
 			}
 		} else if b := loadBalancerBehind(db, x); b != nil {
 			if network(b.NetworkID); !hasWorkingMember(db, b, idleMembers(db, b)) {

@@ -14,8 +14,17 @@ import (
 )
 
 // Ports returns the port with a MAC, or those of the VMs that are called NAME or NAMESPACE/NAME. If no VM has that
-// name, .INTERFACE after it selects one interface of a VM in Kubernetes, as in the name of its Port.
+// name, .INTERFACE after it selects one interface of a VM in Kubernetes, as in the name of its Port. A pod is pod:NAME, or
+// just NAME if that is no VM's.
 func Ports(db state.Snapshot, name string) []*model.Port {
+	if ports := interfacesOf(db, name); len(ports) > 0 {
+		return ports
+	}
+	at := strings.IndexByte(name, '/') + 1
+	return interfacesOf(db, name[:at]+model.PodPrefix+name[at:])
+}
+
+func interfacesOf(db state.Snapshot, name string) []*model.Port {
 	ports := portsOf(db, name)
 	if dot := strings.LastIndexByte(name, '.'); len(ports) == 0 && dot > 0 && dot < len(name)-1 {
 		return slices.DeleteFunc(portsOf(db, name[:dot]), func(p *model.Port) bool { return p.Origin.Part != name[dot+1:] })
@@ -90,7 +99,7 @@ func One(field, name string, ports []*model.Port) (*model.Port, error) {
 			choice += " (" + path + "." + model.Shown(p.Origin.Part) + ")"
 			ways = "by its MAC or as VM.INTERFACE"
 		case path != p.VMName && path != name:
-			choice += " (VM " + path + ")"
+			choice += " (" + model.Workload(path) + ")"
 			ways = "by its MAC or as namespace/name"
 		}
 		choices = append(choices, choice)

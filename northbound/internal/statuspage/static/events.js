@@ -1,7 +1,7 @@
 // The list of all events, and the table that an object's page shares with it.
 import { get } from './api.js';
 import { badge, clock, empty, h, muted, table } from './dom.js';
-import { icon, kinds, objectLink, viewURL } from './kinds.js';
+import { icon, kindLabel, kinds, objectLink, viewURL } from './kinds.js';
 import { live } from './live.js';
 
 const pageSize = 100;
@@ -51,8 +51,8 @@ function time(date) {
 
 function subject({ kind, key, vm, type }) {
   if (!kinds.has(kind)) return kind;
-  return h('span.subject', { title: `${kinds.get(kind).one} ${key}` },
-    icon(kind), muted(kinds.get(kind).one), ' ', type === 'deleted' ? vm || key : objectLink(kind, key, vm || key));
+  return h('span.subject', { title: `${kindLabel(kind, vm)} ${key}` },
+    icon(kind), muted(kindLabel(kind, vm)), ' ', type === 'deleted' ? vm || key : objectLink(kind, key, vm || key));
 }
 
 const change = ({ field, old: before, new: after }) => h('p.change', {},

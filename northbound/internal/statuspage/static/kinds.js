@@ -14,6 +14,12 @@ export const kinds = new Map([
   ['node', { one: 'Node', many: 'Nodes', icon: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h1M4.5 11.25h1' }],
 ]);
 
+/** The name of a pod's port is [NAMESPACE/]pod:NAME. */
+export const isPod = (kind, name) => kind === 'port' && /(^|\/)pod:[^/]*$/.test(name ?? '');
+
+/** What one object is called. */
+export const kindLabel = (kind, name) => (isPod(kind, name) ? 'Pod port' : kinds.get(kind).one);
+
 const globe = 'M8 1.5a6.5 6.5 0 1 0 0 13 6.5 6.5 0 0 0 0-13zM1.5 8h13M8 1.5c-3.5 3.5-3.5 9.5 0 13M8 1.5c3.5 3.5 3.5 9.5 0 13';
 
 /** The icon of a kind, or of "outside". */

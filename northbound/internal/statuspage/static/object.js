@@ -2,7 +2,7 @@
 import { get } from './api.js';
 import { badge, card, counted, disclosure, empty, h, muted, number, table, update } from './dom.js';
 import { eventsTable } from './events.js';
-import { icon, kinds, objectLink, viewURL } from './kinds.js';
+import { icon, kindLabel, kinds, objectLink, viewURL } from './kinds.js';
 import { live } from './live.js';
 import { trafficPanel } from './traffic.js';
 
@@ -22,6 +22,7 @@ const references = new Map([
 
 export function objectView({ view: kind, key }, signal) {
   const heading = h('h1', {}, key);
+  const label = h('span', {}, kindLabel(kind));
   const actions = h('div.actions');
   // Warnings go above the traffic, which has its own requests.
   const warnings = h('div.warnings');
@@ -35,6 +36,7 @@ export function objectView({ view: kind, key }, signal) {
   }
   function render(story) {
     if (kind === 'port') heading.textContent = [story.object.vmNamespace, story.object.vmName || key].filter(Boolean).join('/');
+    label.textContent = kindLabel(kind, story.object.vmName);
     if (!actions.hasChildNodes()) actions.append(...actionsOf(kind, key, story.object).map(([text, href]) => h('a.button', { href }, text)));
     update(warnings, troubleCard(story));
     const spec = { ...story.spec ?? story.object }; // the leader may be of an older version
@@ -46,7 +48,7 @@ export function objectView({ view: kind, key }, signal) {
   return {
     title: `${kinds.get(kind).one} ${key}`,
     content: [
-      h('div.title', {}, h('div', {}, h('p.label', {}, icon(kind), kinds.get(kind).one), heading), actions),
+      h('div.title', {}, h('div', {}, h('p.label', {}, icon(kind), label), heading), actions),
       warnings,
       trafficPanel(kind, key, signal),
       live(signal, load, render),
@@ -108,7 +110,7 @@ function detailValue({ name, value, list }) {
   if (!list.items) return muted(value);
   const link = (text) => {
     if (references.has(name)) return objectLink(references.get(name), text);
-    return ['VMs', 'floating IP', 'floating IPs'].includes(name) ? h('a', { href: viewURL('search', { q: text }) }, text) : text;
+    return ['VMs', 'pods', 'floating IP', 'floating IPs'].includes(name) ? h('a', { href: viewURL('search', { q: text }) }, text) : text;
   };
   return [list.items.map((text, i) => [i > 0 && ', ', link(text)]), list.omitted > 0 && muted(`, and ${list.omitted} more`)];
 }

@@ -1,7 +1,7 @@
 // The list of objects, narrowed by the search field, a kind and a scope. The server searches and pages.
 import { get } from './api.js';
 import { badge, empty, h, muted, number, table } from './dom.js';
-import { icon, kinds, objectURL, viewURL } from './kinds.js';
+import { icon, kindLabel, kinds, objectURL, viewURL } from './kinds.js';
 import { live } from './live.js';
 
 const pageSize = 50;
@@ -39,7 +39,7 @@ export function searchView({ parameters }, signal) {
 
 const row = ({ kind, key, name, addresses = [], details = [], severity, reason }) => [
   h('a.result', { href: objectURL(kind, key) }, icon(kind), name),
-  muted(kinds.get(kind).one),
+  muted(kindLabel(kind, name)),
   h('code', {}, addresses.join(kind === 'floating-ip' ? ' → ' : ', ')),
   [muted(details.join(' · ')), severity && h('p.reason', {}, badge(severity, severity), ' ', reason)],
 ];

@@ -1,7 +1,7 @@
 // The topology of a router, a namespace or a network. The server selects the vertices, CSS places them, and the lines follow.
 import { get } from './api.js';
 import { empty, h, muted, number, svg } from './dom.js';
-import { icon, kinds, objectURL, viewURL } from './kinds.js';
+import { icon, kindLabel, kinds, objectURL, viewURL } from './kinds.js';
 import { live } from './live.js';
 
 /** With more ports than this, their boxes are small. */
@@ -80,7 +80,7 @@ function objectBox({ object, external, floatingIps = [] }, small, namespace) {
     floatingIps.length > 0 && h('span.floating', {}, icon('floating-ip'), floatingIps[0], floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
     reason && h('span.why', {}, reason),
   ];
-  const description = [`${external ? 'External network' : kinds.get(kind).one} ${name}`, ...addresses, ...details, ...floatingIps.map((ip) => `floating IP ${ip}`), reason];
+  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floatingIps.map((ip) => `floating IP ${ip}`), reason];
   const title = description.filter(Boolean).join('\n');
   return h(`a.vertex.${kind}.${severity}`, { href: objectURL(kind, key), title, 'aria-label': title }, lines);
 }

@@ -1,7 +1,7 @@
 // The traffic of one object. The server has only totals, so the graphs begin when the view is opened.
 import { get } from './api.js';
 import { badge, card, h, muted, number, svg, table } from './dom.js';
-import { viewURL } from './kinds.js';
+import { isPod, viewURL } from './kinds.js';
 import { live } from './live.js';
 
 /** In milliseconds. Switches update their counters twice a second, so closer samples would give erratic rates. */
@@ -17,6 +17,8 @@ const counters = new Map([
   ['loadbalancer', { received: 'Requests to members', sent: 'Replies from members' }],
 ]);
 
+const podCounters = { sent: 'Sent by the pod', received: 'Received by the pod' };
+
 export function trafficPanel(kind, key, signal) {
   if (!counters.has(kind)) return false;
   let samples = [];
@@ -30,7 +32,8 @@ export function trafficPanel(kind, key, signal) {
     if (samples.length === 0 || sample.at - samples.at(-1).at >= shortestInterval) samples.push(sample);
     return samples;
   }
-  const cards = (list) => list.length > 0 && [trafficCard(counters.get(kind), list), connectionsCard(list.at(-1).connections)];
+  const labels = ({ name }) => (isPod(kind, name) ? podCounters : counters.get(kind));
+  const cards = (list) => list.length > 0 && [trafficCard(labels(list.at(-1)), list), connectionsCard(list.at(-1).connections)];
   return live(signal, load, cards, { period, loading: 'Reading counters…' });
 }
 

@@ -124,7 +124,8 @@ func (v View) CheckRequest(o *source.Object, c team.Claim) error {
 // IsClaimed is store.Allocation.Avoid: a new object must not take what another one is about to get back.
 func (v View) IsClaimed(network string, value netip.Prefix) bool {
 	if value.IsSingleIP() {
-		return len(v.Claimants(team.Claim{Network: network, Address: value.Addr()})) > 0
+		address := team.Claim{Network: network, Address: value.Addr()}
+		return len(v.Claimants(address))+len(v.podsWith(address)) > 0
 	}
 	return len(v.Claimants(team.Claim{Network: network, CIDR6: value})) > 0
 }
@@ -152,7 +153,7 @@ func (v View) isReserved(o *source.Object, c team.Claim) bool {
 	for range v.in.DB.AddressHolders(c.Network, c.Address) {
 		return false // its holder is back, and the store decides who may share it
 	}
-	return v.ledger.Reservations.Blocks(string(o.UID), v.in.DB.Network(c.Network), c.Prefix())
+	return v.ledger.Reservations.Blocks(string(o.UID), v.in.DB.Network(c.Network), c.Prefix()) || v.isKeptForPod(o, c)
 }
 
 // HasReserved reports whether an object had a value when its grant ended.
@@ -162,7 +163,7 @@ func (v View) HasReserved(o *source.Object, c team.Claim) bool {
 
 // IsMACReserved reports whether another VM had a MAC when its grant ended. allowedIn is as for Table.BlocksMAC.
 func (v View) IsMACReserved(vm *source.Object, mac model.MAC, allowedIn *model.Network) bool {
-	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac, allowedIn)
+	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac, allowedIn) || v.isKeptForPod(vm, team.Claim{MAC: mac})
 }
 
 // IsPrefixReserved is IsMACReserved for any part of a prefix.

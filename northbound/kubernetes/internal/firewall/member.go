@@ -32,7 +32,7 @@ type candidate struct {
 
 func candidateOf(in source.Input, vm *source.Object) candidate {
 	c := candidate{namespace: in.At(source.Namespaces, vm.Namespace)}
-	if in.Listed(source.Machines, source.Instances) { // an instance may have other labels than its template
+	if vm.IsPod() || in.Listed(source.Machines, source.Instances) { // an instance may have other labels than its template
 		c.vm = vm.VM
 	}
 	return c

@@ -3,6 +3,7 @@ package legacy
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"kvnet/handlers"
@@ -29,17 +30,17 @@ func checkRunVMs(in source.Input, o *source.Object, old, next *model.Node) error
 	return nil
 }
 
-// refuseWhileVMsRun returns a refusal for a Node if a VM with a port runs on it.
+// refuseWhileVMsRun returns a refusal for a Node if a VM or pod with a port runs on it.
 func refuseWhileVMsRun(in source.Input, hostname, reason string) error {
 	o := in.At(source.Nodes, hostname)
 	if o == nil {
 		return nil
 	}
-	if !in.Known(source.Instances) {
+	if !in.Known(source.Instances, source.Pods) {
 		return source.ErrUnsynced
 	}
-	for _, i := range in.By(source.Instances, source.ByNode, hostname) {
-		for p := range in.DB.PortsByVM(i.Name) {
+	for _, i := range slices.Concat(in.By(source.Instances, source.ByNode, hostname), in.By(source.Pods, source.ByNode, hostname)) {
+		for p := range in.DB.PortsByVM(i.VMName()) {
 			if p.Origin.Namespace == i.Namespace || p.Origin.Namespace == "" {
 				return &source.Finding{Object: o, Err: errors.New(reason)}
 			}

@@ -92,6 +92,10 @@ func (d *draft) set(path string, o *Object) {
 		d.tables[joinedVMs].set(path, join(d.tables[Machines].at(path), d.tables[Instances].at(path)))
 		d.changed = append(d.changed, entry{joinedVMs, path})
 	}
+	if d.kind == Pods {
+		d.tables[joinedVMs].set(path, o)
+		d.changed = append(d.changed, entry{joinedVMs, path})
+	}
 }
 
 // SetListed says whether the first list of a kind has arrived.

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ type Options struct {
 	AnnotateNode func(metav1.Object) error
 	// DefaultLoadBalancer applies Object.ServeByDefault.
 	DefaultLoadBalancer bool
+	// AttachPods has pods watched.
+	AttachPods bool
 }
 
 // Informers keep a Cache equal to a cluster.
@@ -48,6 +51,10 @@ func (i *Informers) Run(ctx context.Context) {
 	silent := klog.NewContext(ctx, logr.Discard()) // reach logs what client-go would
 	var all sync.WaitGroup
 	for _, k := range Kinds {
+		if k == Pods && !i.options.AttachPods {
+			i.cache.SetListed(k, true)
+			continue
+		}
 		reflector := cache.NewReflectorWithOptions(i.listWatcher(k), nil, kindStore{i.cache, k}, cache.ReflectorOptions{
 			TypeDescription: k.Name, Logger: new(logr.Discard()), Backoff: new(listBackoff),
 		})
@@ -55,6 +62,9 @@ func (i *Informers) Run(ctx context.Context) {
 	}
 	all.Wait()
 }
+
+// podPageSize bounds the memory for a list of pods, of which few are kept.
+const podPageSize = 500
 
 func (i *Informers) listWatcher(k *Kind) cache.ListerWatcher {
 	l := listWatcher{
@@ -64,6 +74,10 @@ func (i *Informers) listWatcher(k *Kind) cache.ListerWatcher {
 			i.reach.answered(k, err)
 			i.cache.setAbsence(k, i.reach.absence(k))
 		},
+	}
+	if k == Pods {
+		l.fieldSelector = livePods
+		l.pageSize = podPageSize
 	}
 	return &cache.ListWatch{ListWithContextFunc: l.list, WatchFuncWithContext: l.watch}
 }
@@ -107,13 +121,19 @@ func (s kindStore) Add(x any) error { return s.Update(x) }
 
 // Update implements cache.ReflectorStore.
 func (s kindStore) Update(x any) error {
-	s.cache.Put(x.(*item).Object)
+	o := x.(*item).Object
+	if o.isIrrelevant() {
+		return s.Delete(x)
+	}
+	s.cache.Put(o)
 	return nil
 }
 
 // Delete implements cache.ReflectorStore.
 func (s kindStore) Delete(x any) error {
-	s.cache.Delete(x.(*item).Object)
+	if o := x.(*item).Object; s.cache.Snapshot().At(s.kind, o.Path()) != nil {
+		s.cache.Delete(o)
+	}
 	return nil
 }
 
@@ -123,7 +143,7 @@ func (s kindStore) Replace(items []any, _ string) error {
 	for i, x := range items {
 		objects[i] = x.(*item).Object
 	}
-	s.cache.PutList(s.kind, objects)
+	s.cache.PutList(s.kind, slices.DeleteFunc(objects, (*Object).isIrrelevant))
 	return nil
 }
 

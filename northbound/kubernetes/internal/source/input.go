@@ -22,6 +22,8 @@ type Settings struct {
 	Legacy LegacyNamespaces
 	// OVSRunDir is the nodes' directory with Open vSwitch's sockets; empty: the plugin's default.
 	OVSRunDir string
+	// AttachPods lets pods join the networks of kvnet.io.
+	AttachPods bool
 	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.
 	ServersBefore func(rulesVersion int) []string
 }
@@ -40,7 +42,7 @@ func (i *Inputs) Latest() Input {
 
 // PortsOf returns the stored ports of a VM. Early releases stored no namespace with them.
 func (in Input) PortsOf(vm *Object) (out []*model.Port) {
-	for _, name := range slices.Compact([]string{vm.Path(), vm.Name}) {
+	for _, name := range slices.Compact([]string{vm.Path(), vm.VMName()}) {
 		for p := range in.DB.PortsByQualifiedVM(name) {
 			if p.Origin.UID == string(vm.UID) {
 				out = append(out, p)
@@ -52,5 +54,5 @@ func (in Input) PortsOf(vm *Object) (out []*model.Port) {
 
 // Translator returns the translator for the kinds of teams.
 func (in Input) Translator() team.Translator {
-	return team.Translator{Cluster: teamCluster{in.Snapshot, in.Now}, DB: in.DB.View, ServersBefore: in.ServersBefore}
+	return team.Translator{Cluster: teamCluster{in.Snapshot, in.Now}, DB: in.DB.View, ServersBefore: in.ServersBefore, AttachPods: in.AttachPods}
 }

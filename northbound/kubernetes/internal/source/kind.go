@@ -56,11 +56,17 @@ var (
 	Instances          = &Kind{Name: "VirtualMachineInstance", Resource: resource(kubevirt, "virtualmachineinstances"), Makes: model.KindPort}
 )
 
+// Pods are watched only with Options.AttachPods. Otherwise there are none.
+var Pods = &Kind{
+	Name: model.OriginPod, Resource: resource("", "pods"), Makes: model.KindPort,
+	ifAbsent: "no pod can join a network until the server may list and watch pods, which the chart value attachPods grants",
+}
+
 // Kinds are all that are watched.
 var Kinds = []*Kind{
 	NetworkDefinitions, Nodes, Routers, FloatingIPs, LoadBalancers, SecurityGroups, SecurityGroupRules, Machines, Instances,
 	TeamKinds[team.KindProviderNetwork], TeamKinds[team.KindNetwork], TeamKinds[team.KindRouter], TeamKinds[team.KindFloatingIP],
-	TeamKinds[team.KindSecurityGroup], TeamKinds[team.KindService], Namespaces, PortViews, ProviderViews, FirewallPolicies,
+	TeamKinds[team.KindSecurityGroup], TeamKinds[team.KindService], Namespaces, PortViews, ProviderViews, FirewallPolicies, Pods,
 }
 
 // The kinds of teams. Package team translates them.

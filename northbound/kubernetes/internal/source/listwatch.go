@@ -25,7 +25,10 @@ type listWatcher struct {
 	resource schema.GroupVersionResource
 	parse    func(raw []byte) (*Object, error)
 	// answered gets the outcome of each request.
-	answered func(error)
+	answered      func(error)
+	fieldSelector string
+	// pageSize is 0 for lists in one piece.
+	pageSize int64
 }
 
 // item carries an Object through client-go.
@@ -38,6 +41,7 @@ func (*item) GetObjectKind() schema.ObjectKind { return schema.EmptyObjectKind }
 func (i *item) DeepCopyObject() runtime.Object { return &item{i.Object} }
 
 func (l listWatcher) request(o metav1.ListOptions) *rest.Request {
+	o.FieldSelector = l.fieldSelector
 	root := "/apis"
 	if l.resource.Group == "" {
 		root = "/api"
@@ -51,6 +55,10 @@ func (l listWatcher) list(ctx context.Context, o metav1.ListOptions) (_ runtime.
 	if o.ResourceVersion == "0" { // which allows a list of any age
 		o.ResourceVersion = ""
 		o.Limit = 0 // or the API server reads the pages from etcd, and not from its cache
+	}
+	if l.pageSize > 0 {
+		o.ResourceVersion = ""
+		o.Limit = l.pageSize
 	}
 	result := l.request(o).Do(ctx)
 	body, err := result.Raw()
@@ -70,7 +78,9 @@ func (l listWatcher) list(ctx context.Context, o metav1.ListOptions) (_ runtime.
 		if err != nil {
 			return nil, err
 		}
-		out.Items = append(out.Items, &item{parsed})
+		if !parsed.isIrrelevant() {
+			out.Items = append(out.Items, &item{parsed})
+		}
 	}
 	return out, nil
 }

@@ -40,7 +40,7 @@ type Object struct {
 	// Warnings are the findings that need no other object. Ignored are the checks of warning.IgnoreAnnotation.
 	Warnings warning.List
 	Ignored  []*lint.Check
-	// VM is set for virtual machines and their instances.
+	// VM is set for virtual machines, their instances, and pods.
 	VM *VM
 	// Status is what the object says of itself, if kvnet writes that.
 	Status Status
@@ -62,6 +62,9 @@ type Object struct {
 
 // Read makes an object of its JSON. If something about it can't be had, its Err says so.
 func (k *Kind) Read(raw []byte) (*Object, error) {
+	if k == Pods {
+		return readPod(raw)
+	}
 	var head struct {
 		Metadata metav1.ObjectMeta `json:"metadata"`
 		Status   json.RawMessage   `json:"status"`
@@ -70,8 +73,7 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 		return nil, fmt.Errorf("read the metadata of a %s: %w", k.Name, err)
 	}
 	m := &head.Metadata
-	o := &Object{Kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
-		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp}}
+	o := k.newObject(m)
 	o.ReadAllocated(m.Annotations)
 	if k.parse != nil {
 		o.Labels, o.OwnerReferences, o.RawStatus = m.Labels, m.OwnerReferences, head.Status
@@ -95,12 +97,20 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 	if k == NetworkDefinitions {
 		o.Labels, o.OwnerReferences = m.Labels, m.OwnerReferences
 		o.Plugin, configErr = readPlugin(raw)
+		if IsGenerated(o) {
+			o.Annotations = m.Annotations // which a rewrite keeps
+		}
 	}
 	if o.Wanted != nil && configErr != nil {
 		o.Warnings.Add(diagnosis.PluginMismatch, "%v", configErr)
 	}
 	o.check(m.Annotations, raw)
 	return o, nil
+}
+
+func (k *Kind) newObject(m *metav1.ObjectMeta) *Object {
+	return &Object{Kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
+		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp}}
 }
 
 func lastWrite(entries []metav1.ManagedFieldsEntry) (last time.Time) {
@@ -143,16 +153,16 @@ func (o *Object) Origin() model.Origin {
 	return model.Origin{Kind: o.Kind.OriginKind(), UID: string(o.UID), Namespace: o.Namespace, Name: o.Name}
 }
 
-// Path is the name of the object within its kind.
+// Path is the name of the object within its kind. That of a pod differs from any VM's.
 func (o *Object) Path() string {
 	if o.Namespace == "" {
 		return o.Name
 	}
-	return o.Namespace + "/" + o.Name
+	return o.Namespace + "/" + o.VMName()
 }
 
 // String names the object for people.
-func (o *Object) String() string { return o.Kind.Name + " " + o.Path() }
+func (o *Object) String() string { return o.Kind.Name + " " + o.Origin().Path() }
 
 // EditCommand returns the kubectl command that opens the object.
 func (o *Object) EditCommand() string {

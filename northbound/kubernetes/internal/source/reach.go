@@ -28,7 +28,7 @@ func (r *reach) answered(k *Kind, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// An installation need not grant the rights that the kinds of teams need.
-	if apierrors.IsNotFound(err) || k.parse != nil && apierrors.IsForbidden(err) {
+	if apierrors.IsNotFound(err) || (k.IsOptional() || k == Pods) && apierrors.IsForbidden(err) {
 		switch {
 		case absences[r.fault[k]] != present:
 		case k.ifAbsent != "":

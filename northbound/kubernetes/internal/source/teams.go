@@ -63,10 +63,15 @@ func sameForTeams(a, b *Object) bool {
 		slices.EqualFunc(a.VM.Interfaces, b.VM.Interfaces, func(x, y Interface) bool { return x.Name == y.Name })
 }
 
-func (c teamCluster) VMsListed() bool { return c.Known(Machines, Instances) }
+func (c teamCluster) VMsListed() bool { return c.Known(Machines, Instances, Pods) }
+
+func (c teamCluster) PodsListed() bool { return c.Listed(Pods) }
 
 func teamVM(o *Object, now time.Time) team.VM {
-	out := team.VM{Name: o.Name, Instance: o.VM.uid, Labels: o.VM.Labels, Ready: o.VM.ready, GraceUntil: o.VM.graceUntil(now)}
+	out := team.VM{Name: o.VMName(), Instance: o.VM.uid, Labels: o.VM.Labels, Ready: o.VM.ready, GraceUntil: o.VM.graceUntil(now)}
+	if o.IsPod() {
+		out.Pod = &o.VM.Pod.Pod
+	}
 	for _, i := range o.VM.Interfaces {
 		out.Networks = append(out.Networks, i.Definition())
 		if i.Down {

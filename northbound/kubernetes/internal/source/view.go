@@ -38,3 +38,22 @@ func (s Snapshot) ShownPort(owner *Object, name string) team.PortStatus {
 	}
 	return team.ReadPort(view.RawStatus)
 }
+
+// ShowsPod reports whether a Port is that of a pod.
+func ShowsPod(view *Object) bool {
+	return slices.ContainsFunc(view.OwnerReferences, func(r metav1.OwnerReference) bool { return r.Kind == Pods.Name })
+}
+
+// PodNamed returns the pod with a namespace/name, or nil.
+func (s Snapshot) PodNamed(key string) *Object {
+	namespace, name, _ := strings.Cut(key, "/")
+	return s.At(Pods, PodPath(namespace, name))
+}
+
+// VMShownBy returns the VM or pod that a Port is named after, or nil.
+func (s Snapshot) VMShownBy(view *Object) *Object {
+	if ShowsPod(view) {
+		return s.PodNamed(PortViewSource(view))
+	}
+	return s.VM(PortViewSource(view))
+}

@@ -57,6 +57,8 @@ type VM struct {
 	// Receiver says that the VM waits for a guest to migrate into it.
 	Receiver bool
 	Handover Handover
+	// Pod is set for a pod.
+	Pod *Pod
 }
 
 // The phases of an instance that kvnet tells apart.

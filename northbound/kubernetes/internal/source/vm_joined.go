@@ -8,7 +8,7 @@ import (
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// joinedVMs has each VM as kvnet sees it. The cache derives them from VirtualMachines and instances.
+// joinedVMs has each VM as kvnet sees it. The cache derives them from VirtualMachines, instances and pods.
 var joinedVMs = &Kind{Name: "VM"}
 
 // join returns a VirtualMachine with what its instance says, or whichever of the two exists.
@@ -30,10 +30,14 @@ func join(machine, instance *Object) *Object {
 }
 
 // VM returns the VirtualMachine with a namespace/name and what its instance says, or else the instance, or nil.
+// For a PodPath it returns the pod.
 func (s Snapshot) VM(path string) *Object { return s.At(joinedVMs, path) }
 
 // VMOf returns the VM that a port came from, or nil.
 func (s Snapshot) VMOf(p *model.Port) *Object {
+	if p.IsPod() {
+		return s.ByUID(Pods, p.Origin.UID)
+	}
 	if o := s.ByUID(Machines, p.Origin.UID); o != nil {
 		return s.VM(o.Path())
 	}
@@ -42,6 +46,9 @@ func (s Snapshot) VMOf(p *model.Port) *Object {
 
 // HasVM reports whether the VM of an origin exists.
 func (s Snapshot) HasVM(o model.Origin) bool {
+	if o.Kind == model.OriginPod {
+		return s.ByUID(Pods, o.UID) != nil
+	}
 	return s.ByUID(Machines, o.UID) != nil || s.ByUID(Instances, o.UID) != nil
 }
 
@@ -56,7 +63,7 @@ func (s Snapshot) VMsBy(i Index, value string) (out []*Object) {
 	return out
 }
 
-// SelectVMs returns the VMs of a namespace that a selector selects, the oldest first.
+// SelectVMs returns the VMs and pods of a namespace that a selector selects, the oldest first.
 func (s Snapshot) SelectVMs(namespace string, selects func(team.Labels) bool) []*Object {
 	return s.selectVMs(namespace, selects, nil)
 }
@@ -68,7 +75,9 @@ func (s Snapshot) selectVMs(namespace string, selects func(team.Labels) bool, ig
 }
 
 // IsStarted reports whether a result of Snapshot.VM has an instance.
-func (o *Object) IsStarted() bool { return o.Kind == Instances || o.VM != nil && o.VM.Running }
+func (o *Object) IsStarted() bool {
+	return o.Kind == Instances || o.IsPod() || o.VM != nil && o.VM.Running
+}
 
 // IsStopped is also true if that instance has ended.
 func (o *Object) IsStopped() bool {
@@ -77,6 +86,9 @@ func (o *Object) IsStopped() bool {
 
 // InterfacesOutside names a VM's interfaces in the pod network, and those with a definition that is not inside.
 func (s Snapshot) InterfacesOutside(v *VM, inside func(definition *Object) bool) (names []string) {
+	if v.Pod != nil {
+		return nil // every pod has such an interface, so none is worth a warning
+	}
 	names = slices.Clone(v.PodInterfaces)
 	for _, i := range v.Interfaces {
 		if definition := s.At(NetworkDefinitions, i.Definition()); definition != nil && !inside(definition) {

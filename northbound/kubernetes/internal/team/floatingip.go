@@ -30,7 +30,7 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 	network := defaults.ID(namespace, spec.Network)
 	if spec.VM != "" {
 		for _, p := range t.portsOf(namespace, spec.VM) {
-			if spec.Network == "" || p.NetworkID == network {
+			if !p.IsPod() && (spec.Network == "" || p.NetworkID == network) {
 				out = append(out, target{p.NetworkID, p.IP, &p.VMName})
 			}
 		}
@@ -41,6 +41,9 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 	}
 	missing = problem(model.CodeWaiting, "a VM or Service of the namespace with address %s in Network %s", spec.Address, network)
 	if p := t.DB.PortByAddress(network, spec.Address); p != nil {
+		if p.Origin.Namespace == namespace && p.IsPod() {
+			return nil, problem(model.CodeNotAllowed, "%s is the address of a pod, which cannot have a FloatingIP: use a Service", spec.Address)
+		}
 		if p.Origin.Namespace == namespace {
 			out = append(out, target{network, spec.Address, &p.VMName})
 		}

@@ -132,13 +132,20 @@ func (t Translator) warnOfEmptyGroups(r *Result, o *Object, spec *SecurityGroupS
 			seen[rule.SecurityGroup] = true
 			peer := t.Cluster.Get(Ref{KindSecurityGroup, o.Namespace, rule.SecurityGroup})
 			if vm := t.memberWithoutAddress(defaults.ID(o.Namespace, rule.SecurityGroup)); vm != "" {
-				r.Warnings.Add(diagnosis.UnmatchedPeer, "%s[%d] does not match VM %s, which has no address from kvnet: use cidr, or give the VM its ipAddress in the annotation interfaces", direction, i, vm)
+				r.Warnings.Add(diagnosis.UnmatchedPeer, "%s[%d] does not match %s, which has no address from kvnet: use cidr, or %s", direction, i, model.Workload(vm), howToRequestAddress(vm))
 			}
 			if s := specOf[*SecurityGroupSpec](peer); s != nil && t.fault(peer) == nil && len(t.Cluster.VMs(o.Namespace, s.VMSelector.Selects)) == 0 {
 				r.Warnings.Add(diagnosis.SelectsNoVM, "%s[%d] allows nothing: %s selects no VM", direction, i, peer.Ref)
 			}
 		}
 	}
+}
+
+func howToRequestAddress(vmName string) string {
+	if _, isPod := model.CutPodPrefix(vmName); isPod {
+		return "request the pod's address with ips"
+	}
+	return "give the VM its ipAddress in the annotation interfaces"
 }
 
 // memberWithoutAddress names a VM of a group that is in a network with ipv4Mode External, or returns "".

@@ -148,7 +148,7 @@ type FirewallPolicy struct {
 	Status FirewallPolicyStatus `json:"status"`
 }
 
-// Port is an interface of a VM, named VM.INTERFACE, or the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
+// Port is an interface of a VM or pod, named NAME.INTERFACE, or the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
 //
 // +kubebuilder:resource:shortName=kport,categories=kvnet-status
 // +kubebuilder:printcolumn:name=Network,type=string,JSONPath=`.status.network`

@@ -27,7 +27,7 @@ func (t Translator) claims(o *Object, spec *ServiceSpec) bool {
 		return true
 	}
 	return slices.ContainsFunc(t.Cluster.VMs(o.Namespace, spec.Selects), func(vm VM) bool {
-		return len(t.portsOf(o.Namespace, vm.Name)) > 0
+		return vm.Pod == nil && len(t.portsOf(o.Namespace, vm.Name)) > 0
 	})
 }
 

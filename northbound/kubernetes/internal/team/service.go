@@ -43,11 +43,19 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	selected := false
 	current := cmp.Or(old.NetworkID, o.Allocated.VIP.Network)
 	namesCurrent := false
-	for _, vm := range t.Cluster.VMs(o.Namespace, spec.Selects) {
+	for _, vm := range slices.Concat(t.Cluster.VMs(o.Namespace, spec.Selects), t.unlistedMembers(spec, old)) {
+		ports := t.portsOf(o.Namespace, vm.Name)
+		if vm.Pod != nil {
+			// The port of an earlier pod with this name may still be stored.
+			ports = slices.DeleteFunc(ports, func(p *model.Port) bool { return p.Origin.UID != vm.Instance })
+			if len(ports) == 0 && !slices.Contains(vm.Networks, current) {
+				continue
+			}
+		}
 		selected = true
-		vm.Ready = vm.Ready || spec.PublishNotReadyAddresses
+		vm.Ready = (vm.Ready || spec.PublishNotReadyAddresses) && (vm.Pod == nil || !vm.Pod.Terminating)
 		namesCurrent = namesCurrent || slices.Contains(vm.Networks, current)
-		for _, p := range t.portsOf(o.Namespace, vm.Name) {
+		for _, p := range ports {
 			backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm})
 		}
 	}
@@ -63,7 +71,7 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	if network != nil && network.ID == old.NetworkID && !decide.Usable(network, old.VIP) {
 		r.dropUnusable(old.VIP, network.ID)
 	} else if network != nil {
-		lb := spec.balancer(r, o.ID(), old, dualStack)
+		lb := t.withTargetNumbers(spec, old, backends[network.ID]).balancer(r, o.ID(), old, dualStack)
 		if lb.NetworkID = network.ID; old.NetworkID == network.ID {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}
@@ -83,9 +91,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		}
 		switch {
 		case !selected && len(spec.Selector) > 0:
-			r.fail(model.CodeWaiting, "a ready VM: the selector %s selects no VM of the namespace", labels.Set(spec.Selector))
+			r.fail(model.CodeWaiting, "a ready %s: the selector %s selects no %[1]s of the namespace", t.memberKinds(), labels.Set(spec.Selector))
 		case len(lb.Members) == 0:
-			r.fail(model.CodeWaiting, "a ready VM that the selector selects, with its link up in Network %s", lb.NetworkID)
+			r.fail(model.CodeWaiting, "a ready %s that the selector selects, with its link up in Network %s", t.memberKinds(), lb.NetworkID)
 		}
 		if r.Internal && requested.IsValid() {
 			if lb.VIP.IsValid() {
@@ -220,6 +228,9 @@ func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
 		case !model.HasPorts(rule.Protocol):
 			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: its protocol %s is neither TCP nor UDP", p.Port, rule.Protocol)
 			continue
+		case p.TargetPort.Type == intstr.String && p.lacksInPods:
+			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: no ready pod has a %s port named %q", p.Port, rule.Protocol, p.TargetPort.StrVal)
+			continue
 		case p.TargetPort.Type == intstr.String:
 			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: targetPort %q must be a number, because VMs have no named ports", p.Port, p.TargetPort.StrVal)
 			continue
@@ -281,7 +292,11 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		if slices.Contains(b.vm.Excused, b.Origin.Part) && !hasMember(old, lb.NetworkID, b.IP) {
 			continue
 		}
-		lb.Members, joined[b.VMName], instances[b.IP] = append(lb.Members, b.IP), true, b.vm.Instance
+		lb.Members = append(lb.Members, b.IP)
+		joined[b.VMName] = true
+		if b.vm.Pod == nil { // a ready pod waits for no first check, because its predecessor ends at once
+			instances[b.IP] = b.vm.Instance
+		}
 		if !b.vm.Ready && (r.Expires.IsZero() || b.vm.GraceUntil.Before(r.Expires)) {
 			r.Expires = b.vm.GraceUntil
 		}
@@ -304,7 +319,7 @@ func addMembers(r *Result, lb, old *model.LoadBalancer, backends map[string][]ba
 		lb.Instances = checkedInstances(lb, old, instances)
 	}
 	if len(elsewhere) > 0 {
-		r.Warnings.Add(diagnosis.VMInOtherNetwork, "VM %s is selected, but is not in Network %s; the annotation %s chooses the network", slices.Min(elsewhere), lb.NetworkID, networkAnnotation)
+		r.Warnings.Add(diagnosis.VMInOtherNetwork, "%s is selected, but is not in Network %s; the annotation %s chooses the network", model.Workload(slices.Min(elsewhere)), lb.NetworkID, networkAnnotation)
 	}
 	slices.SortFunc(ports, func(a, b *model.Port) int { return cmp.Compare(a.VMName, b.VMName) })
 	return ports
@@ -319,7 +334,7 @@ func hasMember(lb *model.LoadBalancer, network string, ip netip.Addr) bool {
 func checkedInstances(lb, old *model.LoadBalancer, uids map[netip.Addr]string) (out map[netip.Addr]string) {
 	const length = 8 // enough to tell two starts of a VM apart
 	for _, ip := range lb.Members {
-		if old.Instances[ip] == "" && hasMember(old, lb.NetworkID, ip) {
+		if _, isVM := uids[ip]; !isVM || old.Instances[ip] == "" && hasMember(old, lb.NetworkID, ip) {
 			continue
 		}
 		if out == nil {

@@ -25,7 +25,7 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 	for _, p := range members {
 		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
 			if f == model.IPv4 || r.IPv6Only { // once is enough
-				r.Warnings.Add(closedTargetPort, "VM %s accepts connections only from its own network: a SecurityGroup must allow the target ports", p.VMName)
+				r.Warnings.Add(closedTargetPort, "%s accepts connections only from its own network: a SecurityGroup must allow the target ports", model.Workload(p.VMName))
 			}
 			return
 		}
@@ -34,11 +34,11 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 			if f == model.IPv6 {
 				hint = ", over IPv6: add IPv6 to a group's ipFamilies"
 			}
-			r.Warnings.Add(closedTargetPort, "no SecurityGroup of VM %s allows the target port, %s%s", p.VMName, target, hint)
+			r.Warnings.Add(closedTargetPort, "no SecurityGroup of %s allows the target port, %s%s", model.Workload(p.VMName), target, hint)
 			return
 		}
 		if target := blockedForClients(p, f); target != "" {
-			r.Warnings.Add(closedTargetPort, "the SecurityGroups of VM %s allow the target port, %s, to none of the Service's %s clients: %s", p.VMName, target, f, clients.remedy())
+			r.Warnings.Add(closedTargetPort, "the SecurityGroups of %s allow the target port, %s, to none of the Service's %s clients: %s", model.Workload(p.VMName), target, f, clients.remedy())
 			return
 		}
 	}

@@ -17,6 +17,8 @@ type Translator struct {
 	DB      state.View
 	// ServersBefore names the servers whose rules version is lower than the given one; nil: there are none.
 	ServersBefore func(rulesVersion int) []string
+	// AttachPods says that pods may join networks.
+	AttachPods bool
 }
 
 func problem(code model.ProblemCode, format string, args ...any) *model.Problem {

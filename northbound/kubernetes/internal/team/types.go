@@ -45,6 +45,7 @@ type ServiceSpec struct {
 	IPFamilies               []string          `json:"ipFamilies"`
 	IPFamilyPolicy           string            `json:"ipFamilyPolicy"`
 	ExternalIPs              []string          `json:"externalIPs"`
+	ClusterIPs               []string          `json:"clusterIPs"`
 	SessionAffinity          string            `json:"sessionAffinity"`
 	SessionAffinityConfig    struct {
 		ClientIP struct {
@@ -66,11 +67,16 @@ type ServicePort struct {
 	Protocol   string             `json:"protocol"`
 	Port       int32              `json:"port"`
 	TargetPort intstr.IntOrString `json:"targetPort"`
+	// lacksInPods says that there are ready pods, and none has the named TargetPort.
+	lacksInPods bool
 }
 
 // VM is a virtual machine as its instance describes it, or its template while it is stopped.
 type VM struct {
+	// Name is model.Port.VMName.
 	Name string
+	// Pod is set if it is a pod instead.
+	Pod *Pod
 	// Instance is a UID that changes with each start.
 	Instance string
 	Labels   Labels
@@ -109,12 +115,14 @@ type Cluster interface {
 	NamespaceLabels(name string) (labels map[string]string, ok bool)
 	// Namespaces returns the names of all namespaces.
 	Namespaces() []string
-	// VMs returns the VMs of a namespace that a selector selects, the oldest first.
+	// VMs returns the VMs and pods of a namespace that a selector selects, the oldest first.
 	VMs(namespace string, selects func(Labels) bool) []VM
 	// GroupsSelecting returns the SecurityGroups of a namespace that select a VM.
 	GroupsSelecting(namespace string, vm Labels) []*Object
 	// VMsListed reports whether VMs returns all that there are.
 	VMsListed() bool
+	// PodsListed reports whether VMs returns the pods.
+	PodsListed() bool
 	// Prefixes returns the IPv4 addresses of all Nodes and their pods, sorted.
 	Prefixes() []netip.Prefix
 }

@@ -37,7 +37,10 @@ type PortStatus struct {
 	// The VirtualMachine or VirtualMachineInstance.
 	// +kubebuilder:validation:MaxLength=253
 	VM string `json:"vm,omitempty"`
-	// The name of the VM's interface.
+	// The pod, if the Port is not a VM's.
+	// +kubebuilder:validation:MaxLength=253
+	Pod string `json:"pod,omitempty"`
+	// The name of the VM's or pod's interface.
 	// +kubebuilder:validation:MaxLength=4096
 	Interface string `json:"interface,omitempty"`
 	// The Service whose VIP this is.
@@ -111,6 +114,10 @@ const maxShown = 64
 func VMPort(db state.View, p *model.Port) PortStatus {
 	namespace := p.Origin.Namespace
 	s := PortStatus{VM: p.VMName, Interface: p.Origin.Part, MAC: p.MAC, AllowedMACs: p.AllowedMACs, Network: networkName(namespace, p.NetworkID)}
+	if p.IsPod() {
+		s.VM = ""
+		s.Pod = p.Origin.Name
+	}
 	if p.IP.IsValid() {
 		s.Addresses = []netip.Addr{p.IP}
 		s.ExternalAddresses = ExternalAddresses(db, p.NetworkID, p.IP)

@@ -44,9 +44,9 @@ func (r *request) describe(db state.View, h ipam.Holder) string {
 	}
 	p := db.PortByKey(h.Key)
 	if (r.attachment.confined || !r.attachment.legacy) && p.Origin.Namespace != r.vm.Namespace {
-		return "in use by a VM in another namespace"
+		return "in use by a " + p.WorkloadKind() + " in another namespace"
 	}
-	return fmt.Sprintf("in use by VM %q", nameFor(r.vm, p))
+	return "in use by " + nameFor(r.vm, p)
 }
 
 // checkAddress refuses the address of a port if something else holds it, or if a guest in the network may
@@ -72,7 +72,7 @@ func (r *request) checkAddress(next *model.Port) error {
 	if n.ExternalIPv4 && !decide.Usable(n, next.IP) {
 		return fmt.Errorf("its address %s is not a host address of network %s (%s), or is its gateway", next.IP, n.ID, n.Prefix())
 	}
-	held := r.claims.HasReserved(r.vm, team.Claim{Network: n.ID, Address: next.IP})
+	held := r.pod.isConfigured() || r.claims.HasReserved(r.vm, team.Claim{Network: n.ID, Address: next.IP})
 	anywhere := (r.restoring || held || n.ExternalIPv4) && decide.Usable(n, next.IP)
 	if !anywhere && !decide.InPool(n, next.IP) {
 		return fmt.Errorf("its address %s is outside of the pool of network %s, which does not belong to this namespace", next.IP, n.ID)

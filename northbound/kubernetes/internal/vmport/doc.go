@@ -6,4 +6,6 @@
 //
 // plan.go has the order of the writes for a VM, and request.go that of the decisions for one interface. Each of those
 // has a file: its network (attach.go), MAC, address, allowed addresses, groups and bandwidth.
+//
+// A pod takes the same path. pod.go says which interfaces it has, and pod_response.go what its CNI plugin is told.
 package vmport

@@ -11,6 +11,9 @@ import (
 
 // readEntry sets what the interface asks for.
 func (r *request) readEntry() {
+	if r.pod != nil {
+		return // matchPod has done that
+	}
 	r.asked = r.vm.VM.Addresses.For(r.entry)
 	if !r.entry.IsQualified() {
 		return

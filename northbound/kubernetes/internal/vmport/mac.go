@@ -94,9 +94,9 @@ func (r *request) claimMAC() (ok bool, inherited *model.Port, err error) {
 	case sharesMAC(r.in, r.vm, holder):
 		return false, nil, nil
 	case p.Origin.Namespace != r.vm.Namespace && !r.sharesNames(p):
-		return false, nil, fmt.Errorf("its MAC %s is in use by a VM in another namespace", p.MAC)
+		return false, nil, fmt.Errorf("its MAC %s is in use by a %s in another namespace", p.MAC, p.WorkloadKind())
 	}
-	return false, nil, fmt.Errorf("its MAC %s is in use by VM %q", p.MAC, nameFor(r.vm, p))
+	return false, nil, fmt.Errorf("its MAC %s is in use by %s", p.MAC, nameFor(r.vm, p))
 }
 
 // sharesNames reports whether a VM may learn the name of another namespace's VM that has a port. As under ONOS, it
@@ -106,12 +106,10 @@ func (r *request) sharesNames(p *model.Port) bool {
 	return r.in.Legacy.Has(r.vm.Namespace) && r.attachment.legacy && n != nil && !source.IsTeams(n)
 }
 
-// nameFor returns the name of a port's VM, with its namespace if that is not the reader's.
+// nameFor returns the kind and name of a port's VM or pod, with its namespace if that is not the reader's.
 func nameFor(reader *source.Object, p *model.Port) string {
-	if p.Origin.Namespace == reader.Namespace {
-		return p.VMName
-	}
-	return p.QualifiedVMName()
+	name, _ := model.CutPodPrefix(p.QualifiedVMName())
+	return fmt.Sprintf("%s %q", p.WorkloadKind(), strings.TrimPrefix(name, reader.Namespace+"/"))
 }
 
 // infrastructureWith names the router, nested machine, next hop or gateway that has a MAC, or returns "". In

@@ -46,7 +46,7 @@ func (r *request) noteObstacles(p *model.Port) {
 func (r *request) noteClosedInterface(p *model.Port) {
 	db := r.in.DB
 	own := db.Network(p.NetworkID)
-	if len(r.vm.VM.Interfaces) < 2 || r.attachment.legacy || own == nil {
+	if r.pod != nil || len(r.vm.VM.Interfaces) < 2 || r.attachment.legacy || own == nil {
 		return
 	}
 	var admitted []netip.Prefix
@@ -77,7 +77,7 @@ func (r *request) noteClosedInterface(p *model.Port) {
 
 // noteRenumbering notes that a running guest loses the address of its lease. next may be nil.
 func (r *request) noteRenumbering(next *model.Port) {
-	if r.restoring || r.old == nil || next == nil || !r.old.IP.IsValid() || next.IP == r.old.IP || r.vm.VM.Phase != source.PhaseRunning {
+	if r.restoring || r.pod != nil || r.old == nil || next == nil || !r.old.IP.IsValid() || next.IP == r.old.IP || r.vm.VM.Phase != source.PhaseRunning {
 		return
 	}
 	former := team.Claim{Network: r.old.NetworkID, Address: r.old.IP}

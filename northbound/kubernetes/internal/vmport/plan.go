@@ -47,6 +47,8 @@ type Plan struct {
 	Findings []error
 	// Lost is what a restore cannot give back.
 	Lost []Lost
+	// Responses are for the plugins that wait for the addresses of a pod.
+	Responses []Response
 	// Exists says that there is a VM or a port.
 	Exists bool
 }
@@ -93,7 +95,7 @@ func Decide(in source.Input, claims Claims, task Task) Plan {
 	p := planner{in: in, claims: claims, task: task, Plan: Plan{Exists: len(vms)+len(ports) > 0}}
 	// A write of its own, which no request of the VM can make fail.
 	p.revise(toFollowPolicies, ports, firewall.Revised)
-	if len(p.Writes) > 0 || !in.Listed(source.Machines, source.Instances, source.NetworkDefinitions) {
+	if len(p.Writes) > 0 || !isListed(in, task.Key) {
 		return p.Plan
 	}
 	p.revise(toRevoke, ports, withoutRevoked)
@@ -114,6 +116,14 @@ func Decide(in source.Input, claims Claims, task Task) Plan {
 		p.revise(toSelect, ports, withSelectors)
 	}
 	return p.Plan
+}
+
+// isListed reports whether the VM or pod with a key would be known.
+func isListed(in source.Input, key string) bool {
+	if _, isPod := model.CutPodPrefix(key); isPod {
+		return in.Listed(source.Pods, source.NetworkDefinitions)
+	}
+	return in.Listed(source.Machines, source.Instances, source.NetworkDefinitions)
 }
 
 // movesValues reports whether the write takes or frees a MAC or an address.
@@ -169,6 +179,12 @@ func (p *planner) match(vms []*source.Object, ports []*model.Port) (requests []*
 			left = slices.DeleteFunc(left, func(port *model.Port) bool { return port.Origin.UID == string(o.UID) && !denied(p.in, o, port) })
 			continue
 		}
+		if o.IsPod() {
+			own, kept := p.matchPod(o)
+			requests = append(requests, own...)
+			left = slices.DeleteFunc(left, func(port *model.Port) bool { return slices.Contains(kept, port) })
+			continue
+		}
 		entryOf := o.VM.Entries()
 		for _, i := range o.VM.Interfaces {
 			r, err := newRequest(p.in, p.claims, o, i, presentPort(p.in, left, o, i.Name))
@@ -191,7 +207,7 @@ func (p *planner) unplug(ports []*model.Port) {
 	for _, port := range ports {
 		w := Write{Old: port}
 		switch {
-		case p.in.HasVM(port.Origin):
+		case port.IsPod(), p.in.HasVM(port.Origin):
 		case port.Origin.Kind == source.Instances.Name:
 			w.Orphaned = source.Instances
 		default:
@@ -218,5 +234,5 @@ func (p *planner) update(r *request) {
 		r.noteReportedAddresses(next)
 	}
 	p.report(r, r.notes...)
-	p.report(r, errors.Join(refusal, failure))
+	p.conclude(r, errors.Join(refusal, failure))
 }

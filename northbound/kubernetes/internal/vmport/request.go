@@ -27,6 +27,8 @@ type request struct {
 	vm *source.Object
 	source.Interface
 	attachment attachment
+	// pod is nil for a VM.
+	pod *podInterface
 	// entry is its element of the annotation interfaces.
 	entry source.Entry
 	// asked and groups are what the VM's annotations ask for.
@@ -131,6 +133,9 @@ func (r *request) decide() (*model.Port, error) {
 	if err := r.settleAddress(next); err != nil {
 		return nil, noPort(err)
 	}
+	if err := r.checkPodAddresses(next); err != nil {
+		return nil, noPort(err)
+	}
 	if kept, isGranted := r.claims.ReservedAddress(r.vm, r.Name); next.AwaitsIP() && kept.Network == next.NetworkID && !isGranted {
 		return nil, noPort(fmt.Errorf("its address %s stays reserved until it requests another ipAddress, but is not usable in ProviderNetwork %s", kept.Address, r.Network))
 	}
@@ -174,7 +179,7 @@ func (r *request) withoutAddress(next *model.Port) *model.Port {
 // wantedPort returns the port that a request describes.
 func (r *request) wantedPort() (*model.Port, error) {
 	addresses := r.addressesOf()
-	body := &api.Port{VMName: &r.vm.Name, NetworkID: &r.attachment.network, MAC: new(r.MAC.String()), IP: new(cmp.Or(addresses.IP, "auto")), SecurityGroups: r.groupsOf()}
+	body := &api.Port{VMName: new(r.vm.VMName()), NetworkID: &r.attachment.network, MAC: new(r.MAC.String()), IP: new(cmp.Or(addresses.IP, "auto")), SecurityGroups: r.groupsOf()}
 	for _, p := range addresses.Allowed {
 		body.AllowedAddresses = append(body.AllowedAddresses, p.String())
 	}

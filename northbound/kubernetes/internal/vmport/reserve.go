@@ -11,7 +11,7 @@ import (
 
 // mayReserve reports whether an interface without a MAC and a port gets its address now.
 func (r *request) mayReserve() bool {
-	if r.restoring {
+	if r.restoring || r.pod != nil {
 		return true
 	}
 	if r.BadMAC || r.vm.VM.Phase == source.PhaseRunning || handsOver(r.in, r.vm) {

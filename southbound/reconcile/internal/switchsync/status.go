@@ -175,3 +175,21 @@ func (v *Snapshot) PendingOwners(withRemovals bool) map[flow.Owner]bool {
 	}
 	return owners
 }
+
+// Confirms reports whether the switch has confirmed all rules and groups of the picked owners.
+func (v *Snapshot) Confirms(picks func(flow.Owner) bool) bool {
+	if !v.status.Read {
+		return false
+	}
+	for m := range v.diff.unresolved {
+		if picks(m.Owner) {
+			return false
+		}
+	}
+	for owner := range v.PendingOwners(false) {
+		if picks(owner) {
+			return false
+		}
+	}
+	return true
+}

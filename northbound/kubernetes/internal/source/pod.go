@@ -1,0 +1,136 @@
+package source
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"kvnet/model"
+	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/northbound/kubernetes/internal/warning"
+)
+
+// This file reads a pod as an instance that cannot migrate.
+
+// livePods lets the API server leave out the pods that can have no interface.
+const livePods = "spec.nodeName!=,status.phase!=" + PhaseSucceeded + ",status.phase!=" + PhaseFailed
+
+const (
+	// LauncherPrefix begins the names of the pods that run VMs.
+	LauncherPrefix   = "virt-launcher-"
+	mirrorAnnotation = "kubernetes.io/config.mirror"
+)
+
+// The limits of a pod.
+const (
+	// MaxPodPorts counts its interfaces in kvnet's networks.
+	MaxPodPorts   = 8
+	maxNamedPorts = 256
+)
+
+// Pod is what only a pod has.
+type Pod struct {
+	team.Pod
+	// Entries are those of NetworksAnnotation, by the name of their interface.
+	Entries map[string]PodEntry
+	// Static says that the object only mirrors a static pod, whose sandbox has another UID.
+	Static bool
+}
+
+// PodPath returns the Object.Path of a pod.
+func PodPath(namespace, name string) string { return namespace + "/" + model.PodPrefix + name }
+
+// IsPod reports whether the object is a pod.
+func (o *Object) IsPod() bool { return o.Kind == Pods }
+
+// VMName returns model.Port.VMName for a VM or a pod.
+func (o *Object) VMName() string {
+	if o.IsPod() {
+		return model.PodPrefix + o.Name
+	}
+	return o.Name
+}
+
+// isIrrelevant is true for most pods of a cluster. They are not kept.
+func (o *Object) isIrrelevant() bool { return o.IsPod() && o.VM == nil }
+
+type podJSON struct {
+	Metadata metav1.ObjectMeta `json:"metadata"`
+	Spec     struct {
+		NodeName       string         `json:"nodeName"`
+		HostNetwork    bool           `json:"hostNetwork"`
+		Containers     []podContainer `json:"containers"`
+		InitContainers []podContainer `json:"initContainers"`
+	} `json:"spec"`
+	Status vmStatus `json:"status"`
+}
+
+type podContainer struct {
+	RestartPolicy string `json:"restartPolicy"`
+	Ports         []struct {
+		Name     string `json:"name"`
+		Protocol string `json:"protocol"`
+		Number   int32  `json:"containerPort"`
+	} `json:"ports"`
+}
+
+// readPod gives the object no Err and no Warnings, because the pod's networks may all be those of other plugins.
+func readPod(raw []byte) (*Object, error) {
+	var p podJSON
+	if err := json.Unmarshal(raw, &p); err != nil {
+		return nil, fmt.Errorf("read a pod: %w", err)
+	}
+	m := &p.Metadata
+	o := Pods.newObject(m)
+	if !p.mayAttach() {
+		return o, nil
+	}
+	o.Ignored, _ = warning.ParseIgnored(m.Annotations[warning.IgnoreAnnotation])
+	o.VM = &VM{
+		uid: string(m.UID), Node: p.Spec.NodeName, Phase: p.Status.Phase, Labels: team.Labels{Pod: m.Labels},
+		ready: p.Status.condition(ConditionReady).Status == metav1.ConditionTrue,
+		Pod: &Pod{
+			Pod:     team.Pod{Terminating: m.DeletionTimestamp != nil, Ports: p.namedPorts()},
+			Entries: readPodEntries(m.Namespace, m.Annotations[NetworksAnnotation]),
+			Static:  m.Annotations[mirrorAnnotation] != "",
+		},
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.VM.Pod.Entries)) {
+		entry := o.VM.Pod.Entries[name]
+		o.VM.Interfaces = append(o.VM.Interfaces, o.PodInterface(name, entry.Namespace, entry.Network))
+	}
+	return o, nil
+}
+
+// PodInterface returns the interface of a pod with a name and a NetworkAttachmentDefinition.
+func (o *Object) PodInterface(name, namespace, network string) Interface {
+	return Interface{Name: name, Namespace: namespace, Network: network, IDs: []string{string(o.UID) + "/" + name}}
+}
+
+func (p *podJSON) mayAttach() bool {
+	hasEnded := p.Status.Phase == PhaseSucceeded || p.Status.Phase == PhaseFailed
+	if hasEnded || p.Spec.NodeName == "" || p.Spec.HostNetwork || strings.HasPrefix(p.Metadata.Name, LauncherPrefix) {
+		return false
+	}
+	return namesNetwork(p.Metadata.Annotations)
+}
+
+// namedPorts reads those of containers and sidecars. As in Kubernetes, the first with a name counts.
+func (p *podJSON) namedPorts() map[team.PortName]int32 {
+	sidecars := slices.DeleteFunc(p.Spec.InitContainers, func(c podContainer) bool { return c.RestartPolicy != "Always" })
+	numbers := map[team.PortName]int32{}
+	for _, c := range slices.Concat(p.Spec.Containers, sidecars) {
+		for _, port := range c.Ports {
+			name := team.PortName{Name: port.Name, Protocol: cmp.Or(port.Protocol, model.ProtocolTCP)}
+			if port.Name != "" && numbers[name] == 0 && len(numbers) < maxNamedPorts {
+				numbers[name] = port.Number
+			}
+		}
+	}
+	return numbers
+}
