@@ -361,6 +361,11 @@ test-workload: shipped ## Run one workload through all disturbances: migrations,
 test-quiet: shipped kubernetes ## Leave two teams with Services and steady clients alone for a virtual hour
 	OVS_DATAPATH=system CLOCK=preemptive $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/kubernetes -apiserver -run '^TestAQuietHour$$' $(TESTFLAGS)
 
+.PHONY: test-pods
+test-pods: shipped kubernetes ## Follow the manual's task for pods, and replace VMs with pods, on the shipped stack
+	OVS_DATAPATH=system CLOCK=preemptive $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/kubernetes -apiserver \
+		-run '^Test(TheTasksOfTheManualWork|PodsReachWhatVMsReach)$$/^(pods|seed_1)$$' $(TESTFLAGS)
+
 .PHONY: test-outage
 test-outage: shipped ## Reboot guests, renew leases and keep VPNs while all servers are down for a virtual hour
 	OVS_DATAPATH=system $(GOTEST) -exec $(IN_MACHINE) -timeout 0 -v ./integration/agent -run '^TestGuestsOutlastAnOutageOfAllServers$$' $(TESTFLAGS)

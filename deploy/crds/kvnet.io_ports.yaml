@@ -59,8 +59,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Port is an interface of a VM, named VM.INTERFACE, or the VIP
-          of a Service, named like it. kvnet writes it, and undoes any edit.
+        description: Port is an interface of a VM or pod, named NAME.INTERFACE, or
+          the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
         properties:
           apiVersion:
             description: |-
@@ -200,7 +200,7 @@ spec:
                 maxItems: 16
                 type: array
               interface:
-                description: The name of the VM's interface.
+                description: The name of the VM's or pod's interface.
                 maxLength: 4096
                 type: string
               mac:
@@ -214,6 +214,10 @@ spec:
                 type: string
               node:
                 description: The node that runs the VM.
+                maxLength: 253
+                type: string
+              pod:
+                description: The pod, if the Port is not a VM's.
                 maxLength: 253
                 type: string
               securityGroups:

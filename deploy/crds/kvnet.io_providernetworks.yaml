@@ -312,7 +312,8 @@ spec:
                 type: integer
               namespaceSelector:
                 description: The namespaces that may use the network. {} selects all.
-                  A namespace that is no longer selected loses its ports and addresses.
+                  A namespace that is no longer selected loses its traffic. Its addresses
+                  stay reserved until their objects are deleted.
                 properties:
                   matchExpressions:
                     description: Requirements that must all hold. At most 16.

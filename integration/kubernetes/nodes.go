@@ -62,11 +62,16 @@ func (l labNodes) Del(ctx context.Context, p *kubevirt.Pod, a kubevirt.Attachmen
 }
 
 func (l labNodes) cni(ctx context.Context, command string, p *kubevirt.Pod, a kubevirt.Attachment) error {
+	_, err := l.call(ctx, command, p, a)
+	return err
+}
+
+// call returns the output of kvnet's plugin.
+func (l labNodes) call(ctx context.Context, command string, p *kubevirt.Pod, a kubevirt.Attachment) ([]byte, error) {
 	call := lab.CNICall{Binary: l.plugin, Container: p.NS, IfName: a.Interface, Args: p.CNIArgs(p.NS.Name, a)}
 	if err := json.Unmarshal([]byte(a.Config), &call.Config); err != nil {
-		return fmt.Errorf("read the CNI configuration: %w", err)
+		return nil, fmt.Errorf("read the CNI configuration: %w", err)
 	}
 	delete(call.Config, "ovsdb") // the lab's nodes have their own paths
-	_, err := l.Node(p.Node).CNI(ctx, command, call)
-	return err
+	return l.Node(p.Node).CNI(ctx, command, call)
 }

@@ -26,7 +26,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"lan", "block-smtp"}, {"quarantine"}, {"lan", "ssh", "default-deny"}, {"lan", "no-internet"},
-		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
+		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "pods"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the next eight. restore_test.go makes Velero's writes.
 	followed := append(slices.Concat(tasks...), "first-network", "restore-chart", "ordinary-service", "capture", "dns", "add-team", "logs", "audit", "upgrading", "velero")
@@ -93,6 +93,8 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 			fabric, port := r.SegmentPort(node, lab.SegmentTunnels)
 			err = errors.Join(err, fabric.IP(ctx, "link", "set", port, "mtu", "9000"), r.Node(node).NS.IP(ctx, "link", "set", "eth0", "mtu", "9000"))
 		}
+	case "pods":
+		r.checkShop(ctx, t)
 	case "ipv6":
 		nextHop := r.must(t, ctx, "kubectl get krouter edge -o 'jsonpath={.status.upstreamRoutes[0].nextHop}'")
 		r.run(ctx, t, "ip netns exec $external sysctl -w net.ipv6.conf.all.disable_ipv6=0")
@@ -126,6 +128,8 @@ type taskRun struct {
 	*Cluster
 	dir, prelude string
 	vms          map[string]*kubevirt.VM
+	podLab       podLab
+	pods         []*labPod
 	// typed has all files and commands so far.
 	typed string
 }
@@ -142,7 +146,7 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 	page = clientPod.ReplaceAllString(page, "")
 	server := r.Servers[0]
 	page = strings.NewReplacer("\\\n", "", "--name node1", "--name "+server.Name, "node1", "w1", "node2", "w2", "/var/lib/kvnet", server.DataDir(),
-		"~/.ssh/", "", "patch vm ", "patch virtualmachine ").Replace(page)
+		"~/.ssh/", "", "kubectl exec deploy/shop --", "ip netns exec $pod busybox", "patch vm ", "patch virtualmachine ").Replace(page)
 	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
 		switch language, text := block[1], block[2]; language {
 		case "yaml":
@@ -194,6 +198,12 @@ func (r *taskRun) run(ctx context.Context, t *testing.T, command string) {
 	}
 	if strings.HasPrefix(command, "helm upgrade") && strings.Contains(command, "bgp-values.yaml") {
 		r.restartWithBGP(ctx, t)
+	}
+	if strings.Contains(command, "attachPods=true") {
+		r.podLab = r.attachPods(ctx, t)
+	}
+	if command == "kubectl apply -f shop.yaml" {
+		r.startShop(ctx, t)
 	}
 	if strings.HasPrefix(command, "kubectl apply") {
 		r.bootNewVMs(ctx, t)
@@ -298,7 +308,10 @@ func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
 	for _, v := range r.vms {
 		finish(ctx, t, v.Stop())
 	}
-	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw --all; kubectl delete service/web service/metrics secret/ssh-key --ignore-not-found")
+	for _, p := range r.pods {
+		requireNil(t, p.complete())
+	}
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw --all; kubectl delete service/web service/metrics service/shop secret/ssh-key --ignore-not-found")
 	r.expect(ctx, t, "kvnet get networks,ports,routers,firewall-policies 2>&1", "No objects found.")
 }
 

@@ -70,6 +70,19 @@ test('the overview follows the cluster as it is set up', async () => {
   await status.picture('overview');
 });
 
+test('the port of a pod is shown as one', async () => {
+  const mac = 'fa:16:3e:00:01:99';
+  await create('port', { vmName: 'pod:job-1', networkId: 'shop/front', macAddress: mac, ipAddress: '10.1.0.99', securityGroups: ['shop/web'] });
+  for (const hash of ['#/search?q=job-1', '#/events?kind=port', `#/port/${mac}`]) {
+    await status.go(hash);
+    await status.sees('Pod port');
+  }
+  await status.sees('Sent by the pod');
+  await status.picture('pod');
+  await status.go('#/');
+  await remove('port', mac);
+});
+
 test('the topology leads from the external network to the VMs', async () => {
   for (const hash of ['#/topology?namespace=shop', '#/topology?router=shop/edge']) {
     await status.go(hash);

@@ -247,3 +247,17 @@ func TestAnAddressIsNamedOnlyForThoseWhoCanResolveIt(t *testing.T) {
 		}
 	}
 }
+
+func TestAPodsNameYieldsToOtherKinds(t *testing.T) {
+	d := example(t)
+	for name, want := range map[string]string{"web": "10.10.0.11", "db": "10.20.0.12", "shop": "10.10.0.251", "job": "10.10.0.99"} {
+		pod := record(name, "blue", "10.10.0.99")
+		pod.Pod = true
+		var u Update
+		u.SetRecord(app, "pod", pod)
+		d.Apply(u)
+		if got := ask(t, d, app, name+".internal", dns.TypeA); !strings.Contains(got, want) || strings.Count(got, ".0.") != 1 {
+			t.Errorf("%s: got %s, want only %s", name, got, want)
+		}
+	}
+}

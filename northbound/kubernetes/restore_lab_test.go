@@ -152,7 +152,7 @@ func (l *restoreLab) respond(k *source.Kind, status int) {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(l.t.Context())
 	defer cancel()
-	running.Go(func() { source.NewInformers(api, l.inputs.Cache, source.Options{}, l.log).Run(ctx) })
+	running.Go(func() { source.NewInformers(api, l.inputs.Cache, source.Options{AttachPods: true}, l.log).Run(ctx) })
 	testenv.Until(l.t, "the response", func() bool { return l.latest().Absent(k) == (status != http.StatusServiceUnavailable) })
 }
 

@@ -119,12 +119,17 @@ func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 	}
 	later := want
 	later.Log = withAuditAndPublicAddresses(*want.Log)
-	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, later)
+	withPod := agentapi.Names{Bridges: want.Bridges}
+	withPod.SetZone(app, &localdns.Zone{Domain: "internal", Namespace: "blue"})
+	withPod.SetRecord(app, "port/02:00:00:00:00:05", &localdns.Record{Label: "job", Namespace: "blue", Pod: true, Addresses: only("10.10.0.5")})
+	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, later, withPod)
 	if moving := (agentapi.Sections{Moves: &agentapi.Moves{}}); moving.Stored().Moves != nil {
 		t.Error("moves are stored, so they need a sample")
 	}
 
-	for dir, want := range map[statedir.Dir]agentapi.Names{"../testdata/format-1-v0.6.0": {}, "../testdata/format-1-v0.7.0": want, "../testdata/format-1-v0.8.0": later} {
+	for dir, want := range map[statedir.Dir]agentapi.Names{
+		"../testdata/format-1-v0.6.0": {}, "../testdata/format-1-v0.7.0": want, "../testdata/format-1-v0.8.0": later, "../testdata/format-1-pods": withPod,
+	} {
 		s := NewStream(envOf(t, dir), nil)
 		s.Load()
 		if got := s.stored(); !reflect.DeepEqual(got, want) {

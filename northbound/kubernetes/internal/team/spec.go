@@ -167,7 +167,7 @@ type NetworkSpec struct {
 	// How VMs get their IPv6 addresses. Defaults to DHCPv6, which keeps an address when the MAC changes.
 	// +kubebuilder:validation:Enum=DHCPv6;SLAAC
 	IPv6Mode model.IPv6Mode `json:"ipv6Mode"`
-	// The MTU of VMs. It must be 50 less than that between the nodes. Defaults to 1450 or to what fits the nodes if that is less.
+	// The MTU of VMs. It must be 50 less than that between the nodes, or 110 with encrypted tunnels. Defaults to 1450 or to what fits the nodes if that is less.
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9166
 	MTU int32 `json:"mtu"`
@@ -287,7 +287,7 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9216
 	MTU int32 `json:"mtu"`
-	// The namespaces that may use the network. {} selects all. A namespace that is no longer selected loses its ports and addresses.
+	// The namespaces that may use the network. {} selects all. A namespace that is no longer selected loses its traffic. Its addresses stay reserved until their objects are deleted.
 	// +required
 	NamespaceSelector Selector `json:"namespaceSelector"`
 }

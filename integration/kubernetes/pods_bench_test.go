@@ -1,0 +1,106 @@
+package kubernetes
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvnet/integration/harness"
+)
+
+var benchPods = flag.Bool("bench-pods", false, "run the benchmarks of pods")
+
+func startPodBench(t *testing.T) podLab {
+	if !*benchPods {
+		t.Skip("-bench-pods runs this")
+	}
+	ctx := harness.Context(t, 30*time.Minute)
+	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
+	k.must(t, ctx, "kubectl apply -f ../../deploy/examples/provider-network.yaml")
+	return k.attachPods(ctx, t)
+}
+
+// inParallel calls a function n times, at most four at a time.
+func inParallel(n int, f func(i int) error) error {
+	var group errgroup.Group
+	group.SetLimit(4)
+	for i := range n {
+		group.Go(func() error { return f(i) })
+	}
+	return group.Wait()
+}
+
+// TestPodsHeap is a benchmark: make test-apiserver TESTFLAGS='-run PodsHeap -bench-pods'.
+func TestPodsHeap(t *testing.T) {
+	const pods = 10_000
+	l := startPodBench(t)
+	l.newTenant(l.ctx, t, "blue")
+	s := l.Servers[0]
+	// A pod that gets its port shows that the server has read all earlier ones.
+	heapAfter := func(marker string) float64 {
+		l.runPod("blue", marker, "w1", "app", podTemplate("web", "app", ""))
+		least := math.Inf(1)
+		for range 5 {
+			_, _, err := s.Do(l.ctx, "POST", "/kvnet/v1/profiles/heap", nil) // which collects garbage
+			requireNil(t, err)
+			heap, _, err := s.Metric(l.ctx, "go_memstats_heap_alloc_bytes")
+			requireNil(t, err)
+			least = min(least, heap)
+		}
+		return least / (1 << 20)
+	}
+	before := heapAfter("first")
+	requireNil(t, inParallel(pods, func(i int) error {
+		_, err := l.createPod("blue", fmt.Sprint("other-", i), "w1", "", podTemplate("web", "", ""))
+		return err
+	}))
+	watched := heapAfter("second")
+	requireNil(t, errors.Join(s.Stop(), s.Start(l.ctx)))
+	t.Logf("heap: %.1f MiB without pods, %.1f MiB after watching %d, %.1f MiB after listing them", before, watched, pods, heapAfter("third"))
+}
+
+// TestPodsBesideANewVM is one too. It measures from the creation of a VM until its lease.
+func TestPodsBesideANewVM(t *testing.T) {
+	const jobs = 200
+	l := startPodBench(t)
+	blue := l.newTenant(l.ctx, t, "blue")
+	l.newTenant(l.ctx, t, "red")
+	for _, node := range l.Workers {
+		l.runPod("red", node, node, "app", podTemplate("web", "app", ""))
+		blue.start(node, node)
+	}
+	measure := func(phase string, more func(done int) bool) {
+		var times []time.Duration
+		for i := 0; i == 0 || more(i); i++ {
+			began := time.Now()
+			vm, _ := blue.start(fmt.Sprint(phase, i), "w1")
+			times = append(times, time.Since(began).Round(time.Millisecond))
+			blue.run(vm.Stop())
+		}
+		slices.Sort(times)
+		t.Logf("%s: %d VMs, median %s, longest %s", phase, len(times), times[len(times)/2], times[len(times)-1])
+	}
+	quiet := func(done int) bool { return done < 11 }
+	measure("before", quiet)
+	began := time.Now()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- inParallel(jobs, func(i int) error {
+			p, err := l.createPod("red", fmt.Sprint("job-", i), l.Workers[i%2], "app", podTemplate("web", "app", ""))
+			if err != nil {
+				return err
+			}
+			return errors.Join(p.start(), p.complete())
+		})
+	}()
+	measure("beside", func(int) bool { return len(ended) == 0 })
+	requireNil(t, <-ended)
+	t.Logf("%d Jobs in %s", jobs, time.Since(began).Round(time.Second))
+	measure("after", quiet)
+}
