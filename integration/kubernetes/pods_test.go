@@ -24,6 +24,7 @@ import (
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/internal/dedup"
 	"kvnet/internal/testenv"
@@ -154,9 +155,18 @@ func (o *podOracle) serve(w *workload) {
 	w.addresses = w.pod.addresses
 	w.ns = w.pod.NS
 	serveName(o.t, w.ns, w.String())
+	within := silence
+	if ovs.VirtualClock() {
+		within = 900 * time.Millisecond // no time for a retransmission
+	}
 	for _, peer := range o.workloads {
+		for _, ip := range w.addresses { // which the peer may know with an earlier MAC
+			if w.admits(peer) && askName(harness.Context(o.t, within), peer.ns, ip) != w.String() {
+				o.t.Errorf("the first connection of %s to %s at %s has failed", peer, w, ip)
+			}
+		}
 		for _, ip := range peer.addresses {
-			if peer.admits(w) && askName(o.ctx, w.ns, ip) != peer.String() {
+			if peer.admits(w) && askName(harness.Context(o.t, within), w.ns, ip) != peer.String() {
 				o.t.Errorf("the first connection of %s to %s at %s has failed", w, peer, ip)
 			}
 		}
@@ -167,7 +177,7 @@ func (o *podOracle) replaceWithPod(w *workload) {
 	w.team.run(w.vm.Stop())
 	w.vm = nil
 	// kvnet deletes no port with its VM in the first minute of a CRD.
-	w.team.kubectl("patch virtualmachine " + w.name + ` --type merge -p '{"spec":{"template":{"spec":{"networks":[],"domain":{"devices":{"interfaces":[]}}}}}}'`)
+	w.team.kubectl("patch virtualmachine " + w.name + ` --type merge -p '{"spec":{"template":{"metadata":null,"spec":{"networks":[],"domain":{"devices":{"interfaces":[]}}}}}}'`)
 	w.team.kubectl("wait --for delete kport/" + w.name + ".net")
 	o.startPod(w, w.addresses[0].String())
 }

@@ -136,7 +136,7 @@ func TestARefusedPodLearnsWhyAndTakesNoAddress(t *testing.T) {
 		teamYAML(team.KindNetwork, "api", "{cidr: 10.96.0.0/24}"), teamYAML(team.KindNetwork, "dns", "{cidr: 10.97.0.0/24}"))
 	first := l.start("red", "first", "tiny")
 	for networks, want := range map[string]string{
-		"tiny": "Enlarge", "api": "covers 10.96.0.1", "dns": "covers 10.97.0.10", "blue/app": "admit namespace red", "outside": "is external",
+		"tiny": "Enlarge", "api": "covers 10.96.0.1", "dns": "covers 10.97.0.10", "blue/app": "admits the VMs of namespace red", "outside": "is external",
 		"tiny@other":                                  "entries of the annotation",
 		withIPs("", "tiny", "10.1.0.2"):               `in use by pod "first"`,
 		withIPs("", "tiny", "10.2.0.2"):               "not a host address",
@@ -204,6 +204,20 @@ func TestALostPortReturnsWithItsAddress(t *testing.T) {
 	l.refused(l.events(), "recreate the pod")
 }
 
+func TestAFullPoolGivesNoOtherTeamTheAddressOfALostPort(t *testing.T) {
+	l := newPodLab(newTeamLab(t))
+	offer := func(selector string) {
+		l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 10.1.0.0/24, pool: {start: 10.1.0.2, end: 10.1.0.2}, namespaceSelector: "+selector+"}"))
+	}
+	offer("{}")
+	l.start("blue", "a", "lan")
+	offer("{matchLabels: {team: red}}")
+	wantEqual(t, "without a grant", l.ports(), "map[]")
+	l.refused(l.start("red", "b", "lan").Refusal, "Enlarge")
+	offer("{}")
+	wantEqual(t, "with the grant", l.ports(), "map[blue/a/net1:10.1.0.2]")
+}
+
 func TestAPodTakesNothingOfAVMWithItsName(t *testing.T) {
 	l := newPodLab(newTeamLab(t))
 	l.apply("blue", podYAML("web-1", "app@net"))
@@ -237,7 +251,7 @@ func TestAServiceFollowsItsReadyPods(t *testing.T) {
 		lb := l.db.Snapshot().LoadBalancer("blue/web")
 		wantEqual(t, when, fmt.Sprint(lb.Members, *cmp.Or(lb.Rules[0].TargetPort, new(int32)), len(lb.Instances), lb.VIP.IsValid()), want+" true")
 	}
-	expect("without pods", "[] 0 0")
+	expect("without pods", "[] 8080 0")
 	l.wantStatus(team.KindService, "blue/web", "Waiting")
 	l.start("blue", "old", withIPs("", "app", "10.10.0.5"))
 	expect("with one", "[10.10.0.5] 8080 0")

@@ -93,7 +93,13 @@ func (w *writer) allocationFor(o model.Object) store.Allocation {
 			return w.ledger.At(w.inputs.Latest()).IsClaimed(network, value)
 		},
 		Reserved: func(network string, value netip.Prefix) bool {
-			return o != nil && w.ledger.Reservations.Blocks(source.OriginOf(o).UID, w.inputs.DB.Snapshot().Network(network), value)
+			if o == nil {
+				return false
+			}
+			in := w.inputs.Latest()
+			origin := source.OriginOf(o)
+			return w.ledger.Reservations.Blocks(origin.UID, in.DB.Network(network), value) ||
+				value.IsSingleIP() && w.ledger.At(in).IsKeptForPod(origin.Namespace, team.Claim{Network: network, Address: value.Addr()})
 		},
 	}
 }

@@ -3,6 +3,7 @@ package cni
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/containernetworking/cni/pkg/types"
+	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -39,13 +41,17 @@ func (w *worker) storedResponse() string {
 	return strings.TrimSpace(string(text))
 }
 
-// addWith runs ADD, and responds as the leader.
-func (w *worker) addWith(c lab.CNICall, response string) (result string, err error) {
+// addWith runs ADD, and responds as the leader. Before that it calls each hook with the switch port.
+func (w *worker) addWith(c lab.CNICall, response string, hooks ...func(port string)) (result string, err error) {
 	port := attachment{"lab", c.Container.Name, c.IfName}.hostName()
 	var out []byte
 	var adding sync.WaitGroup
 	adding.Go(func() { out, err = w.CNI(w.ctx, "ADD", c) })
-	w.sh(fmt.Sprintf("ovs-vsctl --timeout 60 wait-until interface %s external_ids:kvnet-ip-request=true; ovs-vsctl set interface %[1]s 'external_ids:kvnet-ip=%q'", port, response))
+	w.sh("ovs-vsctl --timeout 60 wait-until interface " + port + " external_ids:kvnet-ip-request=true")
+	for _, hook := range hooks {
+		hook(port)
+	}
+	w.sh(fmt.Sprintf("ovs-vsctl set interface %s 'external_ids:kvnet-ip=%q'", port, response))
 	adding.Wait()
 	return string(out), err
 }
@@ -63,8 +69,26 @@ func (w *worker) expectText(text string, parts ...string) {
 func TestAPodGetsItsAddressesAndKeepsItsPodNetwork(t *testing.T) {
 	w := newWorker(t)
 	c, node := w.podIn("web")
-	result, err := w.addWith(c, w.storedResponse())
+	var sent *probe.Capture
+	result, err := w.addWith(c, w.storedResponse(), func(port string) {
+		var err error
+		sent, err = probe.StartCapture(w.NS, port)
+		w.must(err)
+		t.Cleanup(func() { _, _ = sent.Stop() })
+	})
 	w.must(err)
+	testenv.Until(t, "both addresses are announced", func() bool {
+		announced := map[string]bool{}
+		for _, frame := range sent.Frames() {
+			if arp, ok := frame.Packet().Layer(layers.LayerTypeARP).(*layers.ARP); ok {
+				announced[net.IP(arp.DstProtAddress).String()] = true
+			}
+			if na, ok := frame.Packet().Layer(layers.LayerTypeICMPv6NeighborAdvertisement).(*layers.ICMPv6NeighborAdvertisement); ok {
+				announced[na.TargetAddress.String()] = na.Override()
+			}
+		}
+		return announced["10.10.0.5"] && announced["fd00:10::a0a:5"]
+	})
 	w.expectText(result, "10.10.0.5/24", "fd00:10::a0a:5/64", "02:00:00:00:00:05", "10.20.0.0/24", "!10.244.0.0")
 	w.expectText(w.in(c.Container, "ip address show net1; sysctl net.ipv6.conf.net1.accept_ra"), "fe80::ff:fe00:5", "!tentative", "accept_ra = 0")
 	for query, want := range map[string]string{

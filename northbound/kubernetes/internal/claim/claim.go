@@ -153,7 +153,7 @@ func (v View) isReserved(o *source.Object, c team.Claim) bool {
 	for range v.in.DB.AddressHolders(c.Network, c.Address) {
 		return false // its holder is back, and the store decides who may share it
 	}
-	return v.ledger.Reservations.Blocks(string(o.UID), v.in.DB.Network(c.Network), c.Prefix()) || v.isKeptForPod(o, c)
+	return v.ledger.Reservations.Blocks(string(o.UID), v.in.DB.Network(c.Network), c.Prefix()) || v.IsKeptForPod(o.Namespace, c)
 }
 
 // HasReserved reports whether an object had a value when its grant ended.
@@ -163,7 +163,7 @@ func (v View) HasReserved(o *source.Object, c team.Claim) bool {
 
 // IsMACReserved reports whether another VM had a MAC when its grant ended. allowedIn is as for Table.BlocksMAC.
 func (v View) IsMACReserved(vm *source.Object, mac model.MAC, allowedIn *model.Network) bool {
-	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac, allowedIn) || v.isKeptForPod(vm, team.Claim{MAC: mac})
+	return v.ledger.Reservations.BlocksMAC(string(vm.UID), mac, allowedIn) || v.IsKeptForPod(vm.Namespace, team.Claim{MAC: mac})
 }
 
 // IsPrefixReserved is IsMACReserved for any part of a prefix.

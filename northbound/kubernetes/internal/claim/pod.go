@@ -34,8 +34,8 @@ func (v View) podsWith(c team.Claim) (pods []*source.Object) {
 	return pods
 }
 
-// isKeptForPod reports whether only pods of other namespaces than that of o have a value.
-func (v View) isKeptForPod(o *source.Object, c team.Claim) bool {
+// IsKeptForPod reports whether only pods of other namespaces have a value.
+func (v View) IsKeptForPod(namespace string, c team.Claim) bool {
 	pods := v.podsWith(c)
-	return len(pods) > 0 && !slices.ContainsFunc(pods, func(pod *source.Object) bool { return pod.Namespace == o.Namespace })
+	return len(pods) > 0 && !slices.ContainsFunc(pods, func(pod *source.Object) bool { return pod.Namespace == namespace })
 }

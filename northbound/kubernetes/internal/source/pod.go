@@ -92,7 +92,7 @@ func readPod(raw []byte) (*Object, error) {
 	}
 	o.Ignored, _ = warning.ParseIgnored(m.Annotations[warning.IgnoreAnnotation])
 	o.VM = &VM{
-		uid: string(m.UID), Node: p.Spec.NodeName, Phase: p.Status.Phase, Labels: team.Labels{Pod: m.Labels},
+		Node: p.Spec.NodeName, Phase: p.Status.Phase, Labels: team.Labels{Pod: m.Labels},
 		ready: p.Status.condition(ConditionReady).Status == metav1.ConditionTrue,
 		Pod: &Pod{
 			Pod:     team.Pod{Terminating: m.DeletionTimestamp != nil, Ports: p.namedPorts()},

@@ -71,6 +71,7 @@ func teamVM(o *Object, now time.Time) team.VM {
 	out := team.VM{Name: o.VMName(), Instance: o.VM.uid, Labels: o.VM.Labels, Ready: o.VM.ready, GraceUntil: o.VM.graceUntil(now)}
 	if o.IsPod() {
 		out.Pod = &o.VM.Pod.Pod
+		out.Instance = string(o.UID)
 	}
 	for _, i := range o.VM.Interfaces {
 		out.Networks = append(out.Networks, i.Definition())

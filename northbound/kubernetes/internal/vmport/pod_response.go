@@ -27,6 +27,9 @@ type Response struct {
 func (p *planner) conclude(r *request, err error) {
 	isUndecided := errors.Is(err, source.ErrUnsynced) || errors.Is(err, store.ErrConflict)
 	if r.pod != nil && err != nil && !isUndecided {
+		if none, ok := errors.AsType[*store.NoAddressError](err); ok {
+			err = none // without the store's context
+		}
 		err = fmt.Errorf("%w. %s", err, r.podRemedy(err))
 	}
 	p.report(r, err)
@@ -52,9 +55,11 @@ var errHidesClusterIP = errors.New("the ClusterIP of the API server or of a Serv
 func (r *request) podRemedy(err error) string {
 	switch {
 	case errors.Is(err, errDenied):
-		return "The network must exist, and admit namespace " + r.vm.Namespace
+		return "Use a network that exists and admits the VMs of namespace " + r.vm.Namespace
 	case errors.As(err, new(*store.NoAddressError)):
 		return "Enlarge the network's pool, or delete pods or VMs in it"
+	case errors.Is(err, store.ErrNoSpace):
+		return "Ask the administrator to run kvnet check"
 	case errors.Is(err, errHidesClusterIP):
 		return "Use a network with another prefix"
 	case r.vm.Finding(err).IsTransient():
