@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
 	types100 "github.com/containernetworking/cni/pkg/types/100"
@@ -18,6 +19,7 @@ import (
 
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
+	"kvnet/internal/pause"
 )
 
 // This file configures the interface of a pod that joins a network itself.
@@ -100,7 +102,7 @@ func configurePod(ctx context.Context, db *database, s *sandbox, r *request, lin
 	}
 	subnets := slices.DeleteFunc(c.Subnets, func(subnet externalids.Subnet) bool { return !subnet.Address.IsValid() })
 	for _, subnet := range subnets {
-		if err := s.addAddress(link, subnet); err != nil {
+		if err := s.addAddress(ctx, link, subnet); err != nil {
 			return nil, fmt.Errorf("give interface %s the address %s: %w", r.ifName, subnet.Address, err)
 		}
 		if err := s.addRoutes(link, subnet); err != nil {
@@ -134,7 +136,7 @@ func addressOf(subnet externalids.Subnet) *net.IPNet {
 	return &net.IPNet{IP: subnet.Address.AsSlice(), Mask: net.CIDRMask(subnet.Prefix.Bits(), subnet.Address.BitLen())}
 }
 
-func (s *sandbox) addAddress(link netlink.Link, subnet externalids.Subnet) error {
+func (s *sandbox) addAddress(ctx context.Context, link netlink.Link, subnet externalids.Subnet) error {
 	address := &netlink.Addr{IPNet: addressOf(subnet)}
 	if subnet.Address.Is6() {
 		address.Flags = unix.IFA_F_NODAD // a Job connects before duplicate address detection would end
@@ -142,7 +144,23 @@ func (s *sandbox) addAddress(link netlink.Link, subnet externalids.Subnet) error
 			return err
 		}
 	}
-	return s.links.AddrAdd(link, address)
+	if err := s.links.AddrAdd(link, address); err != nil {
+		return err
+	}
+	return s.waitLocal(ctx, subnet.Address)
+}
+
+// waitLocal waits until the pod accepts packets for an address. For IPv6 a kernel thread sees to that, a little later.
+func (s *sandbox) waitLocal(ctx context.Context, ip netip.Addr) error {
+	for {
+		routes, err := s.links.RouteGet(ip.AsSlice())
+		if len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
+			return nil
+		}
+		if !pause.For(ctx, 2*time.Millisecond) {
+			return errors.Join(errorf(types.ErrTryAgainLater, "the kernel has not activated it in time"), err)
+		}
+	}
 }
 
 // addToResult lists the addresses and routes of the result's last interface.
