@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/internal/checkup"
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 )
 
 // TestTheTasksOfTheManualWork follows each page of docs/tasks, starting from the README's VM.
@@ -263,6 +264,9 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 			out, err := r.Sh(ctx, r.prelude+"kvnet check")
 			// This lab has no agents, and so no node egress, which the README's Router names until a page changes it.
 			expected := strings.Count(out, "ProviderNetwork node-egress: it does not exist")
+			if ovs.VirtualClock() { // on the kernel datapath, agents would also copy connections
+				expected += strings.Count(out, "no agent to copy the connections")
+			}
 			if err == nil && !checkup.Healthy(expected).MatchString(out) {
 				return fmt.Errorf("it has findings:\n%s", out)
 			}

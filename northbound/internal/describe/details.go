@@ -144,7 +144,7 @@ func addressTexts(addresses []netip.Addr) (out []string) {
 
 // clusterIngress adds how ordinary Services reach a port, and the interfaces of its VM that kvnet does not filter.
 func (d *details) clusterIngress(db state.Snapshot, p *model.Port) {
-	if n := db.Network(p.NetworkID); n != nil && n.ClusterIngress {
+	if n := db.Network(p.NetworkID); n != nil && n.ClusterIngress && !p.IsPod() {
 		d.add("cluster ingress", cmp.Or(db.PortStatus(p), &model.PortStatus{}).ClusterIngress)
 	}
 	if len(p.ForeignInterfaces) > 0 {
@@ -223,7 +223,7 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 		}
 		d.add("allowed MACs in effect", usable...)
 	}
-	if n := db.Network(p.NetworkID); n != nil && !n.DHCPOptions.IsZero() {
+	if n := db.Network(p.NetworkID); n != nil && !p.IsPod() && !n.DHCPOptions.IsZero() {
 		d.add("DHCP lease", dhcp.Describe(db.View, p.MAC)...)
 	}
 	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
