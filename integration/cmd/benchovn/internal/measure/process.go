@@ -51,10 +51,19 @@ func cost(processes []process, f func() error) (elapsed, cpu time.Duration, err 
 	return elapsed, after - before, err
 }
 
-// memoryMiB is the total proportional set size of processes, which counts shared pages once.
-func memoryMiB(processes ...process) (sum float64, err error) {
+// memoryKind is a line of smaps_rollup. Both count shared pages once.
+type memoryKind string
+
+const (
+	allMemory memoryKind = "Pss:"
+	// anonymousMemory leaves out the pages of programs and files, which the kernel can reclaim.
+	anonymousMemory memoryKind = "Pss_Anon:"
+)
+
+// memoryMiB is the total memory of processes.
+func memoryMiB(kind memoryKind, processes ...process) (sum float64, err error) {
 	for _, p := range processes {
-		kib, err := readNumber(p.file("smaps_rollup"), "Pss:")
+		kib, err := readNumber(p.file("smaps_rollup"), string(kind))
 		if err != nil {
 			return 0, err
 		}

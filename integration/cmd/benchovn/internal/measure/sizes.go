@@ -104,7 +104,7 @@ func (c *comparison) measureSize(ctx context.Context, name string, batch backend
 		return err
 	}
 	if err := c.sample(ctx, 1, footprint,
-		row{name: "rules on a worker"}, row{name: "controllers, MiB"},
+		row{name: "rules on a worker"}, row{name: "controllers, MiB"}, row{name: "controllers, anonymous MiB"},
 		row{name: "switch, MiB"}, row{name: "switch, descriptors"}); err != nil {
 		return err
 	}
@@ -214,15 +214,19 @@ func footprint(ctx context.Context, s *site, _ int) ([]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	controllers, err := memoryMiB(s.controllers...)
+	controllers, err := memoryMiB(allMemory, s.controllers...)
+	if err != nil {
+		return nil, err
+	}
+	anonymous, err := memoryMiB(anonymousMemory, s.controllers...)
 	if err != nil {
 		return nil, err
 	}
 	vswitchd := s.switches[backend.Worker1]
-	memory, err := memoryMiB(vswitchd)
+	memory, err := memoryMiB(allMemory, vswitchd)
 	if err != nil {
 		return nil, err
 	}
 	descriptors, err := os.ReadDir(vswitchd.file("fd"))
-	return []float64{rules, controllers, memory, float64(len(descriptors))}, err
+	return []float64{rules, controllers, anonymous, memory, float64(len(descriptors))}, err
 }
