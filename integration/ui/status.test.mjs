@@ -154,13 +154,26 @@ test('a port shows the rules of its firewall policy, and links to it', async () 
   await remove('firewall-policy', 'no-smtp');
 });
 
+test('a port explains Pass, and says that it is quarantined', async () => {
+  const mac = 'fa:16:3e:00:01:12';
+  await create('firewall-policy', { name: 'ssh', priority: 1, action: 'Pass', ports: [mac], rules: [{ direction: 'ingress', protocol: 'TCP', portRangeMin: 22 }] });
+  await create('firewall-policy', { name: 'quarantine', priority: 2, action: 'Deny', ports: [mac], rules: [{ direction: 'egress' }, { direction: 'ingress' }] });
+  await status.go(`#/port/${mac}`);
+  await status.sees('Pass leaves that to the security groups');
+  await status.sees('quarantined by');
+  await status.picture('port-pass');
+  await status.go('#/');
+  await remove('firewall-policy', 'ssh');
+  await remove('firewall-policy', 'quarantine');
+});
+
 // This lab has no agents, so the test adds their reports to the response. integration/agent tests real ones.
 test('a port lists its denied and audited connections', async () => {
   const time = '2026-01-01T12:00:00Z';
   const connections = [
     { time, verdict: 'deny', direction: 'egress', protocol: 'tcp', port: 25, peer: '2001:db8::25', policy: 'no-smtp' },
     { time, verdict: 'audit', direction: 'ingress', protocol: 'udp', port: 53, peer: '10.2.0.11', peerName: 'db-1.internal', group: '<b>wide</b>' },
-    { time, verdict: 'deny', direction: 'ingress', protocol: 'icmp', peer: '172.16.0.1' },
+    { time, verdict: 'deny', direction: 'ingress', protocol: 'icmp', peer: '172.16.0.1', peers: ['172.16.0.0/29'] },
   ];
   const mac = 'fa:16:3e:00:01:12';
   const traffic = await read(`/kvnet/v1/traffic/port/${mac}`);
@@ -169,7 +182,7 @@ test('a port lists its denied and audited connections', async () => {
   await showsTexts(status.region('Denied and audited connections').locator('td:not(:first-child)'), [
     'deny', 'tcp/25', 'to 2001:db8::25', 'Firewall policy no-smtp',
     'audit', 'udp/53', 'from 10.2.0.11 db-1.internal', 'Security group <b>wide</b>',
-    'deny', 'icmp', 'from 172.16.0.1', 'No security group allows it',
+    'deny', 'icmp', 'from 172.16.0.1, all in 172.16.0.0/29', 'No security group allows it',
   ]);
   await status.picture('port-connections');
   await page.unrouteAll({ behavior: 'wait' });
