@@ -175,7 +175,8 @@ func (p *peering) runSpeaker(ctx context.Context, s *session, feed *routeFeed) (
 				if now, err := p.credentials(); err != nil || now != used {
 					return err
 				}
-				if speaker.expired(ctx) {
+				// A new speaker also sets the Restart State bit, so a restarting peer would not wait for its routes (RFC 4724, 4.1).
+				if !s.peerMayBeRestarting() && speaker.expired(ctx) {
 					return errSpeakerExpired
 				}
 			}

@@ -232,16 +232,24 @@ func TestAPeerThatSendsTooManyRoutesIsDisconnected(t *testing.T) {
 // preservedFamilies counts the families for which kvnet's OPEN has the Forwarding State bit.
 func (p testPeer) preservedFamilies() (count int) {
 	const forwardingState = 0x80
+	for _, family := range p.restartCapability().GetTuples() {
+		if family.GetFlags()&forwardingState != 0 {
+			count++
+		}
+	}
+	return count
+}
+
+// restartCapability returns that of kvnet's OPEN, or nil.
+func (p testPeer) restartCapability() (found *api.GracefulRestartCapability) {
 	must(p.t, p.ListPeer(p.t.Context(), &api.ListPeerRequest{}, func(kvnet *api.Peer) {
 		for _, c := range kvnet.GetState().GetRemoteCap() {
-			for _, family := range c.GetGracefulRestart().GetTuples() {
-				if family.GetFlags()&forwardingState != 0 {
-					count++
-				}
+			if c.GetGracefulRestart() != nil {
+				found = c.GetGracefulRestart()
 			}
 		}
 	}))
-	return count
+	return found
 }
 
 func TestASessionThatReturnsSaysThatForwardingHasContinued(t *testing.T) {
@@ -254,6 +262,8 @@ func TestASessionThatReturnsSaysThatForwardingHasContinued(t *testing.T) {
 	s := startService(t, PeerSettings{Address: "127.0.0.2", ASN: peerASN, Network: "outside"})
 	peer.expectRoutes(s.routes("outside"))
 	for i, outage := range outages {
+		must(t, peer.DisablePeer(t.Context(), &api.DisablePeerRequest{Address: "127.0.0.1"})) // DeletePeer may send no notification
+		peer.expectRoutes(nil)
 		must(t, peer.DeletePeer(t.Context(), &api.DeletePeerRequest{Address: "127.0.0.1"}))
 		s.put(newTenant(byte(2+i), "outside").objects()...)
 		time.Sleep(outage)
@@ -262,6 +272,21 @@ func TestASessionThatReturnsSaysThatForwardingHasContinued(t *testing.T) {
 		if n := peer.preservedFamilies(); n != 2 {
 			t.Errorf("after an outage of %s, %d families have the Forwarding State bit, want 2", outage, n)
 		}
+	}
+}
+
+func TestAPeerThatRestartsIsNotToldThatKvnetHasRestarted(t *testing.T) {
+	const restartState = 0x8
+	kvnet := neighbour("127.0.0.1", model.IPv4, model.IPv6)
+	peer := startPeer(t, "127.0.0.2", peerASN, kvnet)
+	s := startService(t, PeerSettings{Address: "127.0.0.2", ASN: peerASN, Network: "outside"})
+	peer.expectRoutes(s.routes("outside"))
+	must(t, peer.StopBgp(t.Context(), &api.StopBgpRequest{AllowGracefulRestart: true}))
+
+	peer = startPeer(t, "127.0.0.2", peerASN, kvnet)
+	peer.expectRoutes(s.routes("outside"))
+	if c := peer.restartCapability(); c == nil || c.GetFlags()&restartState != 0 {
+		t.Errorf("kvnet's capability is %v, so the peer would not wait for its routes", c)
 	}
 }
 

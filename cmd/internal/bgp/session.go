@@ -13,6 +13,8 @@ type failure struct{ cause, remedy string }
 var (
 	connecting    = failure{"it is connecting", "try again"}
 	tooManyRoutes = failure{"the peer sends too many routes", "on the peer, export no routes to kvnet, which uses none"}
+	// connectionLost is the end of a session without a notification or a timeout.
+	connectionLost = failure{"the connection was lost", checkPeer}
 )
 
 // sessionState is what is known of a session.
@@ -36,6 +38,8 @@ type session struct {
 
 	mu    sync.Mutex
 	state sessionState
+	// lastEnd is why the last established session ended.
+	lastEnd failure
 	// logged keeps failures that alternate from filling the log.
 	logged map[failure]bool
 }
@@ -48,6 +52,13 @@ func (s *session) get() sessionState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state
+}
+
+// peerMayBeRestarting reports whether the last session ended as it does in the peer's graceful restart.
+func (s *session) peerMayBeRestarting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastEnd == connectionLost
 }
 
 func (s *session) establish(state sessionState) {
@@ -75,6 +86,9 @@ func (s *session) fail(f failure) {
 	if s.state.failure == tooManyRoutes { // it is final, and the notification that follows says less
 		s.mu.Unlock()
 		return
+	}
+	if s.state.established() {
+		s.lastEnd = f
 	}
 	s.state = sessionState{failure: f}
 	again := s.logged[f]

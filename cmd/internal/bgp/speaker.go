@@ -75,7 +75,7 @@ func observe(s *session, e *apiutil.WatchEventMessage_PeerEvent) {
 	case peer.SessionState == bgp.BGP_FSM_ESTABLISHED:
 		s.establish(capabilities(peer.RemoteCap))
 	case s.get().established():
-		s.fail(failure{"the connection was lost", checkPeer})
+		s.fail(connectionLost)
 	}
 }
 
