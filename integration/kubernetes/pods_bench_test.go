@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/kubernetes/internal/kubevirt"
 )
 
 var benchPods = flag.Bool("bench-pods", false, "run the benchmarks of pods")
@@ -88,19 +89,33 @@ func TestPodsBesideANewVM(t *testing.T) {
 	}
 	quiet := func(done int) bool { return done < 11 }
 	measure("before", quiet)
-	began := time.Now()
-	ended := make(chan error, 1)
-	go func() {
-		ended <- inParallel(jobs, func(i int) error {
-			p, err := l.createPod("red", fmt.Sprint("job-", i), l.Workers[i%2], "app", podTemplate("web", "app", ""))
-			if err != nil {
-				return err
-			}
-			return errors.Join(p.start(), p.complete())
-		})
-	}()
-	measure("beside", func(int) bool { return len(ended) == 0 })
-	requireNil(t, <-ended)
-	t.Logf("%d Jobs in %s", jobs, time.Since(began).Round(time.Second))
+	cpu := func() float64 {
+		seconds, _, err := l.Servers[0].Metric(l.ctx, "process_cpu_seconds_total")
+		requireNil(t, err)
+		return seconds
+	}
+	besideJobs := func(phase string, start func(*labPod) error) {
+		began := time.Now()
+		before := cpu()
+		ended := make(chan error, 1)
+		go func() {
+			ended <- inParallel(jobs, func(i int) error {
+				p, err := l.createPod("red", fmt.Sprint(phase, i), l.Workers[i%2], "app", podTemplate("web", "app", ""))
+				if err != nil {
+					return err
+				}
+				return errors.Join(start(p), p.complete())
+			})
+		}()
+		measure(phase, func(int) bool { return len(ended) == 0 })
+		requireNil(t, <-ended)
+		t.Logf("%s: %d Jobs in %s, with %.1f s of the server's CPU", phase, jobs, time.Since(began).Round(time.Second), cpu()-before)
+	}
+	besideJobs("attached", (*labPod).start)
+	// All nodes share this machine. Jobs whose interfaces get no port show what that alone costs.
+	besideJobs("unattached", func(p *labPod) error {
+		p.net1 = kubevirt.Attachment{Interface: "net1", Config: "{}"}
+		return errors.Join(p.addSandbox(), p.attach(), p.setStatus("Running", "True"))
+	})
 	measure("after", quiet)
 }
