@@ -313,6 +313,11 @@ func (o *podOracle) churn() {
 func (o *podOracle) checkNoTransit(through, vm, stranger *workload) {
 	const text = "in transit"
 	captures := []*probe.Capture{captureArrivals(o.t, vm.ns), captureArrivals(o.t, stranger.ns)}
+	// Responses are routed by source, so only one-way traffic shows what the pod accepts.
+	var servers []*probe.Service
+	for _, ip := range slices.Concat(through.addresses, through.pod.podIPs) {
+		servers = append(servers, harness.ServeUDP(o.t, through.ns, netip.AddrPortFrom(ip, 9)))
+	}
 	try := func(from *workload, via, to netip.Addr) {
 		requireNil(o.t, from.ns.IP(o.ctx, "route", "add", to.String(), "via", via.String()))
 		conn, err := from.ns.Dial(o.ctx, "udp", netip.AddrPortFrom(to, 9).String())
@@ -336,6 +341,11 @@ func (o *podOracle) checkNoTransit(through, vm, stranger *workload) {
 		try(stranger, through.pod.podIPs[family], vm.addresses[family])
 	}
 	requireNil(o.t, through.ns.Command(o.ctx, "nft", "delete table inet mesh").Run())
+	for _, s := range servers {
+		if peers := s.Peers(); len(peers) > 0 {
+			o.t.Errorf("%s accepts datagrams for %s from %v in its other network", through, s.Address, peers)
+		}
+	}
 	for _, c := range captures {
 		if passed := c.Matching(func(p gopacket.Packet) bool { return carries(p, text) }); len(passed) > 0 {
 			o.t.Errorf("%s has forwarded %s", through, passed[0])
@@ -386,6 +396,9 @@ func (o *podOracle) run(seed int) {
 	o.workloads = append(o.workloads, stranger)
 	o.check("with pods")
 	o.checkNoTransit(o.workloads[0], o.workloads[1], stranger)
+	if o.t.Failed() {
+		return
+	}
 
 	restore := o.backUp(o.ctx, o.t)
 	o.churn()
