@@ -100,6 +100,8 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 	sw.AddBridge("br-int-000002", 0xc2, "tap3")
 	sw.Vsctl("set", "interface", "tap3", "external_ids:attached-mac=02:00:00:00:00:03")
 	sw.AddPort("br-int", "tap4", "external_ids:attached-mac=02:00:00:00:00:01", "external_ids:kvnet-cni=app", "external_ids:kvnet-pod-uid=1234", "external_ids:kvnet-ifname=net1")
+	sw.AddPort("br-int", "tap5", "external_ids:kvnet-cni=app", "external_ids:kvnet-pod-uid=5678", "external_ids:kvnet-ifname=net1", "external_ids:iface-id=red/web/net1",
+		"external_ids:kvnet-ip-request=true", fmt.Sprintf("external_ids:kvnet-ip=%q", `{"network":"n","mac":"02:00:00:00:00:05"}`))
 	remote, err := ovsdb.ParseRemote(sw.Database())
 	must(t, err)
 	db, n := state.New(), &model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000c1"}
@@ -112,7 +114,7 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 	c.host(t.Context(), n)
 	expect(t, c.rootCauses(), "problem fail-mode: standalone", "problem controller: switches cannot connect to it",
 		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001",
-		"warning plug: no VM's port names it (pod UID and interface 1234/net1)")
+		"warning plug: no VM's port names it (pod UID and interface 1234/net1)", "warning plug: pod red/web has lost its port")
 }
 
 func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {

@@ -3,6 +3,7 @@ package check
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -81,14 +82,24 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 	}
 }
 
+// interfaceWithoutPort reports one that the CNI plugin has created.
+func (c *checker) interfaceWithoutPort(subject string, i vswitch.Interface) {
+	if i.IPRequest.State == model.IPGranted {
+		c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because pod %s has lost its port", path.Dir(i.Pod)),
+			"nothing, if the pod has just ended; else turn attachPods on if it is off, or read the events in kubectl describe pod")
+		return
+	}
+	c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because no VM's port names it (pod UID and interface %s)", i.ID),
+		"nothing, if the VM is starting; else kubectl describe vm shows its events. For a pod without a VM, see kubectl describe pod")
+}
+
 // plug checks an interface that is marked as a VM's.
 func (c *checker) plug(host string, i vswitch.PortSettings) {
 	subject := fmt.Sprintf("interface %s of %s", i.Name, host)
 	var ports []*model.Port
 	if mac, err := model.ParseMAC(i.AttachedMAC); err != nil {
 		if ports = slices.Collect(c.DB.PortsByInterface(i.ID)); len(ports) == 0 && i.Plugin {
-			c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because no VM's port names it (pod UID and interface %s)", i.ID),
-				"nothing, if the VM is starting; else kubectl describe vm shows its events. For a pod without a VM, see kubectl describe pod")
+			c.interfaceWithoutPort(subject, i.Interface)
 		}
 	} else if p := c.DB.Port(mac); p != nil {
 		ports = append(ports, p)

@@ -94,6 +94,9 @@ func (f *fabric) whyNotFromCluster(l leg) string {
 
 // noteForeignInterfaces says that the trace is not about all interfaces of a VM.
 func (f *fabric) noteForeignInterfaces(p *model.Port) {
+	if p.IsPod() {
+		f.note("The trace covers only %s of %s. Its default route normally uses eth0, where no security group or firewall policy applies.", p.Origin.Part, vmName(p))
+	}
 	if len(p.ForeignInterfaces) > 0 {
 		f.note("%s also has an interface outside kvnet (%s). Its traffic there passes no security group, and is not traced.",
 			vmName(p), strings.Join(p.ForeignInterfaces, ", "))

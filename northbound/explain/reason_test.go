@@ -81,6 +81,10 @@ func TestTraceSaysWhereAPacketEndsAndWhy(t *testing.T) {
 			s.bound[1].Targets = []model.Plug{{DeviceID: device(0xa1), Interface: "tap-b", Bridge: model.BridgeIntegration}}
 		}, "b", true, "arrives at VM b on w2"},
 		{"unread node", vxlan, func(s *site) { s.workers[1].Unconfirmed = true }, "b", true, "br-int of w2 may be out of date: its node's OVSDB"},
+		{"pod", vxlan, func(s *site) {
+			s.a.VMName = "pod:a"
+			s.a.Origin = model.Origin{Kind: model.OriginPod, Name: "a", Part: "net1"}
+		}, "b", true, "covers only net1 of pod a"},
 		{"virtual address", vxlan, func(s *site) { virtual(s); s.bound[1].VirtualIPs = []netip.Addr{ip(10, 0, 1, 100)} }, "10.0.1.100", true, "arrives at VM b"},
 		{"unannounced virtual address", vxlan, virtual, "10.0.1.100", false, "VM b has it in allowedAddresses, but has not announced it"},
 		{"silent holder", vxlan, virtual, "10.0.1.100", false, "Real traffic finds it by ARP"},

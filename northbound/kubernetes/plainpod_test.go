@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"kvnet/model"
@@ -28,6 +29,25 @@ func TestOnlyAPlainPodWithoutAPortGetsAnEvent(t *testing.T) {
 	for _, e := range s.events.Queued() {
 		got = append(got, fmt.Sprintf("%s %s/%s %s: %s", e.Kind, e.Namespace, e.Name, e.UID, e.Text))
 	}
-	wantEqual(t, "events", got, "[Pod blue/plain uid-0: interface net1 passes no traffic: only VMs can attach to a kvnet network, "+
-		"unless it is a Network or ProviderNetwork, and the chart value attachPods was in effect when the pod started]")
+	wantEqual(t, "events", got, "[Pod blue/plain uid-0: interface net1 passes no traffic: "+
+		"a pod needs the chart value attachPods, and a Network or ProviderNetwork. Recreate the pod when it has both]")
+}
+
+func TestAPodLearnsThatAttachPodsWasTurnedOff(t *testing.T) {
+	for attachPods, want := range map[bool]string{true: "[]", false: "[web: true]"} {
+		s := openSession(t, Config{DB: state.New(), AttachPods: attachPods}, source.NewCache(), nil, nil)
+		port := &model.Port{MAC: model.MAC{2, 0, 0, 0, 0, 1}, NetworkID: "blue/app", VMName: "pod:web"}
+		port.Origin = model.Origin{Kind: model.OriginPod, Namespace: "blue", Name: "web", UID: "uid", Part: "net1"}
+		for i, objects := range [][]model.Object{{port}, nil} {
+			if err := s.inputs.DB.Replace(int64(i+1), objects); err != nil {
+				t.Fatal(err)
+			}
+			s.takeChanges()
+		}
+		var got []string
+		for _, e := range s.events.Queued() {
+			got = append(got, fmt.Sprintf("%s: %t", e.Name, strings.Contains(e.Text, "attachPods was turned off")))
+		}
+		wantEqual(t, "events", got, want)
+	}
 }

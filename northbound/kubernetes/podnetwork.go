@@ -35,9 +35,13 @@ func warnPlainPod(db state.View, events *kubeevent.Writer, i *model.Interface) {
 		return
 	}
 	uid, name, _ := strings.Cut(i.ID, "/")
-	events.Add(kubeevent.Event{Tenant: path[0], APIVersion: "v1", Kind: "Pod", Namespace: path[0], Name: path[1], UID: types.UID(uid),
-		Reason: reasonNoEffect, Text: "interface " + name + " passes no traffic: only VMs can attach to a kvnet network, " +
-			"unless it is a Network or ProviderNetwork, and the chart value attachPods was in effect when the pod started"})
+	warnOfDeadInterface(events, model.Origin{Namespace: path[0], Name: path[1], UID: uid, Part: name},
+		"a pod needs the chart value attachPods, and a Network or ProviderNetwork. Recreate the pod when it has both")
+}
+
+func warnOfDeadInterface(events *kubeevent.Writer, pod model.Origin, why string) {
+	events.Add(kubeevent.Event{Tenant: pod.Namespace, APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: types.UID(pod.UID),
+		Reason: reasonNoEffect, Text: "interface " + pod.Part + " passes no traffic: " + why})
 }
 
 // adviser gives each VM an event of one reason only once.

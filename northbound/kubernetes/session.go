@@ -176,6 +176,9 @@ func (s *session) takeChanges() {
 		if old, next := model.OldNew[*model.Interface](c); !getsNoAddress(old) && getsNoAddress(next) {
 			warnPlainPod(in.DB.View, s.events, next)
 		}
+		if old, next := model.OldNew[*model.Port](c); old != nil && next == nil && old.IsPod() && !in.AttachPods {
+			warnOfDeadInterface(s.events, old.Origin, "the chart value attachPods was turned off. Ask the administrator to turn it on again")
+		}
 	}
 }
 

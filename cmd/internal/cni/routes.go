@@ -75,7 +75,7 @@ func (s *sandbox) avoidOverlaps(c *externalids.IPConfig) error {
 	}
 	for i, subnet := range c.Subnets {
 		if at := slices.IndexFunc(inUse, subnet.Prefix.Overlaps); at >= 0 {
-			return errorf(types.ErrInvalidNetworkConfig, "network %s (%s) overlaps %s of another interface of the pod: use a network with another prefix, and name it once",
+			return errorf(types.ErrInvalidNetworkConfig, "network %s (%s) overlaps %s of another interface of the pod: give the pod only networks with different prefixes",
 				c.Network, subnet.Prefix, inUse[at])
 		}
 		c.Subnets[i].Routes = slices.DeleteFunc(subnet.Routes, func(p netip.Prefix) bool { return slices.ContainsFunc(inUse, p.Overlaps) })

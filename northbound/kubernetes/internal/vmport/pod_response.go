@@ -69,7 +69,7 @@ func (r *request) podRemedy(err error) string {
 	}
 	remedy := "Correct the pod's annotation " + source.NetworksAnnotation
 	if entry := r.vm.VM.Pod.Entries[r.Name]; entry.IP.IsValid() || !entry.MAC.IsZero() {
-		remedy += "; a Deployment with ips or mac needs one replica and the strategy Recreate"
+		remedy += ". If another pod of its Deployment has the address or MAC, use one replica and the strategy Recreate"
 	}
 	return remedy
 }
