@@ -395,7 +395,8 @@ func (o *podOracle) run(seed int) {
 	o.startPod(stranger, "")
 	o.workloads = append(o.workloads, stranger)
 	o.check("with pods")
-	o.checkNoTransit(o.workloads[0], o.workloads[1], stranger)
+	// An attached pod would route by source, past the routes that the check adds.
+	o.checkNoTransit(o.workloads[0], o.workloads[1], &workload{team: red, name: "twin", ns: o.twin.NS, pod: o.twin})
 	if o.t.Failed() {
 		return
 	}
