@@ -114,7 +114,7 @@ func TestWrongSettingsOfARealHostAreFound(t *testing.T) {
 	c.host(t.Context(), n)
 	expect(t, c.rootCauses(), "problem fail-mode: standalone", "problem controller: switches cannot connect to it",
 		"warning plug: no port has that MAC", "problem plug: plugged into br-int-000002, but network n is on br-int-000001",
-		"warning plug: no VM's port names it (pod UID and interface 1234/net1)", "warning plug: pod red/web has lost its port")
+		"warning plug: no VM's port names it (pod UID and interface 1234/net1)", "warning plug: pod interface red/web/net1 has lost its port")
 }
 
 func TestAGatewayWithoutControlIsFoundWithItsRouters(t *testing.T) {

@@ -3,7 +3,6 @@ package check
 import (
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -85,7 +84,7 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 // interfaceWithoutPort reports one that the CNI plugin has created.
 func (c *checker) interfaceWithoutPort(subject string, i vswitch.Interface) {
 	if i.IPRequest.State == model.IPGranted {
-		c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because pod %s has lost its port", path.Dir(i.Pod)),
+		c.add(warning, "plug", subject, fmt.Sprintf("its traffic is dropped, because pod interface %s has lost its port", i.Pod),
 			"nothing, if the pod has just ended; else turn attachPods on if it is off, or read the events in kubectl describe pod")
 		return
 	}
