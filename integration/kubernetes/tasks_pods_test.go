@@ -33,7 +33,7 @@ func (r *taskRun) checkShop(ctx context.Context, t *testing.T) {
 	}
 	r.expect(ctx, t, "kubectl get kport shop-w2.net1 -o 'jsonpath={.status.pod} {.status.dnsName}'", "shop-w2 shop-w2.internal")
 	r.expect(ctx, t, "kvnet get ports", "default/pod:shop-w2 default/app …")
-	r.expect(ctx, t, "kvnet describe pod default/shop-w2", "sent by the pod: …")
+	r.expect(ctx, t, "kvnet describe port default/shop-w2", "sent by the pod: …")
 	r.expect(ctx, t, "kvnet describe network default/app", "VMs: default/vm1\npods: default/shop-w1, default/shop-w2")
 	r.expect(ctx, t, "kvnet trace --from default/shop-w2 --to default/vm1 --tcp 5432", "…pod default/shop-w2…")
 }

@@ -32,7 +32,7 @@ var networks = &Kind{
 }
 
 var ports = &Kind{
-	Singular: "port", Plural: "ports", aliases: []string{"vm", "vms", "pod", "pods"}, wrapper: client.Ports.Wrapper,
+	Singular: "port", Plural: "ports", aliases: []string{"vm", "vms"}, wrapper: client.Ports.Wrapper,
 	store:   typedStore[api.Port]{client.Ports, []string{"macAddress"}, noDefaults[api.Port], api.Read[api.Port], previewPort},
 	Filters: []string{"network"},
 	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES", "NODE", "STATE"},
