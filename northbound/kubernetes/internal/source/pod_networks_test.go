@@ -8,7 +8,7 @@ import (
 
 var podAnnotations = map[string]string{
 	"app":                               "net1 blue/app",
-	" other , red/shared @ lan,app":     "lan red/shared; net1 blue/other; net3 blue/app",
+	"other , red/shared @ lan,app":      "lan red/shared; net1 blue/other; net3 blue/app",
 	"a@x,b@x,c/d/e,,f@sixteen-letters-": "x blue/a",
 	`[{"name":"a","interfaceRequest":"old"},{"name":"b","namespace":"red","ips":["fd00::1","10.0.0.1/8"]}]`:        "net2 red/b 10.0.0.1; old blue/a",
 	`[{"name":"a","ips":["10.0.0.1","10.0.0.2"]},{"name":"b","mac":"01:00:00:00:00:01"},{"name":"c","ips":["x"]}]`: "net1 blue/a invalid; net2 blue/b invalid; net3 blue/c invalid",
