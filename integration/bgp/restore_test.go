@@ -28,8 +28,8 @@ func (s *site) restoreAsFromKubernetes(backup []byte) {
 	s.must(errors.Join(err, st.Close()))
 }
 
+// It is not parallel: a child that another test forks would keep the store's file locks until its exec.
 func TestABackupLeavesTheRoutesAloneWhileItWaitsForKubernetes(t *testing.T) {
-	t.Parallel()
 	forEachSuite(t, options{}, func(s *site) {
 		s.addTenants(red)
 		_, backup, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/cluster/backup", nil)
