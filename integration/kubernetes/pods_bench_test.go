@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,7 +16,10 @@ import (
 	"kvnet/integration/kubernetes/internal/kubevirt"
 )
 
-var benchPods = flag.Bool("bench-pods", false, "run the benchmarks of pods")
+var (
+	benchPods   = flag.Bool("bench-pods", false, "run the benchmarks of pods")
+	podProfiles = flag.String("pod-profiles", "", "save the server's CPU profiles beside Jobs in this directory")
+)
 
 func startPodBench(t *testing.T) podLab {
 	if !*benchPods {
@@ -111,7 +115,12 @@ func TestPodsBesideANewVM(t *testing.T) {
 		requireNil(t, <-ended)
 		t.Logf("%s: %d Jobs in %s, with %.1f s of the server's CPU", phase, jobs, time.Since(began).Round(time.Second), cpu()-before)
 	}
+	var profiling sync.WaitGroup
+	if *podProfiles != "" {
+		profiling.Go(func() { saveProfile(l.ctx, t, l.Servers[0].Server, *podProfiles, "jobs") })
+	}
 	besideJobs("attached", (*labPod).start)
+	profiling.Wait()
 	// All nodes share this machine. Jobs whose interfaces get no port show what that alone costs.
 	besideJobs("unattached", func(p *labPod) error {
 		p.net1 = kubevirt.Attachment{Interface: "net1", Config: "{}"}

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -244,7 +245,7 @@ func (b *takeoverBench) measure(name, binary string) []ratios.Figure {
 	if *takeoverProfiles != "" {
 		var profiling sync.WaitGroup
 		defer profiling.Wait()
-		profiling.Go(func() { b.saveProfile(leader, name) })
+		profiling.Go(func() { saveProfile(b.ctx, b.t, leader, *takeoverProfiles, name) })
 	}
 	b.awaitLastVMs(leader, takeoverNewVMs)
 	served := b.readCPU(leader)
@@ -265,14 +266,14 @@ func (b *takeoverBench) measure(name, binary string) []ratios.Figure {
 }
 
 // saveProfile takes the profile in parts, because the client's timeout is short.
-func (b *takeoverBench) saveProfile(s *server.Server, name string) {
+func saveProfile(ctx context.Context, t *testing.T, s *server.Server, dir, name string) {
 	for part := range 4 {
-		status, profile, err := s.Do(b.ctx, http.MethodPost, "/kvnet/v1/profiles/cpu?seconds=10", nil)
+		status, profile, err := s.Do(ctx, http.MethodPost, "/kvnet/v1/profiles/cpu?seconds=10", nil)
 		if err == nil && status == http.StatusOK {
-			err = os.WriteFile(filepath.Join(*takeoverProfiles, fmt.Sprintf("%s-%d.pprof", name, part)), profile, 0o600)
+			err = os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.pprof", name, part)), profile, 0o600)
 		}
 		if err != nil || status != http.StatusOK {
-			b.t.Errorf("save a profile: status %d, error %v", status, err)
+			t.Errorf("save a profile: status %d, error %v", status, err)
 		}
 	}
 }
