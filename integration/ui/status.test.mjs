@@ -73,12 +73,15 @@ test('the overview follows the cluster as it is set up', async () => {
 test('the port of a pod is shown as one', async () => {
   const mac = 'fa:16:3e:00:01:99';
   await create('port', { vmName: 'pod:job-1', networkId: 'shop/front', macAddress: mac, ipAddress: '10.1.0.99', securityGroups: ['shop/web'] });
-  for (const hash of ['#/search?q=job-1', '#/events?kind=port', `#/port/${mac}`]) {
+  for (const [view, hash] of Object.entries({ search: '#/search?q=job-1', events: '#/events?kind=port', port: `#/port/${mac}` })) {
     await status.go(hash);
     await status.sees('Pod port');
+    await status.picture(`pod-${view}`);
   }
   await status.sees('Sent by the pod');
-  await status.picture('pod');
+  await status.go('#/topology?namespace=shop');
+  await status.sees('10.1.0.99', vertex('pod:job-1'));
+  await status.picture('pod-topology');
   await status.go('#/');
   await remove('port', mac);
 });
