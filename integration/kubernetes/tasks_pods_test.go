@@ -36,4 +36,14 @@ func (r *taskRun) checkShop(ctx context.Context, t *testing.T) {
 	r.expect(ctx, t, "kvnet describe port default/shop-w2", "sent by the pod: …")
 	r.expect(ctx, t, "kvnet describe network default/app", "VMs: default/vm1\npods: default/shop-w1, default/shop-w2")
 	r.expect(ctx, t, "kvnet trace --from default/shop-w2 --to default/vm1 --tcp 5432", "…pod default/shop-w2…")
+	r.checkPodNameAndBandwidth(ctx, t, r.pods[1])
+}
+
+func (r *taskRun) checkPodNameAndBandwidth(ctx context.Context, t *testing.T, p *labPod) {
+	r.run(ctx, t, `kubectl patch knet app --type merge -p '{"spec":{"dnsServers":["10.20.0.53"],"bandwidth":{"egress":"100k"}}}'`)
+	r.expect(ctx, t, "ip netns exec "+r.vms["vm1"].NS().Name+" dig +short +tries=1 @10.20.0.53 "+p.Name+".internal", p.addresses[0].String())
+	// This is several times the burst that a limit lets pass.
+	burst := "ip netns exec " + p.NS.Name + " bash -c 'dd if=/dev/zero bs=1300 count=300 >/dev/udp/" + r.pods[0].addresses[0].String() + "/9'"
+	r.expect(ctx, t, burst+"; kvnet describe port default/"+p.Name+" | grep -v ' 0 packets'", "bandwidth limit, egress: …")
+	r.run(ctx, t, `kubectl patch knet app --type merge -p '{"spec":{"dnsServers":null,"bandwidth":null}}'`)
 }
