@@ -32,4 +32,12 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	c = &checker{Sources: Sources{DB: db.Snapshot(), Ignores: func(_ model.Origin, check string) bool { return check == "ClosedTargetPort" }}}
 	c.warnings(lb)
 	expect(t, c.rootCauses())
+
+	allow := &model.FirewallPolicy{Name: "http", Action: model.FirewallAllow, Rules: []model.FirewallRule{{Direction: "ingress", Protocol: "TCP", PortRangeMin: http}}}
+	if err := db.Apply(2, []state.Event{{Kind: allow.Kind(), Key: allow.Key(), Object: allow}}); err != nil {
+		t.Fatal(err)
+	}
+	c = &checker{Sources: Sources{DB: db.Snapshot()}}
+	c.warnings(lb)
+	expect(t, c.rootCauses())
 }

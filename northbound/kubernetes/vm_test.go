@@ -205,6 +205,34 @@ func TestAServiceWarnsOfATargetPortThatNoGroupAllows(t *testing.T) {
 	}
 }
 
+func TestAServiceNeedsNoGroupForATargetPortThatAPolicyOpensToAll(t *testing.T) {
+	for name, group := range map[string]string{"a closed group": "{vmSelector: {}, ingress: []}", "the default rules": "{vmSelector: {}, egress: [{}]}"} {
+		t.Run(name, func(t *testing.T) {
+			l := newTeamLab(t)
+			l.populate("blue", 1)
+			l.apply("blue", teamYAML(team.KindSecurityGroup, "web", group))
+			for _, c := range []struct {
+				policy string
+				warns  bool
+			}{
+				{"action: Allow, ingress: [{protocol: TCP, port: 8080}]", false},
+				{"action: Allow, ingress: [{protocol: TCP, port: 80}]", true},
+				{"action: Allow, ingress: [{cidr: 192.0.2.7/32}]", true},
+				{"action: Allow, ingress: [{cidr: '::/0'}]", true},
+				{"action: Allow, egress: [{}]", true},
+				{"action: Allow, ingress: [{}]", false},
+				{"action: Pass, ingress: [{}]", true},
+			} {
+				l.apply("", teamYAML(team.KindFirewallPolicy, "open", "{priority: 1, namespaceSelector: {}, "+c.policy+"}"))
+				warnings := l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings.Texts()
+				if strings.Contains(strings.Join(warnings, " "), "[ClosedTargetPort]") != c.warns {
+					t.Errorf("%s: %q", c.policy, warnings)
+				}
+			}
+		})
+	}
+}
+
 func TestAVMWithTheMACOfAnotherTeamIsUnboundAndLearnsNoName(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)

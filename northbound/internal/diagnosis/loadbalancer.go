@@ -58,7 +58,7 @@ func closedTargets(db state.Snapshot, lb *model.LoadBalancer) (out lint.Findings
 		group  string
 	}
 	index := map[closed]int{}
-	blocked := lint.BlockedTargets(lb, db.SecurityGroup)
+	blocked := lint.BlockedTargets(lb, db)
 	for _, m := range lb.MembersByFamily() {
 		port := db.In(model.FamilyOf(m.Listed)).HolderOfAddress(lb.NetworkID, m.Listed)
 		if port == nil || len(port.SecurityGroups) == 0 || db.In(m.Family).As(lb) == nil {

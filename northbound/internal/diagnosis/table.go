@@ -297,7 +297,7 @@ var stateChecks = lint.Table{
 	},
 	{
 		Name: ClosedTargetPort, Severity: lint.Advisory, Field: "rules", Run: lint.For(closedTargets),
-		Summary: "The security groups of a member admit no client to a target port.",
+		Summary: "The security groups of a member admit no client to a target port, and no policy allows it to all. Only a trace shows what a Deny blocks.",
 		Example: "loadbalancer/shop {rules: [{protocol: TCP, portRangeMin: 443, portRangeMax: 443}]}",
 	},
 

@@ -8,14 +8,21 @@ import (
 	"kvnet/model"
 )
 
+// Filters gives the stored objects that filter a port's traffic.
+type Filters interface {
+	SecurityGroup(id string) *model.SecurityGroup
+	FirewallPoliciesOf(*model.Port) (policies []*model.FirewallPolicy, missing []string)
+}
+
 // BlockedTargets returns a function that names the first target port of a load balancer, such as "TCP 80", to which
-// the groups of a member admit no client, or returns "". A group that is not stored yet may admit all.
-func BlockedTargets(lb *model.LoadBalancer, group func(id string) *model.SecurityGroup) func(*model.Port, model.Family) string {
-	return BlockedTargetsFor(lb, group, func(model.AccessList) bool { return true })
+// the groups of a member admit no client, or returns "". A group that is not stored yet may admit all. It skips the target
+// ports that a policy opens to all.
+func BlockedTargets(lb *model.LoadBalancer, db Filters) func(*model.Port, model.Family) string {
+	return BlockedTargetsFor(lb, db, anyPeers)
 }
 
 // BlockedTargetsFor is BlockedTargets, but counts only the rules whose peers may be clients of the load balancer.
-func BlockedTargetsFor(lb *model.LoadBalancer, group func(id string) *model.SecurityGroup, hasClients func(model.AccessList) bool) func(*model.Port, model.Family) string {
+func BlockedTargetsFor(lb *model.LoadBalancer, db Filters, hasClients func(model.AccessList) bool) func(*model.Port, model.Family) string {
 	type key struct {
 		group  string
 		family model.Family
@@ -24,7 +31,8 @@ func BlockedTargetsFor(lb *model.LoadBalancer, group func(id string) *model.Secu
 	return func(member *model.Port, f model.Family) string {
 		admitted := make([]bool, len(lb.Rules))
 		for _, id := range member.SecurityGroups {
-			g, known := group(id), blocks[key{id, f}]
+			g := db.SecurityGroup(id)
+			known := blocks[key{id, f}]
 			for i, rule := range lb.Rules {
 				if i == len(known) {
 					known = append(known, g != nil && blocksTarget(g, rule, f, hasClients))
@@ -33,13 +41,36 @@ func BlockedTargetsFor(lb *model.LoadBalancer, group func(id string) *model.Secu
 			}
 			blocks[key{id, f}] = known
 		}
-		if i := slices.Index(admitted, false); i >= 0 {
-			rule := lb.Rules[i]
-			return fmt.Sprintf("%s %d", rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin))
+		for i, rule := range lb.Rules {
+			if !admitted[i] && !PolicyOpensTarget(db, member, rule, f) {
+				return fmt.Sprintf("%s %d", rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin))
+			}
 		}
 		return ""
 	}
 }
+
+// PolicyOpensTarget reports whether an Allow admits all peers to a rule's target port, so that the member's groups do not
+// decide. An Allow for some peers, such as a scanner, leaves the other clients to the groups.
+func PolicyOpensTarget(db Filters, member *model.Port, rule model.LoadBalancerRule, f model.Family) bool {
+	policies, _ := db.FirewallPoliciesOf(member)
+	for _, p := range policies {
+		var forAll model.SecurityGroup
+		for i := range p.Rules {
+			if r := &p.Rules[i]; r.RemoteIPPrefix.Bits() <= 0 && len(r.Except) == 0 && slices.Contains(r.Families(), f) {
+				asGroup := r.In(f)
+				asGroup.PortRangeMax = cmp.Or(r.PortRangeMax, r.PortRangeMin)
+				forAll.Rules = append(forAll.Rules, *asGroup)
+			}
+		}
+		if !blocksTarget(&forAll, rule, f, anyPeers) {
+			return p.Action == model.FirewallAllow
+		}
+	}
+	return false
+}
+
+func anyPeers(model.AccessList) bool { return true }
 
 // blocksTarget reports whether a group admits no client of a family to any target port of a load balancer's rule.
 func blocksTarget(g *model.SecurityGroup, rule model.LoadBalancerRule, f model.Family, hasClients func(model.AccessList) bool) bool {

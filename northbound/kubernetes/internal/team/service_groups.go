@@ -19,11 +19,12 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 	if policy := t.DB.Policy(); policy != nil && !policy.Enforced() {
 		return
 	}
-	blocked := lint.BlockedTargets(lb, t.DB.SecurityGroup)
+	blocked := lint.BlockedTargets(lb, t.DB)
 	clients := t.clientsOf(r, lb, f)
-	blockedForClients := lint.BlockedTargetsFor(lb, t.DB.SecurityGroup, clients.mayBeIn)
+	blockedForClients := lint.BlockedTargetsFor(lb, t.DB, clients.mayBeIn)
 	for _, p := range members {
-		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) {
+		needsGroup := func(rule model.LoadBalancerRule) bool { return !lint.PolicyOpensTarget(t.DB, p, rule, f) }
+		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) && slices.ContainsFunc(lb.Rules, needsGroup) {
 			if f == model.IPv4 || r.IPv6Only { // once is enough
 				r.Warnings.Add(closedTargetPort, "%s accepts connections only from its own network: a SecurityGroup must allow the target ports", model.Workload(p.VMName))
 			}
