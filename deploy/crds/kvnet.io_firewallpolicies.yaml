@@ -337,8 +337,8 @@ spec:
                 minimum: 0
                 type: integer
               vmSelector:
-                description: Narrows the policy to the VMs with some labels, which
-                  their teams can change. Defaults to all VMs.
+                description: Narrows the policy to the VMs and attached pods with
+                  some labels, which their teams can change. Defaults to all.
                 nullable: true
                 properties:
                   matchExpressions:

@@ -229,8 +229,8 @@ spec:
                 type: string
               mtu:
                 description: The MTU of VMs. It must be 50 less than that between
-                  the nodes, or 110 with encrypted tunnels. Defaults to 1450 or to
-                  what fits the nodes if that is less.
+                  the nodes. With encrypted tunnels, 110 less avoids fragments. Defaults
+                  to 1450 or to what fits the nodes if that is less.
                 format: int32
                 maximum: 9166
                 minimum: 576

@@ -241,8 +241,8 @@ spec:
                 - All
                 type: string
               vmSelector:
-                description: VMs of this namespace, by the labels of their instance
-                  or else their template. {} selects all.
+                description: VMs and attached pods of this namespace. A VM has the
+                  labels of its instance, or else of its template. {} selects all.
                 properties:
                   matchExpressions:
                     description: Requirements that must all hold. At most 16.

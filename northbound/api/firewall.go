@@ -12,7 +12,7 @@ type FirewallPolicy struct {
 	Name *string `json:"name" validate:"required,key" example:"no-smtp" minLength:"1" maxLength:"4096"`
 	// Free text for your own use.
 	Description *string `json:"description,omitempty" example:"mail goes through the relay" wide:"DESCRIPTION"`
-	// Of the policies that match a connection, the one with the lowest number decides. In a tie Deny goes first, then Pass.
+	// From 0 to 999. Of the policies that match a connection, the one with the lowest number decides. In a tie Deny goes first, then Pass.
 	Priority *int32 `json:"priority" read:"exact" validate:"required" example:"100" minimum:"0" maximum:"999"`
 	// What happens to matching connections. Allow and Deny overrule the security groups. Pass skips the later policies, and lets the groups decide.
 	Action *string `json:"action" validate:"required,oneof=Allow Deny Pass" example:"Deny"`

@@ -86,7 +86,7 @@ func (c *checker) takenOver(node string, uncontrolled []model.DPID) {
 	}
 	reclaim := "kvnet cluster raise-epoch"
 	if sw.Foreign {
-		reclaim = "kvnet adopt for all switches, or kvnet adopt --yes --switch " + sw.DPID.String()
+		reclaim = "kvnet adopt --yes for all switches, or kvnet adopt --yes --switch " + sw.DPID.String()
 	}
 	c.outage(node, c.add(problem, "switch", some(names)+" of "+node, "another controller has taken it: "+effect.Uncontrolled(sw),
 		c.onSwitch(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))

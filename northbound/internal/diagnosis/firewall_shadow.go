@@ -21,7 +21,7 @@ func shadowedRules(db state.Snapshot, p *model.FirewallPolicy) lint.Findings {
 			services = p.Services()
 		}
 		if rule, ok := firstCovered(services, earlier.Services()); ok {
-			return lint.Found("{rules[%d]} has no effect, because %s (%s at priority %d) always decides first: give this policy a lower {priority}, or narrow that one",
+			return lint.Found("{rules[%d]} has no effect, because %s (%s at priority %d) always decides first: give this policy a lower {priority} number, or narrow that one",
 				rule, lint.Name(p, earlier), earlier.Action, earlier.Priority)
 		}
 	}

@@ -38,7 +38,7 @@ type Selection struct {
 	// The namespaces of the VMs. {} selects all.
 	// +required
 	NamespaceSelector Selector `json:"namespaceSelector"`
-	// Narrows the policy to the VMs with some labels, which their teams can change. Defaults to all VMs.
+	// Narrows the policy to the VMs and attached pods with some labels, which their teams can change. Defaults to all.
 	VMSelector Selector `json:"vmSelector"`
 }
 

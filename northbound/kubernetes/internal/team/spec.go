@@ -167,7 +167,7 @@ type NetworkSpec struct {
 	// How VMs get their IPv6 addresses. Defaults to DHCPv6, which keeps an address when the MAC changes.
 	// +kubebuilder:validation:Enum=DHCPv6;SLAAC
 	IPv6Mode model.IPv6Mode `json:"ipv6Mode"`
-	// The MTU of VMs. It must be 50 less than that between the nodes, or 110 with encrypted tunnels. Defaults to 1450 or to what fits the nodes if that is less.
+	// The MTU of VMs. It must be 50 less than that between the nodes. With encrypted tunnels, 110 less avoids fragments. Defaults to 1450 or to what fits the nodes if that is less.
 	// +kubebuilder:validation:Minimum=576
 	// +kubebuilder:validation:Maximum=9166
 	MTU int32 `json:"mtu"`
@@ -363,7 +363,7 @@ type FloatingIPSpec struct {
 // SecurityGroupSpec is the spec of a SecurityGroup. A direction that is nil keeps its default, and one
 // that is empty allows nothing.
 type SecurityGroupSpec struct {
-	// VMs of this namespace, by the labels of their instance or else their template. {} selects all.
+	// VMs and attached pods of this namespace. A VM has the labels of its instance, or else of its template. {} selects all.
 	// +required
 	VMSelector Selector `json:"vmSelector"`
 	// The families of the rules that have no cidr. Defaults to IPv4 alone.
