@@ -175,7 +175,7 @@ test-long: RACE := rest
 test-long: PARALLEL := -p 1 -parallel 3
 test-long: ALONE := -p 1 -parallel 1
 test-long: export ONLY_SHARD := $(SHARD)
-test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test $(if $(SHARD),,test-workload test-qemu-nodes) ## Run vet, test with all cases and repetitions, test-workload and test-qemu-nodes (SHARD=3/16: a part of that and of test-kubernetes)
+test-long: valid-shard root guest samba $(if $(filter-out 1/%,$(SHARD)),,vet) build-race test $(if $(SHARD),,test-shipped test-workload test-qemu-nodes) ## Run vet, test with all cases and repetitions, test-shipped, test-workload and test-qemu-nodes (SHARD=3/16: a part of that and of test-kubernetes)
 
 valid-shard:
 	@[ -z "$$ONLY_SHARD" ] || GO='$(GO)' .ci/shard "$$ONLY_SHARD" >/dev/null
@@ -350,6 +350,15 @@ FRAGMENT_TESTS   := ^Test(FragmentsStayWithTheirTenantUnlessCheckWarns|ClientsTh
 test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch and the kernel datapath
 	OVS_DATAPATH=system $(SHIPPED_TEST) $(SHIPPED_PACKAGES) -short $(TESTFLAGS)
 	OVS_DATAPATH=netdev $(SHIPPED_TEST) ./integration/tenants ./integration/agent -short -run '$(FRAGMENT_TESTS)' $(TESTFLAGS)
+
+# The upcalls, the workload, what only the kernel datapath can do, and the isolation of tenants.
+QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeEgressWaits SwitchRestartsWithItsRules TunnelsSendFrom \
+	UplinkOnTheKernelsDatapath NoTunnelPacket ANamespaceWithManyZones FragmentsStay FramesReachExactly
+
+.PHONY: test-shipped-quick
+test-shipped-quick: shipped ## Run the part of test-shipped that .ci/run has
+	OVS_DATAPATH=system $(SHIPPED_TEST) $(addprefix ./integration/,agent tenants isolation) -short -run '^Test($(shell echo $(QUICK_SHIPPED) | tr ' ' '|'))' $(TESTFLAGS)
+	OVS_DATAPATH=system $(SHIPPED_TEST) ./cmd/internal/agent/duties/encryption -short $(TESTFLAGS)
 
 .PHONY: test-workload
 test-workload: shipped ## Run one workload through all disturbances: migrations, failovers, restarts, an upgrade, no leader

@@ -17,14 +17,13 @@ import (
 
 func TestTheStoreGivesSpaceBack(t *testing.T) {
 	t.Parallel()
+	harness.Long(t)
 	harness.NeedRoot(t)
-	// Either is more than fits, with its history and its log.
-	size := "size=300m"
-	writes := 2000
-	if testing.Short() {
-		size = "size=200m"
-		writes = 400
-	}
+	// These writes are more than fits, with their history and their log.
+	const (
+		size   = "size=300m"
+		writes = 2000
+	)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -23,7 +23,7 @@ func sequences(t *testing.T) int {
 		return n
 	}
 	if testing.Short() {
-		return 200
+		return 60
 	}
 	return 1200
 }

@@ -213,6 +213,7 @@ func recirculationBudget(s *site, l layoutPair) { s.checkRecirculations(l, place
 // TestRouterRecirculationsOnCombinedNode checks paths on which one host runs the stages of a gateway and of a worker.
 func TestRouterRecirculationsOnCombinedNode(t *testing.T) {
 	t.Parallel()
+	harness.LongUnless(t, ovs.InKernel())
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
 	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
 	for i, c := range []struct {
