@@ -63,6 +63,15 @@ type Move struct {
 	Attached []netip.Prefix `json:"attached,omitempty"`
 	// Balancing is nil unless workers track connections for a load balancer of the port's network.
 	Balancing *Balancing `json:"balancing,omitempty"`
+	// Choices is nil unless workers track connections for a load balancer of the port's router.
+	Choices *Choices `json:"choices,omitempty"`
+}
+
+// Choices says where a worker records the members that it has chosen for a port as a client of load balancers.
+type Choices struct {
+	Zone uint16 `json:"zone"`
+	// Clients are the addresses that only the port has.
+	Clients []netip.Prefix `json:"clients"`
 }
 
 // Balancing says where a worker tracks the connections to a port as a load balancer's member.

@@ -34,7 +34,20 @@ func deleteLeftBehind(m agentapi.Move) (err error) {
 	for _, s := range scopesOf(m) {
 		err = errors.Join(err, conntrack.DeleteInZone(s.zone, s.isLeftBehind))
 	}
+	if m.Choices != nil {
+		err = errors.Join(err, deleteChoices(*m.Choices))
+	}
 	return err
+}
+
+// deleteChoices keeps a client's balanced TCP connections on the gateway, even if the client returns to this node.
+// The NAT entry of the direct path has missed packets by then, so it would expire after five idle minutes.
+func deleteChoices(c agentapi.Choices) error {
+	clients := setOf(c.Clients)
+	return conntrack.DeleteInZone(c.Zone, func(t conntrack.Tuple) bool {
+		client, _ := t.Addresses()
+		return t.Protocol == unix.IPPROTO_TCP && clients.Contains(client)
+	})
 }
 
 // applySnapshot writes what the target lacks, up to each zone's share; 0 is no limit. The result is also valid with an error.

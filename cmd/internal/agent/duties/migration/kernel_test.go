@@ -153,3 +153,22 @@ func TestOnlyThePortsConnectionsThroughAVIPAreTranslated(t *testing.T) {
 	must(t, deleteLeftBehind(m))
 	expectZone(t, m.Balancing.NATZone)
 }
+
+func TestANodeForgetsOnlyTheTCPChoicesOfAClientThatHasLeft(t *testing.T) {
+	emptyZone(t)
+	m := testMove
+	m.Choices = &agentapi.Choices{Zone: 4, Clients: m.Addresses}
+	w, err := conntrack.NewWriter(m.Choices.Zone)
+	must(t, err)
+	t.Cleanup(func() {
+		must(t, w.Close())
+		must(t, conntrack.DeleteInZone(m.Choices.Zone, func(conntrack.Tuple) bool { return true }))
+	})
+	neighbours := established("10.0.0.2:1", "10.1.0.9:80")
+	flow := with(established("10.0.0.1:1", "10.1.0.9:53"), udp)
+	for _, r := range []record{neighbours, flow, established("10.0.0.1:1", "10.1.0.9:80"), established("[fd00::1]:1", "[fd01::9]:80")} {
+		must(t, w.Create(r))
+	}
+	must(t, deleteLeftBehind(m))
+	expectZone(t, m.Choices.Zone, neighbours, flow)
+}

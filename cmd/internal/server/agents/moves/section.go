@@ -39,7 +39,8 @@ func sectionOf(db state.View, node string, moves map[string]*move) *agentapi.Mov
 		list = append(list, agentapi.Move{
 			ID: id, Phase: m.phase, IsSource: m.source == node, Zone: m.zone,
 			OnSource: isOn(db, p, db.Node(m.source)), OnTarget: isOn(db, p, db.Node(m.target)),
-			Addresses: addresses, Settled: local.settled, Attached: local.attached, Balancing: balancingOf(db, p.NetworkID, held),
+			Addresses: addresses, Settled: local.settled, Attached: local.attached,
+			Balancing: balancingOf(db, p.NetworkID, held), Choices: choicesOf(db, p.NetworkID, held),
 		})
 	}
 	if len(list) == 0 {
@@ -132,4 +133,17 @@ func balancingOf(db state.View, network string, held []netip.Prefix) *agentapi.B
 		return nil
 	}
 	return b
+}
+
+// choicesOf looks in all networks of the port's router, whose load balancers share their zones.
+func choicesOf(db state.View, network string, held []netip.Prefix) *agentapi.Choices {
+	for r := range db.RoutersByInternal(network) {
+		for _, id := range r.Internal {
+			if b := balancingOf(db, id, nil); b != nil {
+				_, zone := model.ZonesOfBalancers(b.NATZone)
+				return &agentapi.Choices{Zone: zone, Clients: held}
+			}
+		}
+	}
+	return nil
 }
