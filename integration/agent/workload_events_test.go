@@ -84,6 +84,18 @@ func migrateAndBack(s *workloadSite) {
 	migrateTogether(s)
 }
 
+// migrateAndKeepSources leaves the old interfaces, like launcher pods that are slow to terminate.
+func migrateAndKeepSources(s *workloadSite) {
+	s.plugTargets(s.mobileVMs()...)
+	s.handOver(s.mobileVMs()...)
+	time.Sleep(copyTime)
+}
+
+func returnToSources(s *workloadSite) {
+	s.handOver(s.mobileVMs()...)
+	s.unplugUnused(s.mobileVMs()...)
+}
+
 func beginMigrations(s *workloadSite) { s.plugTargets(s.mobileVMs()...) }
 
 func abortMigrations(s *workloadSite) { s.unplugUnused(s.mobileVMs()...) }

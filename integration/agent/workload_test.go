@@ -73,6 +73,10 @@ var disturbances = []disturbance{
 
 	{name: "migration", short: true, nodes: oneGateway, steps: []step{{"the migrations", migrateInTurn, handover}}},
 	{name: "migration straight back", nodes: oneGateway, steps: []step{{"the return", migrateAndBack, handover}}},
+	{name: "migration back before the source is removed", nodes: oneGateway, steps: []step{
+		{"the handover", migrateAndKeepSources, handover},
+		{"the return", returnToSources, handover},
+	}},
 	{name: "migration aborted", nodes: oneGateway, steps: []step{
 		{"the start", beginMigrations, noLoss},
 		{"the abort", abortMigrations, noLoss},

@@ -34,7 +34,7 @@ func deleteLeftBehind(m agentapi.Move) (err error) {
 	for _, s := range scopesOf(m) {
 		err = errors.Join(err, conntrack.DeleteInZone(s.zone, s.isLeftBehind))
 	}
-	if m.Choices != nil {
+	if m.Choices != nil { // the agent may have missed the handover
 		err = errors.Join(err, deleteChoices(*m.Choices))
 	}
 	return err

@@ -101,6 +101,12 @@ func TestOnlyACompleteSnapshotDeletesWhatItLacks(t *testing.T) {
 	}
 }
 
+func runDueJobs(w *worker) {
+	for j, ok := w.nextJob(time.Now()); ok && time.Until(j.due) <= 0; j, ok = w.nextJob(time.Now()) {
+		w.run(j)
+	}
+}
+
 func TestALastSnapshotWaitsForNoPauseAndPrecedesTheCleanup(t *testing.T) {
 	must(t, emptyZone(t).Create(web))
 	forth := &transfer{move: testMove, due: time.Now().Add(time.Hour)}
@@ -109,9 +115,7 @@ func TestALastSnapshotWaitsForNoPauseAndPrecedesTheCleanup(t *testing.T) {
 	back := &transfer{move: testMove}
 	back.move.Phase = agentapi.MoveAborted
 	w := worker{transfers: map[string]*transfer{"back": back, "forth": forth}}
-	for j, ok := w.nextJob(time.Now()); ok && time.Until(j.due) <= 0; j, ok = w.nextJob(time.Now()) {
-		w.run(j)
-	}
+	runDueJobs(&w)
 	expectZone(t, testMove.Zone)
 	request, _ := forth.outbox.get()
 	if s, err := parseSnapshot(request.Body); err != nil || !s.last || s.count != 1 {
@@ -166,9 +170,30 @@ func TestANodeForgetsOnlyTheTCPChoicesOfAClientThatHasLeft(t *testing.T) {
 	})
 	neighbours := established("10.0.0.2:1", "10.1.0.9:80")
 	flow := with(established("10.0.0.1:1", "10.1.0.9:53"), udp)
-	for _, r := range []record{neighbours, flow, established("10.0.0.1:1", "10.1.0.9:80"), established("[fd00::1]:1", "[fd01::9]:80")} {
-		must(t, w.Create(r))
+	others := []record{neighbours, flow}
+	all := append([]record{established("10.0.0.1:1", "10.1.0.9:80"), established("[fd00::1]:1", "[fd01::9]:80")}, others...)
+	for name, c := range map[string]struct {
+		phase    agentapi.MovePhase
+		isSource bool
+		want     []record
+	}{
+		"before the handover":                {agentapi.MoveCopying, true, all},
+		"after an abort":                     {agentapi.MoveAborted, true, all},
+		"with the old interface still there": {agentapi.MoveArrived, true, others},
+		"when the old interface is removed":  {agentapi.MoveAborted, false, others},
+	} {
+		t.Run(name, func(t *testing.T) {
+			must(t, conntrack.DeleteInZone(m.Choices.Zone, func(conntrack.Tuple) bool { return true }))
+			for _, r := range all {
+				must(t, w.Create(r))
+			}
+			x := &transfer{move: m}
+			x.move.Phase = c.phase
+			x.move.IsSource = c.isSource
+			x.move.OnSource = true
+			x.move.OnTarget = c.phase != agentapi.MoveAborted
+			runDueJobs(&worker{transfers: map[string]*transfer{"move": x}})
+			expectZone(t, m.Choices.Zone, c.want...)
+		})
 	}
-	must(t, deleteLeftBehind(m))
-	expectZone(t, m.Choices.Zone, neighbours, flow)
 }

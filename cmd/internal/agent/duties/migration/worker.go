@@ -39,6 +39,7 @@ type transfer struct {
 	// kept is the size of the snapshot in the outbox, or of previous.
 	kept             int
 	tookLast, purged bool
+	forgotChoices    bool
 	previous         snapshot
 	previousTime     time.Time
 }
@@ -49,6 +50,7 @@ type jobKind int
 const (
 	sendLast jobKind = iota
 	applyLast
+	forgetChoices
 	purge
 	applyNext
 	sendNext
@@ -70,6 +72,8 @@ func (t *transfer) nextJob() (job, bool) {
 		return job{applyLast, t, time.Time{}}, true
 	case waits:
 		return job{applyNext, t, time.Time{}}, true
+	case m.IsSource && m.Phase == agentapi.MoveArrived && m.Choices != nil && !t.forgotChoices:
+		return job{forgetChoices, t, t.retry}, true // no purge comes if the VM returns before its old interface is removed
 	case m.Phase != agentapi.MoveCopying && !isHere && !t.purged:
 		return job{purge, t, t.retry}, true
 	case m.IsSource && m.Phase == agentapi.MoveCopying:
@@ -158,6 +162,9 @@ func (w *worker) run(j job) {
 		t.err = w.send(t)
 	case applyLast, applyNext:
 		t.err = w.apply(t)
+	case forgetChoices:
+		t.err = deleteChoices(*t.move.Choices)
+		t.forgotChoices = t.err == nil
 	case purge:
 		t.err = deleteLeftBehind(t.move)
 		t.purged = t.err == nil
