@@ -28,6 +28,7 @@ func BlockedTargetsFor(lb *model.LoadBalancer, db Filters, hasClients func(model
 		family model.Family
 	}
 	blocks := map[key][]bool{} // by rule; members mostly share their groups
+	opened := OpenedTargets(db)
 	return func(member *model.Port, f model.Family) string {
 		admitted := make([]bool, len(lb.Rules))
 		for _, id := range member.SecurityGroups {
@@ -42,7 +43,7 @@ func BlockedTargetsFor(lb *model.LoadBalancer, db Filters, hasClients func(model
 			blocks[key{id, f}] = known
 		}
 		for i, rule := range lb.Rules {
-			if !admitted[i] && !PolicyOpensTarget(db, member, rule, f) {
+			if !admitted[i] && !opened(member, rule, f) {
 				return fmt.Sprintf("%s %d", rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin))
 			}
 		}
@@ -50,24 +51,39 @@ func BlockedTargetsFor(lb *model.LoadBalancer, db Filters, hasClients func(model
 	}
 }
 
-// PolicyOpensTarget reports whether an Allow admits all peers to a rule's target port, so that the member's groups do not
-// decide. An Allow for some peers, such as a scanner, leaves the other clients to the groups.
-func PolicyOpensTarget(db Filters, member *model.Port, rule model.LoadBalancerRule, f model.Family) bool {
-	policies, _ := db.FirewallPoliciesOf(member)
-	for _, p := range policies {
-		var forAll model.SecurityGroup
-		for i := range p.Rules {
-			if r := &p.Rules[i]; r.RemoteIPPrefix.Bits() <= 0 && len(r.Except) == 0 && slices.Contains(r.Families(), f) {
-				asGroup := r.In(f)
-				asGroup.PortRangeMax = cmp.Or(r.PortRangeMax, r.PortRangeMin)
-				forAll.Rules = append(forAll.Rules, *asGroup)
+// OpenedTargets returns a function that reports whether an Allow admits all peers to a rule's target port, so that the
+// member's groups do not decide. An Allow for some peers, such as a scanner, leaves the other clients to the groups.
+func OpenedTargets(db Filters) func(*model.Port, model.LoadBalancerRule, model.Family) bool {
+	type key struct {
+		policy string
+		family model.Family
+	}
+	forAll := map[key]*model.SecurityGroup{} // members share their policies, which may be long block lists
+	return func(member *model.Port, rule model.LoadBalancerRule, f model.Family) bool {
+		policies, _ := db.FirewallPoliciesOf(member)
+		for _, p := range policies {
+			k := key{p.Key(), f}
+			if forAll[k] == nil {
+				forAll[k] = rulesForAllPeers(p, f)
+			}
+			if !blocksTarget(forAll[k], rule, f, anyPeers) {
+				return p.Action == model.FirewallAllow
 			}
 		}
-		if !blocksTarget(&forAll, rule, f, anyPeers) {
-			return p.Action == model.FirewallAllow
+		return false
+	}
+}
+
+func rulesForAllPeers(p *model.FirewallPolicy, f model.Family) *model.SecurityGroup {
+	var group model.SecurityGroup
+	for i := range p.Rules {
+		if r := &p.Rules[i]; r.RemoteIPPrefix.Bits() <= 0 && len(r.Except) == 0 && slices.Contains(r.Families(), f) {
+			rule := r.In(f)
+			rule.PortRangeMax = cmp.Or(r.PortRangeMax, r.PortRangeMin)
+			group.Rules = append(group.Rules, *rule)
 		}
 	}
-	return false
+	return &group
 }
 
 func anyPeers(model.AccessList) bool { return true }

@@ -22,8 +22,9 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 	blocked := lint.BlockedTargets(lb, t.DB)
 	clients := t.clientsOf(r, lb, f)
 	blockedForClients := lint.BlockedTargetsFor(lb, t.DB, clients.mayBeIn)
+	opened := lint.OpenedTargets(t.DB)
 	for _, p := range members {
-		needsGroup := func(rule model.LoadBalancerRule) bool { return !lint.PolicyOpensTarget(t.DB, p, rule, f) }
+		needsGroup := func(rule model.LoadBalancerRule) bool { return !opened(p, rule, f) }
 		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) && slices.ContainsFunc(lb.Rules, needsGroup) {
 			if f == model.IPv4 || r.IPv6Only { // once is enough
 				r.Warnings.Add(closedTargetPort, "%s accepts connections only from its own network: a SecurityGroup must allow the target ports", model.Workload(p.VMName))
