@@ -79,6 +79,9 @@ test('the port of a pod is shown as one', async () => {
     await status.picture(`pod-${view}`);
   }
   await status.sees('Sent by the pod');
+  await status.go('#/network/shop/front');
+  await status.sees('job-1');
+  await status.picture('pod-network');
   await status.go('#/topology?namespace=shop');
   await status.sees('10.1.0.99', vertex('pod:job-1'));
   await status.picture('pod-topology');
