@@ -291,7 +291,9 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 		finish(ctx, t, start)
 	}
 	check("Running") // the guests have not asked for leases yet
-	if events := r.must(t, ctx, "kubectl get events -A --no-headers --field-selector type=Warning 2>/dev/null"); events != "" {
+	// kube-apiserver's own allocator sometimes reports ClusterIPNotAllocated for a new Service, and repairs it.
+	const warnings = "type=Warning,reason!=ClusterIPNotAllocated"
+	if events := r.must(t, ctx, "kubectl get events -A --no-headers --field-selector "+warnings+" 2>/dev/null"); events != "" {
 		t.Errorf("a correct setup has Warning events:\n%s", events)
 	}
 }
