@@ -88,7 +88,7 @@ func newSiteOf(t *testing.T, hosts lab.BareConfig, args ...string) *site {
 func newSiteWith(t *testing.T, hosts lab.BareConfig, o harness.Options) *site {
 	t.Helper()
 	o.SecurityGroups = server.Default
-	ctx := harness.Context(t, ovs.Patience(20*time.Minute))
+	ctx := harness.Context(t, ovs.Patience(50*time.Minute)) // a site serves a whole table, also under the race detector
 	b := harness.StartBare(t, ctx, hosts, o)
 	s := &site{b, &shared{ctx: ctx}, t}
 	s.client = &http.Client{Transport: &http.Transport{DialContext: b.Server.NS.Dial}}
