@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -167,10 +168,13 @@ func checksUnderDefaultDeny(s *site) {
 	}
 }
 
+// shortestLongList is just long enough to count as a long list.
+const shortestLongList = model.MaxFirewallPeers + 10
+
 // listLength is that of a long policy.
 func listLength() int {
 	if testing.Short() {
-		return model.MaxFirewallPeers + 10
+		return shortestLongList
 	}
 	return model.MaxFirewallPrefixes
 }
@@ -187,7 +191,20 @@ func (s *site) blocklist(length int) (rules []object) {
 	return rules
 }
 
-func longList(s *site) {
+// TestTheLongestList runs alone, because under the race detector a write of this size takes much of the server's timeout.
+func TestTheLongestList(t *testing.T) {
+	harness.Long(t)
+	testenv.Alone(t)
+	s := newSite(t)
+	longest := func(s *site) { deniesOnlyListed(s, model.MaxFirewallPrefixes) }
+	s.run("IPv4", false, longest)
+	s.overIPv6()
+	s.run("IPv6", false, longest)
+}
+
+func longList(s *site) { deniesOnlyListed(s, shortestLongList) }
+
+func deniesOnlyListed(s *site, prefixes int) {
 	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
 	vm := s.addVM("vm", n, w1, 11)
 	first := s.addVM("first", n, w1, 12)
@@ -195,9 +212,16 @@ func longList(s *site) {
 	listOf := func(length int, peer *host) []object {
 		return append(s.blocklist(length-2), peerRule("ingress", peer.ip), peerRule("egress", peer.ip))
 	}
-	name := s.addPolicy("Deny", 1, hosts{vm}, listOf(listLength(), first)...)
+	name := s.addPolicy("Deny", 1, hosts{vm}, listOf(prefixes, first)...)
 	expect := func(listed, other *host) {
 		s.t.Helper()
+		// While the server computes a long list's rules, the former ones look settled.
+		s.eventually("the desired rules have the list", func() error {
+			if s.trace(http.MethodGet, vm.mac, listed.ip).Works {
+				return fmt.Errorf("they let %s reach %s", vm.name, listed.name)
+			}
+			return nil
+		})
 		s.settle()
 		s.expectReach(vm, other)
 		s.expectReach(other, vm)
@@ -206,7 +230,7 @@ func longList(s *site) {
 	}
 	expect(first, second)
 	s.expectVerdict(vm, first, false, "firewall policy "+name+" denies")
-	for _, length := range []int{listLength(), 10} {
+	for _, length := range []int{prefixes, 10} {
 		first, second = second, first
 		s.write(http.MethodPut, server.ObjectPath(policyKind, name),
 			object{"name": name, "action": "Deny", "priority": 1, "ports": []string{vm.mac.String()}, "rules": listOf(length, first)})
