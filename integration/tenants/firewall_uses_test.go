@@ -215,13 +215,6 @@ func deniesOnlyListed(s *site, prefixes int) {
 	name := s.addPolicy("Deny", 1, hosts{vm}, listOf(prefixes, first)...)
 	expect := func(listed, other *host) {
 		s.t.Helper()
-		// While the server computes a long list's rules, the former ones look settled.
-		s.eventually("the desired rules have the list", func() error {
-			if s.trace(http.MethodGet, vm.mac, listed.ip).Works {
-				return fmt.Errorf("they let %s reach %s", vm.name, listed.name)
-			}
-			return nil
-		})
 		s.settle()
 		s.expectReach(vm, other)
 		s.expectReach(other, vm)

@@ -32,11 +32,11 @@ func (s *Server) diagnoseRoutes() []route {
 		return nil
 	}
 	return []route{
-		{method: http.MethodGet, path: ownPath + "/describe/:kind/:key", output: true, by: leaderOnly, handle: s.story},
-		{method: http.MethodGet, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, handle: s.trace},
-		{method: http.MethodPost, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, handle: s.traceLive},
-		{method: http.MethodGet, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, handle: s.check},
-		{method: http.MethodPost, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, handle: s.checkLive},
+		{method: http.MethodGet, path: ownPath + "/describe/:kind/:key", output: true, by: leaderOnly, readsRules: true, handle: s.story},
+		{method: http.MethodGet, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, readsRules: true, handle: s.trace},
+		{method: http.MethodPost, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, readsRules: true, handle: s.traceLive},
+		{method: http.MethodGet, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, readsRules: true, handle: s.check},
+		{method: http.MethodPost, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, readsRules: true, handle: s.checkLive},
 		{method: http.MethodPost, path: ownPath + "/internals", output: true, stateless: true, by: leaderIfAsked, handle: s.internals},
 	}
 }
@@ -52,6 +52,7 @@ func (s *Server) diagnoseRoutes() []route {
 // @Success     200 {object} api.Checkup "the findings, the worst first"
 // @Failure     400
 // @x-added     true
+// @x-rules     true
 // @Router      /kvnet/v1/check [get]
 func (s *Server) check(c *gin.Context) error { return s.answerCheck(c, false) }
 
@@ -66,6 +67,7 @@ func (s *Server) check(c *gin.Context) error { return s.answerCheck(c, false) }
 // @Success     200 {object} api.Checkup "the findings, the worst first"
 // @Failure     400
 // @x-added     true
+// @x-rules     true
 // @Router      /kvnet/v1/check [post]
 func (s *Server) checkLive(c *gin.Context) error { return s.answerCheck(c, true) }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 
 	"github.com/gin-gonic/gin"
@@ -19,7 +20,15 @@ const (
 	consistentParam = "consistent"
 	// freshTimeout bounds how long a read waits for that.
 	freshTimeout = 3 * time.Second
+	// planPollInterval is how often it asks whether the rules are computed.
+	planPollInterval = 5 * time.Millisecond
 )
+
+// planInspector is an optional part of Inspector, like holdDownInspector.
+type planInspector interface {
+	// IsPlanning reports whether this server leads, and has yet to compute the rules of a revision.
+	IsPlanning(revision int64) bool
+}
 
 func showRevision(c *gin.Context, revision int64) {
 	c.Header(revisionHeader, strconv.FormatInt(revision, 10))
@@ -34,11 +43,15 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 			showRevision(c, db.Revision())
 		}
 	}()
-	if r.stateless || r.writes() || c.Request.URL.RawQuery == "" {
+	readsStore := !r.stateless && !r.writes()
+	if !readsStore && !r.readsRules || c.Request.URL.RawQuery == "" {
 		return nil
 	}
 	if want, err := asked(c, consistentParam); err != nil || !want {
 		return err
+	}
+	if !s.db.Snapshot().Complete() {
+		return s.notYetFor(c)
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(freshTimeout))
 	defer cancel()
@@ -49,6 +62,21 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 	if err != nil {
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, cause: err,
 			message: "this server cannot confirm that it is up to date; omit consistent=true to read possibly stale data"}
+	}
+	if r.readsRules {
+		return s.waitForRules(ctx, revision)
+	}
+	return nil
+}
+
+// waitForRules waits until the desired rules include a revision. A follower does not wait, because it forwards the request.
+func (s *Server) waitForRules(ctx context.Context, revision int64) error {
+	planner, ok := s.inspector.(planInspector)
+	for ok && planner.IsPlanning(revision) {
+		if !pause.For(ctx, planPollInterval) {
+			return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1,
+				message: "the leader is still computing the rules of an earlier write; retry, or omit consistent=true"}
+		}
 	}
 	return nil
 }

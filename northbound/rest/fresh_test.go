@@ -1,9 +1,11 @@
 package rest
 
 import (
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,6 +68,33 @@ func TestConsistentReadsWaitForWhatIsInForce(t *testing.T) {
 		t.Errorf("Retry-After %q, %s", r.header.Get("Retry-After"), r.body)
 	}
 	l.must(http.StatusOK, http.MethodGet, networksPath, "")
+}
+
+// slowPlanner is the Inspector of a leader that has its rules after it was asked a number of times.
+type slowPlanner struct {
+	watching
+	polls atomic.Int64
+}
+
+func (p *slowPlanner) IsPlanning(int64) bool { return p.polls.Add(-1) > 0 }
+
+func TestConsistentReadsOfRulesWaitForThePlanner(t *testing.T) {
+	t.Parallel()
+	planner := &slowPlanner{}
+	l := newLab(t, func(c *Config) { c.Inspector = planner })
+	planner.polls.Store(3)
+	l.must(http.StatusOK, http.MethodGet, ownPath+"/flows?consistent=true", "")
+	if planner.polls.Load() > 0 {
+		t.Error("the response came before the rules were computed")
+	}
+
+	planner.polls.Store(math.MaxInt64)
+	l.must(http.StatusOK, http.MethodGet, ownPath+"/flows", "")
+	l.must(http.StatusOK, http.MethodGet, networksPath+"?consistent=true", "")
+	r := l.must(http.StatusServiceUnavailable, http.MethodGet, ownPath+"/flows?consistent=true", "")
+	if r.header.Get("Retry-After") == "" || !strings.Contains(string(r.body), "still computing") {
+		t.Errorf("Retry-After %q, %s", r.header.Get("Retry-After"), r.body)
+	}
 }
 
 func TestAServerSaysWhatItWaitsFor(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 func (s *Server) inspectRoutes() []route {
 	return []route{
-		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, by: leaderOnly, handle: s.flows},
+		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, by: leaderOnly, readsRules: true, handle: s.flows},
 		{method: http.MethodGet, path: ownPath + "/switches", output: true, stateless: true, by: leaderIfAsked, handle: s.switches},
 		{method: http.MethodGet, path: ownPath + "/hold-downs", output: true, stateless: true, by: leaderOnly, handle: s.listHoldDowns},
 		{method: http.MethodGet, path: ownPath + "/bindings", output: true, handle: s.portBindings},
@@ -32,6 +32,7 @@ func (s *Server) inspectRoutes() []route {
 // @Success     200 {object} api.FlowsReport "the rules"
 // @Failure     400
 // @x-added     true
+// @x-rules     true
 // @Router      /kvnet/v1/flows [get]
 func (s *Server) flows(c *gin.Context) error {
 	owner, sw := c.Query("owner"), c.Query("switch")

@@ -44,7 +44,9 @@ type route struct {
 	changes bool
 	// costly: the call may read all rules of switches or copy the store, so few run at a time.
 	costly bool
-	by     answerer
+	// readsRules: the response depends on the leader's desired rules, which lag behind the store.
+	readsRules bool
+	by         answerer
 }
 
 const maxCostly = 4

@@ -26,6 +26,7 @@ const storyEvents = 10
 // @Success     200 {object} api.Story "the description"
 // @Failure     400,404
 // @x-added     true
+// @x-rules     true
 // @Router      /kvnet/v1/describe/{kind}/{key} [get]
 func (s *Server) story(c *gin.Context) error {
 	key, err := param(c, "key")

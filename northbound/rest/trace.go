@@ -28,6 +28,7 @@ import (
 // @Success     200 {object} api.Trace "the paths of the packet and of its reply"
 // @Failure     400
 // @x-added     true
+// @x-rules     true
 // @Router      /kvnet/v1/trace [get]
 func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
 
@@ -47,6 +48,7 @@ func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
 // @Success     200 {object} api.Trace "the paths of the packet and of its reply"
 // @Failure     400
 // @x-added     true
+// @x-rules     true
 // @Router      /kvnet/v1/trace [post]
 func (s *Server) traceLive(c *gin.Context) error { return s.answerTrace(c, true) }
 

@@ -33,6 +33,11 @@ func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
 	return flowsReport(l.engine.Rules(f), effect.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
 }
 
+func (i inspector) IsPlanning(revision int64) bool {
+	l := i.s.leading.Load()
+	return l != nil && !l.engine.HasPlanned(revision)
+}
+
 func (i inspector) HoldDowns() (map[string][]string, error) {
 	l := i.s.leading.Load()
 	if l == nil {

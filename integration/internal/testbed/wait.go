@@ -48,9 +48,13 @@ func WaitComplete(ctx context.Context, s *server.Server, nodes ...string) error 
 	return nil
 }
 
-// Installed returns the rules that a server has computed, and an error while one of them is pending.
+// Installed returns the rules that a server has computed from all earlier writes, and an error while one of them is pending.
 func Installed(ctx context.Context, s *server.Server) ([]server.Flow, error) {
-	flows, _, err := s.Flows(ctx, "", "")
+	var response struct {
+		Flows []server.Flow `json:"flows"`
+	}
+	err := s.Read(ctx, "/kvnet/v1/flows?consistent=true", &response)
+	flows := response.Flows
 	if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State == "pending" }); i >= 0 {
 		err = fmt.Errorf("%+v", flows[i])
 	}

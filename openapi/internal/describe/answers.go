@@ -47,7 +47,8 @@ func complete(method string, op *spec.Operation) error {
 		usual = append(usual, http.StatusBadRequest)
 	}
 	if !public {
-		if method == http.MethodGet && !slices.ContainsFunc(op.Tags, func(t string) bool { return slices.Contains(ofThisServer, t) }) {
+		readsStore := method == http.MethodGet && !slices.ContainsFunc(op.Tags, func(t string) bool { return slices.Contains(ofThisServer, t) })
+		if take(op, "x-rules") || readsStore {
 			op.Parameters = append(op.Parameters, *consistent())
 			usual = append(usual, http.StatusBadRequest)
 		}
