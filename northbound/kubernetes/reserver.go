@@ -75,7 +75,8 @@ func (r *reserver) warnOfReservedRoutes(in source.Input, ref team.Ref, result *t
 	}
 	for _, p := range prefixes {
 		isRequested := p.Addr().Is4() && router.RouteExternal || p.Addr().Is6() && router.RouteExternal6
-		if isRequested && r.ledger.Reservations.BlocksRoute(router, p) && len(record.OtherRouters(in.DB.View, router.Name, p)) == 0 {
+		// A new reservation queues nothing, so the other routers are read first: their loss of the prefix does.
+		if isRequested && len(record.OtherRouters(in.DB.View, router.Name, p)) == 0 && r.ledger.At(in).IsRouteReserved(router, p) {
 			result.Warnings.Add(diagnosis.RequestRefused, "%s is not routed: it is reserved for the Router that had it before its ProviderNetwork was edited or deleted", p)
 		}
 	}

@@ -47,6 +47,7 @@ func TestAHolderWithoutAGrantIsReportedUntilItIsDeleted(t *testing.T) {
 	l.apply("", namespaceYAML("red", "{teir: a}"))
 	l.wantRouted("with a mistyped label", "[] []")
 	l.refused(fmt.Sprint(l.reserver.report()), "red/edge", "ProviderNetwork outside no longer grants it: address 203.0.113.", "routed prefix 10.10.0.0/24", "delete the object")
+	l.refused(l.events(), "Router blue/edge: 10.10.0.0/24 is not routed: it is reserved")
 	l.changeLeader()
 	l.refused(l.events(), "10.10.0.0/24 is not routed: it is reserved")
 	l.apply("", namespaceYAML("red", "{tier: a}"))

@@ -86,6 +86,7 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 		if spec := source.TeamObject(in.Team(ref)); spec != nil {
 			result = in.Translator().Translate(spec)
 			t.followReserved(in, in.Team(ref), result)
+			t.reserver.warnOfReservedRoutes(in, ref, &result)
 			stagePolicy(in, result)
 			return true
 		}
@@ -132,7 +133,6 @@ func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.O
 	if err != nil {
 		return o.Finding(err)
 	}
-	t.reserver.warnOfReservedRoutes(in, ref, &result)
 	if !result.Expires.IsZero() {
 		t.later(teamSubject(ref), time.Until(result.Expires))
 	}

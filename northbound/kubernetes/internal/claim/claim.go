@@ -171,6 +171,11 @@ func (v View) IsPrefixReserved(vm *source.Object, prefix netip.Prefix, in *model
 	return v.ledger.Reservations.BlocksAnyOf(string(vm.UID), in, prefix)
 }
 
+// IsRouteReserved is Table.BlocksRoute, but reads the holders through the view's input, which may record that.
+func (v View) IsRouteReserved(r *model.Router, p netip.Prefix) bool {
+	return slices.ContainsFunc(v.ledger.Reservations.OtherRoutes(r, p), func(value reservation.Value) bool { return isWanted(v.in, value) })
+}
+
 // OtherHolders returns the objects that this leader has seen with a value and that still claim it, unless o has had it too.
 func (v View) OtherHolders(o *source.Object, c team.Claim) []*source.Object {
 	if v.ledger.history.hasHeld(o, c) {

@@ -257,14 +257,22 @@ func (t *Table) BlocksMAC(uid string, mac model.MAC, allowedIn *model.Network) b
 
 // BlocksRoute reports whether a router must not begin to route a prefix.
 func (t *Table) BlocksRoute(r *model.Router, p netip.Prefix) bool {
-	for _, n := range t.all() { // a prefix has one router in all networks
+	return slices.ContainsFunc(t.OtherRoutes(r, p), t.c.Wanted)
+}
+
+// OtherRoutes returns the reservations of other routers that overlap a prefix, wanted or not.
+func (t *Table) OtherRoutes(r *model.Router, p netip.Prefix) (values []Value) {
+	for id, n := range t.all() { // a prefix has one router in all networks
 		for routed, holders := range n.Routed {
-			if routed.Overlaps(p) && t.isKeptFrom(r.Origin.UID, n, holders, Value{Prefix: routed}) {
-				return true
+			if !routed.Overlaps(p) || slices.Contains(holders, r.Origin.UID) {
+				continue
+			}
+			for _, holder := range holders {
+				values = append(values, Value{Network: id, Holder: holder, Use: Routed, Prefix: routed})
 			}
 		}
 	}
-	return false
+	return values
 }
 
 // isKeptFrom reports whether an object is not among the holders of a prefix or MAC, and one of those still wants it.
