@@ -75,7 +75,7 @@ func TestNobodyGetsTheAddressOfAnotherNetworkOnTheWire(t *testing.T) {
 	wantEqual(t, "allowed addresses", vm.AllowedAddresses, "[203.0.113.9/32]")
 
 	l.apply("red", vmYAML("late", "direct", 2, ""))
-	l.refused(l.events(), `red/late: interface "net"`, "203.0.113.100 to 203.0.113.103, are taken")
+	l.refused(l.events(), `red/late: interface "net": no address for the port`, "203.0.113.100 to 203.0.113.103, are taken")
 	l.apply("blue", teamYAML(team.KindFloatingIP, "grab", fmt.Sprintf("{vm: web-2, externalAddress: %s}", vm.IP)))
 	l.wantStatus(team.KindFloatingIP, "blue/grab", "AddressUnavailable", "it is the address of a VM"+elsewhere)
 	l.delete(source.Instances, "red/vm")

@@ -58,6 +58,9 @@ func (w *writer) put(ctx context.Context, writes ...store.Write) error {
 	} else {
 		revision, err = w.store.PutUnder(ctx, w.term, writes)
 	}
+	if refused, ok := errors.AsType[*store.NoAddressError](err); ok {
+		return refused // a team reads it, so it goes without the store's context
+	}
 	if err != nil {
 		return err
 	}
