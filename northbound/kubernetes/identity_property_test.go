@@ -12,6 +12,7 @@ import (
 	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/kubernetes/internal/reservation"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -89,13 +90,22 @@ func (l *teamLab) wantHoldings(want []holding) {
 		owners[h.value] = h.Origin
 	}
 	for _, h := range want {
-		if !slices.Contains(got, h) {
+		if !slices.Contains(got, h) && !l.awaitsMistypedPool(h) {
 			l.t.Errorf("%s %s has lost %s, which belongs to %q now", h.Kind, h.Path(), h.value, owners[h.value].Path())
 		}
 	}
 	if l.t.Failed() {
 		l.t.Fatal(l.events())
 	}
+}
+
+// awaitsMistypedPool reports whether a value is an address from the mistyped floatingPool that is reserved for its holder.
+// Once its network was deleted, such an address is stored again only if that pool returns.
+func (l *teamLab) awaitsMistypedPool(h holding) bool {
+	return slices.ContainsFunc(l.ledger.Reservations.Of(h.UID), func(v reservation.Value) bool {
+		reserved := team.Claim{Network: v.Network, Address: v.Prefix.Addr()}
+		return strings.HasPrefix(reserved.Address.String(), "198.19.0.") && reserved.String() == h.value
+	})
 }
 
 // contest has teams that compete for pools which are too small for all.

@@ -55,6 +55,29 @@ func TestTeamsUseAddressesOfAFloatingPoolWhileItGrantsThem(t *testing.T) {
 	l.wantStatus(team.KindFloatingIP, "blue/web-1", `"externalAddress":"198.18.0.25"`, `"router":"edge"`)
 }
 
+func TestAnAddressOfAFormerFloatingPoolOutlivesItsNetwork(t *testing.T) {
+	l := newRestoreLab(t)
+	l.offerFloatingPool(10, 11, "")
+	l.populate("blue", 1)
+	want := l.holdings()
+	address := l.db.Snapshot().FloatingIP("blue/web-1").FloatingIP.String()
+	l.offerFloatingPool(20, 29, "")
+	l.populate("red", 2)
+	l.apply("red", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1, externalAddress: "+address+"}"))
+	l.apply("blue", teamYAML(team.KindFloatingIP, "web-1", "{vm: web-1, externalAddress: "+l.db.Snapshot().Router("red/edge").SNATIP().String()+"}"))
+
+	l.delete(source.TeamKinds[team.KindProviderNetwork], "outside")
+	l.changeLeader()
+	l.offerFloatingPool(20, 29, "")
+	l.converge()
+	l.endReturnPeriod()
+	l.refused(fmt.Sprint(l.reserver.report()), "blue/web-1", "no longer grants it: address "+address)
+
+	l.offerFloatingPool(10, 29, "")
+	l.converge()
+	l.wantHoldings(want)
+}
+
 func TestATeamRequestsOnlyAddressesOfThePools(t *testing.T) {
 	l := newTeamLab(t)
 	l.offerFloatingPool(10, 19, "")
