@@ -48,7 +48,11 @@ func (c *checker) warnings(o model.Object) {
 			c.addFor(warning, "object", found.Object, found.String(), "remove the cause before the next migration: docs/reference/connections.md#live-migration").
 				affects(vmName(c.DB.PortByKey(found.Object.Key)))
 		case name == diagnosis.ClosedTargetPort:
-			f := c.addFor(warning, "member", found.Object, found.String(), "add an ingress rule: "+c.edit(found.Cause))
+			remedy := "add an ingress rule: "
+			if found.Cause.Kind == model.KindFirewallPolicy {
+				remedy = "unless that is intended, add a Pass with a lower priority, or change the Deny: "
+			}
+			f := c.addFor(warning, "member", found.Object, found.String(), remedy+c.edit(found.Cause))
 			for _, port := range found.Related {
 				f.affects(vmName(c.DB.PortByKey(port.Key)))
 			}

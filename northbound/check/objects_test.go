@@ -40,4 +40,12 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	c = &checker{Sources: Sources{DB: db.Snapshot()}}
 	c.warnings(lb)
 	expect(t, c.rootCauses())
+
+	deny := &model.FirewallPolicy{Name: "closed", Action: model.FirewallDeny, Rules: []model.FirewallRule{{Direction: "ingress", EtherType: "IPv4"}}}
+	if err := db.Apply(3, []state.Event{{Kind: deny.Kind(), Key: deny.Key(), Object: deny}}); err != nil {
+		t.Fatal(err)
+	}
+	c = &checker{Sources: Sources{DB: db.Snapshot()}}
+	c.warnings(lb)
+	expect(t, c.rootCauses(), "warning member: firewall policy closed denies the target port, TCP 80, to all IPv4 clients | VM red/vm")
 }

@@ -233,6 +233,34 @@ func TestAServiceNeedsNoGroupForATargetPortThatAPolicyOpensToAll(t *testing.T) {
 	}
 }
 
+func TestAServiceWarnsOfATargetPortThatAPolicyDeniesToAll(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.apply("blue", teamYAML(team.KindSecurityGroup, "web", "{vmSelector: {}, ingress: [{}]}"))
+	const ssh = "priority: 1, ingress: [{protocol: TCP, port: 22}]"
+	for _, c := range []struct {
+		pass, deny string
+		warns      bool
+	}{
+		{ssh, "ingress: [{}]", true},
+		{ssh, "egress: [{}]", false},
+		{ssh, "ingress: [{protocol: TCP, port: 8080}]", true},
+		{ssh, "ingress: [{protocol: TCP, port: 80}, {protocol: UDP}]", false},
+		{ssh, "ingress: [{cidr: 192.0.2.0/24}]", false},
+		{ssh, "ingress: [{except: [192.0.2.0/24]}]", false},
+		{"priority: 1, ingress: [{protocol: TCP, port: 22}, {protocol: TCP, port: 8080, cidr: 192.0.2.0/24}]", "ingress: [{}]", false},
+		{"priority: 1, ingress: [{cidr: '2001:db8::/32'}]", "ingress: [{}]", true},
+		{"priority: 5, ingress: [{}]", "ingress: [{}]", true},
+	} {
+		l.apply("", teamYAML(team.KindFirewallPolicy, "pass", "{action: Pass, namespaceSelector: {}, "+c.pass+"}"),
+			teamYAML(team.KindFirewallPolicy, "deny", "{action: Deny, priority: 5, namespaceSelector: {}, "+c.deny+"}"))
+		warnings := l.teams.outcomes[team.Ref{Kind: team.KindService, Namespace: "blue", Name: "web"}].warnings.Texts()
+		if strings.Contains(strings.Join(warnings, " "), "denies the target port of VM web-1, TCP 8080, to all IPv4 clients") != c.warns {
+			t.Errorf("Pass {%s}, Deny {%s}: %q", c.pass, c.deny, warnings)
+		}
+	}
+}
+
 func TestAVMWithTheMACOfAnotherTeamIsUnboundAndLearnsNoName(t *testing.T) {
 	l := newTeamLab(t)
 	l.populate("blue", 1)

@@ -46,8 +46,8 @@ func lostPorts(db state.Snapshot, lb *model.LoadBalancer) (out lint.Findings) {
 	return out.CausedBy(model.RefOf(lb), "rules")
 }
 
-// closedTargets warns of members whose security groups admit no client. They pass the health check, which all groups
-// admit. The translation of a Service reports this itself, because only it knows where the clients are.
+// closedTargets warns of members whose security groups or firewall policies admit no client. They still pass the health
+// check. The translation of a Service reports this itself, because only it knows where the clients are.
 func closedTargets(db state.Snapshot, lb *model.LoadBalancer) (out lint.Findings) {
 	if !db.Policy().Enforced() || lb.Origin.Kind == defaults.ServiceOrigin {
 		return nil
@@ -55,23 +55,32 @@ func closedTargets(db state.Snapshot, lb *model.LoadBalancer) (out lint.Findings
 	type closed struct {
 		family model.Family
 		target string
-		group  string
+		cause  model.Ref
 	}
 	index := map[closed]int{}
 	blocked := lint.BlockedTargets(lb, db)
+	denied := lint.DeniedTargets(lb, db)
 	for _, m := range lb.MembersByFamily() {
 		port := db.In(model.FamilyOf(m.Listed)).HolderOfAddress(lb.NetworkID, m.Listed)
-		if port == nil || len(port.SecurityGroups) == 0 || db.In(m.Family).As(lb) == nil {
+		if port == nil || db.In(m.Family).As(lb) == nil {
 			continue
 		}
-		c := closed{m.Family, blocked(port, m.Family), port.SecurityGroups[0]}
+		var c closed
+		if target, policy := denied(port, m.Family); target != "" {
+			c = closed{m.Family, target, model.Ref{Kind: model.KindFirewallPolicy, Key: policy}}
+		} else if len(port.SecurityGroups) > 0 {
+			c = closed{m.Family, blocked(port, m.Family), model.Ref{Kind: model.KindSecurityGroup, Key: port.SecurityGroups[0]}}
+		}
 		if c.target == "" {
 			continue
 		}
 		if _, seen := index[c]; !seen {
 			index[c] = len(out)
-			group := model.Ref{Kind: model.KindSecurityGroup, Key: c.group}
-			out = append(out, lint.Found("members' security groups allow no %s client to %s", c.family, c.target).CausedBy(group, "rules")...)
+			found := lint.Found("members' security groups allow no %s client to %s", c.family, c.target)
+			if c.cause.Kind == model.KindFirewallPolicy {
+				found = lint.Found("firewall policy %s denies the target port, %s, to all %s clients", model.Shown(c.cause.Key), c.target, c.family)
+			}
+			out = append(out, found.CausedBy(c.cause, "rules")...)
 		}
 		f := &out[index[c]]
 		f.Related = append(f.Related, model.RefOf(port))

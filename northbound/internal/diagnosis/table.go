@@ -297,7 +297,7 @@ var stateChecks = lint.Table{
 	},
 	{
 		Name: ClosedTargetPort, Severity: lint.Advisory, Field: "rules", Run: lint.For(closedTargets),
-		Summary: "The security groups of a member admit no client to a target port, and no policy allows it to all. Only a trace shows what a Deny blocks.",
+		Summary: "The security groups or firewall policies of a member admit no client to a target port. Only a trace shows a Deny of some clients.",
 		Example: "loadbalancer/shop {rules: [{protocol: TCP, portRangeMin: 443, portRangeMax: 443}]}",
 	},
 

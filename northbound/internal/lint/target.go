@@ -44,7 +44,7 @@ func BlockedTargetsFor(lb *model.LoadBalancer, db Filters, hasClients func(model
 		}
 		for i, rule := range lb.Rules {
 			if !admitted[i] && !opened(member, rule, f) {
-				return fmt.Sprintf("%s %d", rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin))
+				return targetName(rule)
 			}
 		}
 		return ""
@@ -54,19 +54,11 @@ func BlockedTargetsFor(lb *model.LoadBalancer, db Filters, hasClients func(model
 // OpenedTargets returns a function that reports whether an Allow admits all peers to a rule's target port, so that the
 // member's groups do not decide. An Allow for some peers, such as a scanner, leaves the other clients to the groups.
 func OpenedTargets(db Filters) func(*model.Port, model.LoadBalancerRule, model.Family) bool {
-	type key struct {
-		policy string
-		family model.Family
-	}
-	forAll := map[key]*model.SecurityGroup{} // members share their policies, which may be long block lists
+	matchesAllPeers := policyMatcher(isForAllPeers)
 	return func(member *model.Port, rule model.LoadBalancerRule, f model.Family) bool {
 		policies, _ := db.FirewallPoliciesOf(member)
 		for _, p := range policies {
-			k := key{p.Key(), f}
-			if forAll[k] == nil {
-				forAll[k] = rulesForAllPeers(p, f)
-			}
-			if !blocksTarget(forAll[k], rule, f, anyPeers) {
+			if matchesAllPeers(p, rule, f) {
 				return p.Action == model.FirewallAllow
 			}
 		}
@@ -74,16 +66,78 @@ func OpenedTargets(db Filters) func(*model.Port, model.LoadBalancerRule, model.F
 	}
 }
 
-func rulesForAllPeers(p *model.FirewallPolicy, f model.Family) *model.SecurityGroup {
+// DeniedTargets returns a function that names the first target port of a load balancer that a policy denies to all clients
+// of a member, and that policy. Otherwise it returns "". Of a range it checks the first port.
+func DeniedTargets(lb *model.LoadBalancer, db Filters) func(*model.Port, model.Family) (target, policy string) {
+	matchesAllPeers := policyMatcher(isForAllPeers)
+	matchesSomePeers := policyMatcher(func(*model.FirewallRule) bool { return true })
+	return func(member *model.Port, f model.Family) (target, policy string) {
+		policies, _ := db.FirewallPoliciesOf(member)
+		for _, rule := range lb.Rules {
+			rule.TargetPort = cmp.Or(rule.TargetPort, rule.PortRangeMin)
+			if rule.TargetPort == nil {
+				continue
+			}
+			denies := func(p *model.FirewallPolicy) bool {
+				return p.Action == model.FirewallDeny && matchesAllPeers(p, rule, f)
+			}
+			exempts := func(p *model.FirewallPolicy) bool {
+				return p.Action != model.FirewallDeny && matchesSomePeers(p, rule, f)
+			}
+			if i := slices.IndexFunc(policies, denies); i >= 0 && !slices.ContainsFunc(policies[:i], exempts) {
+				return targetName(rule), policies[i].Key()
+			}
+		}
+		return "", ""
+	}
+}
+
+// policyMatcher returns a function that reports whether one of the selected rules of a policy matches a target port.
+func policyMatcher(selects func(*model.FirewallRule) bool) func(*model.FirewallPolicy, model.LoadBalancerRule, model.Family) bool {
+	type key struct {
+		policy string
+		family model.Family
+	}
+	groups := map[key]*model.SecurityGroup{} // members share their policies, which may be long lists
+	return func(p *model.FirewallPolicy, rule model.LoadBalancerRule, f model.Family) bool {
+		k := key{p.Key(), f}
+		if groups[k] == nil {
+			groups[k] = asGroup(p, f, selects)
+		}
+		return !blocksTarget(groups[k], rule, f, anyPeers)
+	}
+}
+
+// asGroup returns the selected ingress rules of a policy, with only one for all that differ in their peers.
+func asGroup(p *model.FirewallPolicy, f model.Family, selects func(*model.FirewallRule) bool) *model.SecurityGroup {
+	type ports struct {
+		protocol    string
+		first, last int32
+	}
+	seen := map[ports]bool{}
 	var group model.SecurityGroup
+	var none int32
 	for i := range p.Rules {
-		if r := &p.Rules[i]; r.RemoteIPPrefix.Bits() <= 0 && len(r.Except) == 0 && slices.Contains(r.Families(), f) {
+		r := &p.Rules[i]
+		if r.IsEgress() || !selects(r) || !slices.Contains(r.Families(), f) {
+			continue
+		}
+		if k := (ports{r.Protocol, *cmp.Or(r.PortRangeMin, &none), *cmp.Or(r.PortRangeMax, &none)}); !seen[k] {
+			seen[k] = true
 			rule := r.In(f)
 			rule.PortRangeMax = cmp.Or(r.PortRangeMax, r.PortRangeMin)
 			group.Rules = append(group.Rules, *rule)
 		}
 	}
 	return &group
+}
+
+func isForAllPeers(r *model.FirewallRule) bool {
+	return r.RemoteIPPrefix.Bits() <= 0 && len(r.Except) == 0
+}
+
+func targetName(rule model.LoadBalancerRule) string {
+	return fmt.Sprintf("%s %d", rule.Protocol, *cmp.Or(rule.TargetPort, rule.PortRangeMin))
 }
 
 func anyPeers(model.AccessList) bool { return true }

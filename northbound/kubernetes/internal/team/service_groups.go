@@ -13,8 +13,8 @@ import (
 // closedTargetPort skips the load balancers of Services, which do not show who their clients are.
 var closedTargetPort = diagnosis.Checks.Named(diagnosis.ClosedTargetPort)
 
-// warnOfClosedPorts says if the security groups of a member admit nobody to a target port. The health check does
-// not show that, because groups admit it.
+// warnOfClosedPorts says if the security groups or firewall policies of a member admit nobody to a target port.
+// The health check does not show that, because they admit it.
 func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members []*model.Port, f model.Family) {
 	if policy := t.DB.Policy(); policy != nil && !policy.Enforced() {
 		return
@@ -23,7 +23,12 @@ func (t Translator) warnOfClosedPorts(r *Result, lb *model.LoadBalancer, members
 	clients := t.clientsOf(r, lb, f)
 	blockedForClients := lint.BlockedTargetsFor(lb, t.DB, clients.mayBeIn)
 	opened := lint.OpenedTargets(t.DB)
+	denied := lint.DeniedTargets(lb, t.DB)
 	for _, p := range members {
+		if target, _ := denied(p, f); target != "" {
+			r.Warnings.Add(closedTargetPort, "a FirewallPolicy denies the target port of %s, %s, to all %s clients: ask the administrator", model.Workload(p.VMName), target, f)
+			return
+		}
 		needsGroup := func(rule model.LoadBalancerRule) bool { return !opened(p, rule, f) }
 		if !r.Internal && slices.Contains(p.SecurityGroups, defaults.IngressGroupID(lb.NetworkID)) && slices.ContainsFunc(lb.Rules, needsGroup) {
 			if f == model.IPv4 || r.IPv6Only { // once is enough
