@@ -38,8 +38,8 @@ var faults = []struct {
 // edits plant the faults in the source of model/state, so that the variable fault
 // switches them on. The source that is built otherwise knows nothing of them.
 var edits = []struct{ file, right, wrong string }{
-	{"view.go", "v.record.read(t.reads, key)\n\to, ok := t.get(v.txn, key)\n",
-		"o, ok := t.get(v.txn, key)\nif fault != 1 && (ok || fault != 2) {\nv.record.read(t.reads, key)\n}\n"},
+	{"view.go", "v.record.read(t.reads, key)\n\to, ok := t.get(reading(v.txn), key)\n",
+		"o, ok := t.get(reading(v.txn), key)\nif fault != 1 && (ok || fault != 2) {\nv.record.read(t.reads, key)\n}\n"},
 	{"view.go", "v.record.read(by.reads, key)\n\treturn inFamily", "if fault != 3 {\nv.record.read(by.reads, key)\n}\nreturn inFamily"},
 	{"view.go", "v.record.read(t.whole, \"\")\n", "if fault != 4 {\nv.record.read(t.whole, \"\")\n}\n"},
 	{"read.go", "for _, k := range left {\n", "for _, k := range left {\nif fault == 5 {\nbreak\n}\n"},
@@ -103,11 +103,11 @@ var fault, _ = strconv.Atoi(os.Getenv("` + faultVariable + `"))
 }
 
 func TestRandomTestsFindPlantedFaults(t *testing.T) {
+	dir := t.TempDir()
+	overlay := plant(t, dir) // also in a short run, so that an outdated edit fails at once
 	if testing.Short() {
 		t.Skip("it builds a test binary")
 	}
-	dir := t.TempDir()
-	overlay := plant(t, dir)
 	type tested struct {
 		pkg, test string
 		finds     func(fault int) bool
