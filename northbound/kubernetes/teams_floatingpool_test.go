@@ -108,6 +108,32 @@ func TestAReleasedFloatingAddressGoesToAnObjectThatWaitsForThatPool(t *testing.T
 	l.wantStatus(team.KindFloatingIP, "blue/web-2", `"externalAddress":"198.18.0.1`)
 }
 
+func TestASharedAddressFollowsItsServiceWhileThePoolHasNoOther(t *testing.T) {
+	l := newTeamLab(t)
+	l.offerFloatingPool(10, 10, "")
+	l.populate("blue", 1)
+	l.delete(source.TeamKinds[team.KindService], "blue/web")
+	const spec = "selector: {app: web}, ports: [{port: 80}]"
+	l.apply("blue", serviceYAML("web", "kvnet.io/share-address: router", spec))
+	before := l.db.Snapshot().FloatingIP("blue/web:service")
+
+	l.apply("blue", serviceYAML("web", "kvnet.io/network: db", spec))
+	l.wantStatus(team.KindService, "blue/web", "PoolExhausted")
+	db := l.db.Snapshot()
+	vip := db.LoadBalancer("blue/web").VIP
+	if f := db.FloatingIP(before.ID); f.FloatingIP != before.FloatingIP || f.FixedIP != vip || vip == before.FixedIP {
+		t.Errorf("%s leads to %s, want %s to lead to the new VIP %s", f.FloatingIP, f.FixedIP, before.FloatingIP, vip)
+	}
+
+	l.apply("blue", teamYAML(team.KindNetwork, "far", "{cidr: 10.30.0.0/24}"), teamYAML(team.KindRouter, "second", "{networks: [far], external: outside}"),
+		serviceYAML("web", "kvnet.io/network: far", spec))
+	l.wantStatus(team.KindService, "blue/web", "PoolExhausted")
+	wantEqual(t, "whether it has a target behind another router", l.db.Snapshot().FloatingIP(before.ID).FixedIP.IsValid(), "false")
+
+	l.offerFloatingPool(10, 11, "")
+	l.wantStatus(team.KindService, "blue/web", `"ip":"198.18.0.11"`)
+}
+
 func TestAddressesOfAFloatingPoolOutliveTheStore(t *testing.T) {
 	l := newTeamLab(t)
 	l.offerFloatingPool(10, 250, "")

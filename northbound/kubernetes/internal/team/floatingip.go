@@ -132,6 +132,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 		r.dropUnusable(old.FloatingIP, old.NetworkName)
 		return
 	case stays && t.leavesAddress(old, next):
+		r.fallBackTo(t.stillSharing(old, next))
 	case stays:
 		next.FloatingIP = old.FloatingIP
 		r.fallBackTo(new(*next))

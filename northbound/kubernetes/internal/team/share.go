@@ -58,6 +58,19 @@ func (t Translator) leavesAddress(old, next *model.FloatingIP) bool {
 	return false
 }
 
+// stillSharing returns what a floating IP is while it gets no address in place of a shared one. It must not keep its
+// former target, whose address a VM may get.
+func (t Translator) stillSharing(old, next *model.FloatingIP) *model.FloatingIP {
+	out := *next
+	out.FloatingIP = old.FloatingIP
+	out.ShareAddress = true
+	out.ShareKey = old.ShareKey
+	if t.leavesAddress(old, &out) { // the others are behind another router
+		return Detached(old)
+	}
+	return &out
+}
+
 // WithGrant is WithClaim for a value that the object has had. A Service that no longer wants to share its router's
 // address does so until it gets another.
 func (t Translator) WithGrant(o model.Object, c Claim) model.Object {
