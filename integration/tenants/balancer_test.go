@@ -131,8 +131,10 @@ func (s *site) writeBalancer(b *balancer, fields object) {
 	if name := fmt.Sprint(b.body["name"]); b.written {
 		s.write(http.MethodPut, server.ObjectPath("loadbalancer", name), b.body)
 	} else {
-		// Some cases close a member's other ports on purpose.
-		isClosedPort := func(warning string) bool { return strings.Contains(warning, "members' security groups allow no") }
+		// Some cases close a member's other ports on purpose, or quarantine it.
+		isClosedPort := func(warning string) bool {
+			return strings.Contains(warning, "members' security groups allow no") || strings.Contains(warning, "denies a member's target port")
+		}
 		s.expectNoWarning("the load balancer", slices.DeleteFunc(s.create("loadbalancer", name, b.body), isClosedPort))
 	}
 	b.written = true

@@ -47,5 +47,5 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	}
 	c = &checker{Sources: Sources{DB: db.Snapshot()}}
 	c.warnings(lb)
-	expect(t, c.rootCauses(), "warning member: firewall policy closed denies the target port, TCP 80, to all IPv4 clients | VM red/vm")
+	expect(t, c.rootCauses(), "warning member: firewall policy closed denies a member's target port, TCP 80, to all IPv4 clients | VM red/vm")
 }

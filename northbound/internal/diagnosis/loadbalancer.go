@@ -78,7 +78,7 @@ func closedTargets(db state.Snapshot, lb *model.LoadBalancer) (out lint.Findings
 			index[c] = len(out)
 			found := lint.Found("members' security groups allow no %s client to %s", c.family, c.target)
 			if c.cause.Kind == model.KindFirewallPolicy {
-				found = lint.Found("firewall policy %s denies the target port, %s, to all %s clients", model.Shown(c.cause.Key), c.target, c.family)
+				found = lint.Found("firewall policy %s denies a member's target port, %s, to all %s clients", model.Shown(c.cause.Key), c.target, c.family)
 			}
 			out = append(out, found.CausedBy(c.cause, "rules")...)
 		}
