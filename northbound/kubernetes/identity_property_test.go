@@ -160,7 +160,7 @@ func (c *contest) makeTypos() []holding {
 		{"198.51.100.", "198.51.10.", true},
 		{"external: true", "external: false", true},
 	}
-	want := c.returningHoldings()
+	want := slices.DeleteFunc(c.returningHoldings(), c.awaitsOwnAddress)
 	for _, i := range c.random.Perm(len(typos)) {
 		made := []typo{typos[i], drawOne(c, typos...)}[:1+c.random.IntN(2)]
 		c.t.Log("TYPOS:", made)
@@ -259,6 +259,12 @@ func (c *contest) isRefused(h holding) bool {
 	})
 }
 
+// awaitsOwnAddress reports whether a Service shares an address only because the pool is full. A mistyped pool has one for it.
+func (c *contest) awaitsOwnAddress(h holding) bool {
+	why := fmt.Sprint(c.errs[subject{model.Kind(team.KindService), h.Path()}])
+	return h.Kind == team.KindService.Origin() && strings.Contains(why, "all addresses in the floatingPool")
+}
+
 // settledHoldings leaves out the objects that move on as soon as another gives up its value.
 func (c *contest) settledHoldings() []holding { return slices.DeleteFunc(c.holdings(), c.isRefused) }
 
@@ -332,12 +338,14 @@ func (c *contest) disasters() map[string]func() []holding {
 			c.endReturnPeriod()
 			return want
 		},
-		"a mistyped floatingPool and an empty store": rebuilds(func() {
+		"a mistyped floatingPool and an empty store": func() []holding {
+			want := slices.DeleteFunc(withoutZones(c.holdings()), c.awaitsOwnAddress)
 			c.applyProviders(typo{right: contestFloatingPool, wrong: c.sometimes("floatingPool: {start: 198.19.0.10, end: 198.19.0.10}")})
 			c.replaceStore(nil)
 			c.applyProviders()
 			c.endReturnPeriod()
-		}),
+			return want
+		},
 		"typos in ProviderNetworks":      c.makeTypos,
 		"a backup and invalid templates": c.restoreBesideInvalidTemplates,
 		"a backup and failing lists": keepsAll(func() {
