@@ -63,7 +63,7 @@ func TestTunnelsSendFromADataIPOnTheLoopback(t *testing.T) {
 	s.shell(w1, "ip route replace 10.0.0.12 dev eth0")
 	s.waitLocalIPs(w1, ports)
 	s.must(s.Server.Stop())
-	guide, err := os.ReadFile("../../docs/tasks/downgrade.md")
+	guide, err := os.ReadFile("../../CHANGELOG.md")
 	s.must(err)
 	s.shell(w1, string(regexp.MustCompile("for [^`]*kvnet-local-ip[^`]*").Find(guide)))
 	s.waitLocalIPs(w1, 0)

@@ -70,7 +70,7 @@ func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 	w.until(networking+"/firewall-policy", "passed", "listed", "lengthy")
 	before := w.allowances()
 
-	for _, block := range blocksOfSection(t, "docs/tasks/downgrade.md", "To v0.7.0") {
+	for _, block := range blocksOfSection(t, "CHANGELOG.md", "Downgrading to v0.7.0") {
 		if strings.Contains(block[2], "Pass") { // the other steps to v0.7.0 change no object
 			w.sh(kvnet + block[2])
 		}
