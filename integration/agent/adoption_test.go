@@ -9,15 +9,16 @@ import (
 	"time"
 
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 )
 
 func (s *site) loseStore() {
-	s.t.Helper()
-	s.must(s.Server.Stop())
-	s.must(os.RemoveAll(s.DataDir()))
-	s.must(s.Server.Launch())
+	s.T.Helper()
+	s.NoError(s.Server.Stop())
+	s.NoError(os.RemoveAll(s.DataDir()))
+	s.NoError(s.Server.Launch())
 	s.waitFindings("its store has no nodes", 1)
 }
 
@@ -31,9 +32,9 @@ func TestAdoptionEndsNoProtectionOfAHost(t *testing.T) {
 		return body
 	}
 	for i, vm := range guests {
-		u.Must(u.ctx, http.MethodPut, server.ObjectPath("port", vm.mac.String()), port(i))
+		u.Update("port", vm.mac.String(), port(i))
 	}
-	u.WaitInstalled(u.ctx)
+	u.WaitInstalled(u.Ctx)
 	expectProtected := func(when string) {
 		t.Helper()
 		for i, vm := range guests {
@@ -48,30 +49,30 @@ func TestAdoptionEndsNoProtectionOfAHost(t *testing.T) {
 	expectProtected("at first")
 
 	// The new store can read w1 before the adoption, and w2 only after it.
-	u.shell(w2, "nft 'add table inet test; add chain inet test in { type filter hook input priority 0; }; add rule inet test in tcp dport 6651 reject with tcp reset'")
+	u.Shell(w2, "nft 'add table inet test; add chain inet test in { type filter hook input priority 0; }; add rule inet test in tcp dport 6651 reject with tcp reset'")
 	u.loseStore()
 	u.putNodes(http.MethodPost, "flt", map[string]string{w1: "br0", w2: "br0"}, true)
-	u.Create(u.ctx, "network", flatNetwork.Body())
-	u.Create(u.ctx, "security-group", testbed.GroupBody(flatNetwork.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
+	u.Create(u.Ctx, "network", flatNetwork.Body())
+	u.Create(u.Ctx, "security-group", testbed.GroupBody(flatNetwork.ID, testbed.Object{"direction": "ingress"}, testbed.Object{"direction": "egress"}))
 	// Only the new store allows this address, so it shows whose rules a switch has.
 	const added = "198.18.0.7"
 	for i := range guests {
 		body := port(i)
 		body["allowedAddresses"] = []string{flatNetwork.CIDR, added + "/32"}
-		u.Create(u.ctx, "port", body)
+		u.Create(u.Ctx, "port", body)
 	}
 	hasNewRules := func(node string) error {
-		return contains(u.shell(node, "ovs-ofctl -O OpenFlow13 dump-flows br-int"), added)
+		return testsite.Contains(u.Shell(node, "ovs-ofctl -O OpenFlow13 dump-flows br-int"), added)
 	}
 	u.waitReason(w1, "belongs to the kvnet cluster")
-	u.eventually("all bridges connect", func() error {
-		_, body, _ := u.Do(u.ctx, http.MethodGet, "/readyz", nil) // a failure has no such text
-		return contains(string(body), "4 of the 4 connected switches")
+	u.Eventually("all bridges connect", func() error {
+		_, body, _ := u.Do(u.Ctx, http.MethodGet, "/readyz", nil) // a failure has no such text
+		return testsite.Contains(string(body), "4 of the 4 connected switches")
 	})
 
-	_, response, err := u.Do(u.ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
-	u.must(err)
-	u.eventually("w1 is adopted", func() error {
+	_, response, err := u.Do(u.Ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
+	u.NoError(err)
+	u.Eventually("w1 is adopted", func() error {
 		expectProtected("during the adoption")
 		return hasNewRules(w1)
 	})
@@ -79,17 +80,17 @@ func TestAdoptionEndsNoProtectionOfAHost(t *testing.T) {
 		expectProtected("while w2 is not read")
 		time.Sleep(50 * time.Millisecond)
 	}
-	u.must(contains(string(response), "the OVSDB of node w2 has not been read"))
+	u.NoError(testsite.Contains(string(response), "the OVSDB of node w2 has not been read"))
 	if hasNewRules(w2) == nil {
 		t.Error("w2 is programmed before it is read")
 	}
 
-	u.shell(w2, "nft delete table inet test")
-	u.eventually("w2 is adopted", func() error {
+	u.Shell(w2, "nft delete table inet test")
+	u.Eventually("w2 is adopted", func() error {
 		expectProtected("while w2 is being read")
 		return hasNewRules(w2)
 	})
-	u.waitComplete(u.nodes()...)
+	u.waitComplete(u.Nodes()...)
 	expectProtected("at the end")
 	u.ping(u.flat)
 }
@@ -98,22 +99,22 @@ func TestAPartlyRebuiltStoreTakesNoNodeFromTheTunnelFilter(t *testing.T) {
 	t.Parallel()
 	const filter = "nft list table inet kvnet"
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	s.loseStore()
 	body := s.NodeBody()
 	body.Nodes = body.Nodes[:1]
-	s.Must(s.ctx, http.MethodPost, server.NodePath, body)
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, body)
 	const marker = "192.0.2.77"
-	s.Must(s.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "third", "type": "OTHER", "managementIp": marker}}})
-	s.agents[w1].setToken(s.token(w1))
-	s.waitOutput(w1, filter, marker)
-	s.must(contains(s.shell(w1, filter), management[w2].String()))
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{{"hostname": "third", "type": "OTHER", "managementIp": marker}}})
+	s.Agents[w1].SetToken(s.JoinToken(w1))
+	s.WaitOutput(w1, filter, marker)
+	s.NoError(testsite.Contains(s.Shell(w1, filter), management[w2].String()))
 
 	s.waitReason(w1, "belongs to the kvnet cluster")
-	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
-	s.eventually("the filter follows the adopted store", func() error {
-		if rules := s.shell(w1, filter); strings.Contains(rules, management[w2].String()) {
+	s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
+	s.Eventually("the filter follows the adopted store", func() error {
+		if rules := s.Shell(w1, filter); strings.Contains(rules, management[w2].String()) {
 			return fmt.Errorf("it is %s", rules)
 		}
 		return nil
@@ -124,13 +125,13 @@ func TestAPartlyRebuiltStoreRemovesNoUplink(t *testing.T) {
 	t.Parallel()
 	u := newUnderlay(t, lab.BareConfig{Workers: 2})
 	const vethIndex = "ip -o link show kvv0-br0 | cut -d : -f 1"
-	before := u.shell(w1, vethIndex)
+	before := u.Shell(w1, vethIndex)
 	u.loseStore()
 	u.putNodes(http.MethodPost, "flt", map[string]string{w1: "other", w2: "other"}, true)
-	u.eventually("the agent reports on the new store's uplink", func() error {
-		return contains(u.shell(w1, "ovs-vsctl get Open_vSwitch . external_ids"), "other")
+	u.Eventually("the agent reports on the new store's uplink", func() error {
+		return testsite.Contains(u.Shell(w1, "ovs-vsctl get Open_vSwitch . external_ids"), "other")
 	})
-	if after := u.shell(w1, vethIndex); after != before {
+	if after := u.Shell(w1, vethIndex); after != before {
 		t.Errorf("the veth pair had the index %q, and now %q", before, after)
 	}
 }

@@ -27,21 +27,21 @@ import (
 // The audit's oracle runs traffic under an audit group, writes rules from the report alone, and removes the group.
 
 func (s *site) read(path string, into any) {
-	s.t.Helper()
-	_, body, err := s.Do(s.ctx, http.MethodGet, path, nil)
-	s.must(errors.Join(err, json.Unmarshal(body, into)))
+	s.T.Helper()
+	_, body, err := s.Do(s.Ctx, http.MethodGet, path, nil)
+	s.NoError(errors.Join(err, json.Unmarshal(body, into)))
 }
 
 func (s *site) setField(kind, key, field string, value any) {
-	s.t.Helper()
+	s.T.Helper()
 	var object testbed.Object
 	s.read(server.ObjectPath(kind, key), &object)
 	object[field] = value
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath(kind, key), object)
+	s.Update(kind, key, object)
 }
 
 func (s *site) auditOf(mac string) []api.LoggedConnection {
-	s.t.Helper()
+	s.T.Helper()
 	var traffic api.Traffic
 	s.read("/kvnet/v1/traffic/port/"+mac, &traffic)
 	return slices.DeleteFunc(traffic.Connections, func(c api.LoggedConnection) bool { return c.Verdict != "audit" })
@@ -49,10 +49,10 @@ func (s *site) auditOf(mac string) []api.LoggedConnection {
 
 // replaceAudit gives a port only the rules that its report calls for. anyServer leaves the peers of egress open.
 func (s *site) replaceAudit(mac string, anyServer bool) {
-	s.t.Helper()
+	s.T.Helper()
 	var rules []testbed.Object
 	for _, c := range s.auditOf(mac) {
-		s.t.Logf("%s: %s %s/%d %s %v", mac, c.Direction, c.Protocol, c.Port, c.Peer, c.Peers)
+		s.T.Logf("%s: %s %s/%d %s %v", mac, c.Direction, c.Protocol, c.Port, c.Peer, c.Peers)
 		peer := netip.MustParseAddr(c.Peer)
 		if anyServer && c.Direction == "egress" {
 			c.Peers = &[]string{netip.PrefixFrom(peer, 0).Masked().String()}
@@ -72,15 +72,15 @@ func (s *site) replaceAudit(mac string, anyServer bool) {
 		}
 	}
 	id := "needed-" + mac[len(mac)-2:]
-	s.Create(s.ctx, "security-group", testbed.GroupBody(id, rules...))
+	s.Create(s.Ctx, "security-group", testbed.GroupBody(id, rules...))
 	s.setField("port", mac, "securityGroups", []string{id})
 }
 
 // waitReported sends a marker from vm1 to vm2, and waits until the reports of both workers have it.
 func (s *loggedSite) waitReported(marker uint16) {
-	s.t.Helper()
-	s.WaitInstalled(s.ctx)
-	s.eventually("a marker in the reports", func() error {
+	s.T.Helper()
+	s.WaitInstalled(s.Ctx)
+	s.Eventually("a marker in the reports", func() error {
 		s.send(s.red.vm1, vm2IP, marker, 1).Close()
 		for _, mac := range []string{s.red.mac(1), s.red.mac(2)} {
 			if !slices.ContainsFunc(s.auditOf(mac), func(c api.LoggedConnection) bool { return c.Port == marker }) {
@@ -98,14 +98,14 @@ func (s *loggedSite) heartbeat(to netip.AddrPort) func() error {
 		network = "udp6"
 	}
 	var receiver *net.UDPConn
-	s.must(s.red.vm1.NS.Bind(func() (err error) {
+	s.NoError(s.red.vm1.NS.Bind(func() (err error) {
 		receiver, err = net.ListenUDP(network, &net.UDPAddr{Port: int(to.Port())})
 		return err
 	}))
-	s.t.Cleanup(func() { receiver.Close() })
+	s.T.Cleanup(func() { receiver.Close() })
 	return func() error {
 		s.send(s.red.vm2, to.Addr(), to.Port(), 1).Close()
-		s.must(receiver.SetReadDeadline(time.Now().Add(attempt)))
+		s.NoError(receiver.SetReadDeadline(time.Now().Add(attempt)))
 		if _, err := receiver.Read(make([]byte, 1)); err != nil {
 			return fmt.Errorf("a heartbeat to %s: %w", to, err)
 		}
@@ -116,15 +116,15 @@ func (s *loggedSite) heartbeat(to netip.AddrPort) func() error {
 // clients returns a function that uses one port of vm1 from twelve addresses of vm2.
 func (s *loggedSite) clients() func() error {
 	s.setField("port", s.red.mac(2), "allowedAddresses", []string{"10.10.0.64/26"})
-	service := harness.ServeUDP(s.t, s.red.vm1.NS, netip.AddrPortFrom(vm1IP, 53)).Address
+	service := harness.ServeUDP(s.T, s.red.vm1.NS, netip.AddrPortFrom(vm1IP, 53)).Address
 	var all []netip.Addr
 	for i := range byte(12) {
 		all = append(all, netip.AddrFrom4([4]byte{10, 10, 0, 64 + 5*i}))
-		s.must(s.red.vm2.NS.IP(s.ctx, "address", "add", all[i].String()+"/32", "dev", "eth0"))
+		s.NoError(s.red.vm2.NS.IP(s.Ctx, "address", "add", all[i].String()+"/32", "dev", "eth0"))
 	}
 	return func() error {
 		for _, ip := range all {
-			if err := probe.AskUDPFrom(s.within(attempt), s.red.vm2.NS, ip, service); err != nil {
+			if err := probe.AskUDPFrom(s.Within(attempt), s.red.vm2.NS, ip, service); err != nil {
 				return fmt.Errorf("client %s: %w", ip, err)
 			}
 		}
@@ -136,26 +136,23 @@ func (s *loggedSite) clients() func() error {
 func (s *loggedSite) addNeighbour() *lab.Host {
 	n := tenantNetwork("net1", s.red.segment)
 	c := n.Guest("vm1-3", s.red.mac(3), "10.10.0.13")
-	c.InterfaceID = c.Name
-	vm := s.PlugVM(s.ctx, w1, n.Bridge(), c)
-	s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, "10.10.0.13", "", n.ID))
-	return vm
+	return s.AddGuest(n, w1, c, n.ID)
 }
 
 func TestRulesFromAnAuditBreakNothing(t *testing.T) {
 	harness.LongUnless(t, ovs.VirtualClock())
 	testenv.Alone(t)
 	s := newLoggedSite(t, 1)
-	s.startAgents([]string{w2})
-	s.waitTLSOnly(w2)
+	s.StartAgentsOn([]string{w2})
+	s.WaitTLSOnly(w2)
 	open := testbed.GroupBody("net1", inBothFamilies(testbed.Object{"direction": "egress"}, testbed.Object{"direction": "ingress"})...)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", "net1"), open)
+	s.Update("security-group", "net1", open)
 	neighbour := s.addNeighbour()
 	uses := []func() error{s.clients()}
 	for _, to := range []string{"224.0.0.1:5405", "10.10.0.255:5406", "[ff02::1]:5407"} {
 		uses = append(uses, s.heartbeat(netip.MustParseAddrPort(to)))
 	}
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 
 	// Each flow has its own port, so that no other one's rule can save it.
 	var paths []workload.Path
@@ -168,7 +165,7 @@ func TestRulesFromAnAuditBreakNothing(t *testing.T) {
 		add(s.red.vm1, s.red.vm2, inFamily(model.IPv6, vm2IP))
 		add(neighbour, s.red.vm1, vm1IP)
 	}
-	traffic := s.startWorkload(workload.Config{Checks: 2}, paths...)
+	traffic := s.StartWorkload(workload.Config{Checks: 2}, paths...)
 	check := func(when string) {
 		err := traffic.Check(noLoss).Err()
 		for _, use := range uses {
@@ -189,7 +186,7 @@ func TestRulesFromAnAuditBreakNothing(t *testing.T) {
 	for vm := 1; vm <= 3; vm++ {
 		s.replaceAudit(s.red.mac(vm), false)
 	}
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 	if s.heartbeat(netip.AddrPortFrom(vm1IP, 9))() == nil {
 		t.Error("a port that nobody has used is still open")
 	}
@@ -204,13 +201,13 @@ func TestWorkloadSurvivesRulesFromItsAudit(t *testing.T) {
 	s := newWorkloadSite(t, disturbance{nodes: oneGateway, steps: make([]step, 2)})
 	s.setField("security-group", "team", "audit", true)
 	s.settle()
-	s.must(s.traffic.Check(noLoss).Err())
+	s.NoError(s.traffic.Check(noLoss).Err())
 	time.Sleep(5 * time.Second) // agents report every three
 	for _, vm := range []*workloadVM{s.consumer, s.web, s.database, s.appliance} {
 		s.replaceAudit(vm.mac, true) // each check has other silent hosts
 	}
 	s.settle()
-	s.must(s.traffic.Check(noLoss).Err())
+	s.NoError(s.traffic.Check(noLoss).Err())
 }
 
 func TestAnAuditLogsEachOlderConnectionOnceAndDropsNoPacket(t *testing.T) {
@@ -227,13 +224,13 @@ func TestAnAuditLogsEachOlderConnectionOnceAndDropsNoPacket(t *testing.T) {
 	use := func() {
 		for i, conn := range pool {
 			_, err := conn.WriteToUDPAddrPort([]byte{0}, netip.AddrPortFrom(inFamily(model.Families[i%2], vm2IP), echoPort))
-			s.must(errors.Join(err, conn.SetReadDeadline(time.Now().Add(timeout))))
+			s.NoError(errors.Join(err, conn.SetReadDeadline(time.Now().Add(timeout))))
 			_, err = conn.Read(make([]byte, 1))
-			s.must(err)
+			s.NoError(err)
 		}
 	}
 	useUntil := func(what string, done func() bool) {
-		s.eventually(what, func() error {
+		s.Eventually(what, func() error {
 			if use(); done() {
 				return nil
 			}
@@ -250,14 +247,14 @@ func TestAnAuditLogsEachOlderConnectionOnceAndDropsNoPacket(t *testing.T) {
 		s.waitLost("audit")
 	}
 
-	s.waitLog(s.agents[w1].path("agent/names.json"), `"audit"`)
-	s.agents[w1].kill()
+	s.waitLog(s.Agents[w1].Path("agent/names.json"), `"audit"`)
+	s.Agents[w1].Kill()
 	restart := time.Now()
-	s.agents[w1].start()
+	s.Agents[w1].Start()
 	useUntil("a report of the new agent", func() bool {
 		return slices.ContainsFunc(s.auditOf(s.red.mac(1)), func(c api.LoggedConnection) bool { return c.Port == echoPort && c.Time.After(restart) })
 	})
-	s.waitLog(s.agents[w1].path("agent.log"), `"lost":1,"reason":"restart","uncounted":true}`)
+	s.waitLog(s.Agents[w1].Path("agent.log"), `"lost":1,"reason":"restart","uncounted":true}`)
 	s.waitLines("audit", echoPort, len(pool))
 
 	// The idle ports have no interface, so they get floods together.

@@ -15,6 +15,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"github.com/gopacket/gopacket/pcapgo"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 )
@@ -30,16 +31,13 @@ type capture struct {
 func (s *site) captureCommand(args ...string) *exec.Cmd { return s.clientCommand("capture", args...) }
 
 func (s *site) clientCommand(verb string, args ...string) *exec.Cmd {
-	server := s.Servers[len(s.Servers)-1]
-	cmd := server.NS.Command(s.ctx, s.Binary, append([]string{verb, "--url", "http://" + server.REST}, args...)...)
-	cmd.Env = append(os.Environ(), "KVNET_USER=onos", "KVNET_PASSWORD=rocks")
-	return cmd
+	return s.Client(s.Servers[len(s.Servers)-1], append([]string{verb}, args...)...)
 }
 
 // startCapture returns once the agent is capturing into a file.
 func (s *site) startCapture(args ...string) *capture {
-	s.t.Helper()
-	file := filepath.Join(s.t.TempDir(), "vm.pcap")
+	s.T.Helper()
+	file := filepath.Join(s.T.TempDir(), "vm.pcap")
 	c := s.startCaptureTo(nil, append(args, "-w", file)...)
 	c.pcap = file
 	return c
@@ -47,15 +45,15 @@ func (s *site) startCapture(args ...string) *capture {
 
 // startCaptureTo is startCapture with a standard output. Without --duration in args, no time limit interferes.
 func (s *site) startCaptureTo(stdout io.Writer, args ...string) *capture {
-	s.t.Helper()
-	c := &capture{s: s, cmd: s.captureCommand(append([]string{"--duration=10m"}, args...)...), messages: filepath.Join(s.t.TempDir(), "messages")}
+	s.T.Helper()
+	c := &capture{s: s, cmd: s.captureCommand(append([]string{"--duration=10m"}, args...)...), messages: filepath.Join(s.T.TempDir(), "messages")}
 	messages, err := os.Create(c.messages)
-	s.must(err)
+	s.NoError(err)
 	defer messages.Close()
 	c.cmd.Stdout = stdout
 	c.cmd.Stderr = messages
-	s.must(netns.Spawn(c.cmd))
-	s.t.Cleanup(func() {
+	s.NoError(netns.Spawn(c.cmd))
+	s.T.Cleanup(func() {
 		_ = c.cmd.Process.Kill() // it has usually ended
 		_ = c.cmd.Wait()
 	})
@@ -64,23 +62,23 @@ func (s *site) startCaptureTo(stdout io.Writer, args ...string) *capture {
 }
 
 func (c *capture) waitMessage(want string) {
-	c.s.t.Helper()
-	c.s.eventually("a message of kvnet capture", func() error {
+	c.s.T.Helper()
+	c.s.Eventually("a message of kvnet capture", func() error {
 		text, err := os.ReadFile(c.messages)
-		return errors.Join(err, contains(string(text), want))
+		return errors.Join(err, testsite.Contains(string(text), want))
 	})
 }
 
 // waitEnd requires the command to succeed for a reason.
 func (c *capture) waitEnd(reason string) {
-	c.s.t.Helper()
+	c.s.T.Helper()
 	c.waitMessage("Ended: " + reason)
-	c.s.must(c.cmd.Wait())
+	c.s.NoError(c.cmd.Wait())
 }
 
 func (c *capture) interrupt() {
-	c.s.t.Helper()
-	c.s.must(c.cmd.Process.Signal(os.Interrupt))
+	c.s.T.Helper()
+	c.s.NoError(c.cmd.Process.Signal(os.Interrupt))
 	c.waitEnd("interrupted")
 }
 
@@ -105,9 +103,9 @@ func (c *capture) read() (packets []gopacket.Packet, err error) {
 }
 
 func (c *capture) packets() []gopacket.Packet {
-	c.s.t.Helper()
+	c.s.T.Helper()
 	packets, err := c.read()
-	c.s.must(err)
+	c.s.NoError(err)
 	return packets
 }
 
@@ -117,8 +115,8 @@ func hasText(packets []gopacket.Packet, text string) bool {
 
 // waitText repeats send until the running capture has a packet with a text.
 func (c *capture) waitText(text string, send func(text string)) {
-	c.s.t.Helper()
-	c.s.eventually("a packet with "+text, func() error {
+	c.s.T.Helper()
+	c.s.Eventually("a packet with "+text, func() error {
 		send(text)
 		packets, err := c.read()
 		if err == nil && !hasText(packets, text) {
@@ -131,12 +129,12 @@ func (c *capture) waitText(text string, send func(text string)) {
 // sender returns a function that sends a text in a datagram.
 func (s *site) sender(from *lab.Host, to netip.Addr, port uint16) func(text string) {
 	return func(text string) {
-		s.t.Helper()
-		conn, err := from.NS.Dial(s.ctx, "udp", netip.AddrPortFrom(to, port).String())
-		s.must(err)
+		s.T.Helper()
+		conn, err := from.NS.Dial(s.Ctx, "udp", netip.AddrPortFrom(to, port).String())
+		s.NoError(err)
 		defer conn.Close()
 		_, err = io.WriteString(conn, text)
-		s.must(err)
+		s.NoError(err)
 	}
 }
 
@@ -153,10 +151,10 @@ func (s *site) tryCapture(vm string) error {
 
 // waitRefusal waits until a capture is refused with a text.
 func (s *site) waitRefusal(vm, want string) {
-	s.t.Helper()
-	s.eventually("a refused capture of "+vm, func() error {
+	s.T.Helper()
+	s.Eventually("a refused capture of "+vm, func() error {
 		if err := s.tryCapture(vm); err != nil {
-			return contains(err.Error(), want)
+			return testsite.Contains(err.Error(), want)
 		}
 		return errors.New("it has succeeded")
 	})

@@ -18,7 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testagent"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -42,26 +44,26 @@ func newCaptureSite(t *testing.T, servers int) (*site, tenant) {
 
 // enableCaptures starts the agents, and returns a tenant whose VMs can be captured.
 func (s *site) enableCaptures() tenant {
-	s.t.Helper()
-	s.startAgents([]string{w1, w2}, "--capture")
-	s.waitTLSOnly(w1)
-	s.waitTLSOnly(w2)
-	s.waitComplete(s.nodes()...)
+	s.T.Helper()
+	s.StartAgentsOn([]string{w1, w2}, "--capture")
+	s.WaitTLSOnly(w1)
+	s.WaitTLSOnly(w2)
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(1)
-	s.eventually("a first capture", func() error { return errors.Join(s.tryCapture(capturedVM), s.tryCapture("vm1-2")) })
+	s.Eventually("a first capture", func() error { return errors.Join(s.tryCapture(capturedVM), s.tryCapture("vm1-2")) })
 	return red
 }
 
 // addWatched adds the VM "watched" to a tenant on w1. It has no address yet.
 func (s *site) addWatched(t tenant) *lab.Host {
-	s.t.Helper()
+	s.T.Helper()
 	n := tenantNetwork(fmt.Sprint("net", t.segment), t.segment)
 	out := testbed.Object{"direction": "egress", "protocol": "udp", "portRangeMin": openPort, "portRangeMax": openPort}
-	s.Create(s.ctx, "security-group", testbed.GroupBody("strict", out))
-	vm := s.PlugVM(s.ctx, w1, n.Bridge(), lab.HostConfig{Name: "watched", MAC: t.mac(3), InterfaceID: "watched"})
-	s.Create(s.ctx, "port", testbed.PortBody("watched", n.ID, t.mac(3), watchedIP.String(), "", "strict"))
-	s.eventually("its binding", func() error { return s.tryCapture("watched") })
-	s.WaitInstalled(s.ctx)
+	s.Create(s.Ctx, "security-group", testbed.GroupBody("strict", out))
+	vm := s.PlugVM(s.Ctx, w1, n.Bridge(), lab.HostConfig{Name: "watched", MAC: t.mac(3), InterfaceID: "watched"})
+	s.Create(s.Ctx, "port", testbed.PortBody("watched", n.ID, t.mac(3), watchedIP.String(), "", "strict"))
+	s.Eventually("its binding", func() error { return s.tryCapture("watched") })
+	s.WaitInstalled(s.Ctx)
 	return vm
 }
 
@@ -73,8 +75,8 @@ func TestACaptureShowsDHCPAndDroppedPacketsButNoOtherVM(t *testing.T) {
 	sender := s.startCapture("watched")
 	receiver := s.startCapture(red.mac(2))
 
-	s.eventually("a lease", func() error {
-		_, err := probe.Lease(s.ctx, watched.NS, "eth0")
+	s.Eventually("a lease", func() error {
+		_, err := probe.Lease(s.Ctx, watched.NS, "eth0")
 		return err
 	})
 	sender.waitText("to a closed port", s.sender(watched, vm2IP, closedPort))
@@ -84,7 +86,7 @@ func TestACaptureShowsDHCPAndDroppedPacketsButNoOtherVM(t *testing.T) {
 	// All of these pass the bridge of the watched VM. The other tenant has the same addresses.
 	s.sender(blue.vm1, vm2IP, openPort)("of another tenant")
 	s.sender(blue.vm1, netip.MustParseAddr("10.10.0.255"), openPort)("of another tenant")
-	s.must(probe.Ping(s.within(timeout), blue.vm1.NS, vm2IP))
+	s.NoError(probe.Ping(s.Within(timeout), blue.vm1.NS, vm2IP))
 	receiver.waitText("of a neighbour", s.sender(red.vm1, vm2IP, openPort))
 	for _, c := range []*capture{sender, receiver} {
 		c.waitText("the marker", s.sender(watched, vm2IP, openPort))
@@ -140,26 +142,26 @@ func TestACaptureEndsAtItsLimits(t *testing.T) {
 	s.startCapture(capturedVM, "--duration=1s").waitEnd("the time limit of 1s is reached")
 
 	sized := s.startCapture(capturedVM, "--size=1")
-	s.eventually("the size limit", func() error {
+	s.Eventually("the size limit", func() error {
 		send(strings.Repeat("x", 60000))
 		text, err := os.ReadFile(sized.messages)
-		return errors.Join(err, contains(string(text), "Ended"))
+		return errors.Join(err, testsite.Contains(string(text), "Ended"))
 	})
 	sized.waitEnd("the size limit of 1 MB is reached")
 	file, err := os.Stat(sized.pcap)
-	s.must(err)
+	s.NoError(err)
 	if file.Size() > 1_000_000 || file.Size() < 990_000 || file.Mode().Perm() != 0o600 || len(sized.packets()) == 0 {
 		t.Errorf("the file has %d bytes and the mode %s", file.Size(), file.Mode())
 	}
-	if out, err := s.captureCommand(capturedVM, "-w", sized.pcap).CombinedOutput(); err == nil || contains(string(out), "file exists") != nil {
+	if out, err := s.captureCommand(capturedVM, "-w", sized.pcap).CombinedOutput(); err == nil || testsite.Contains(string(out), "file exists") != nil {
 		t.Errorf("a capture to an existing file: %v\n%s", err, out)
 	}
 
 	// As with "| head", and although the VM is quiet.
 	reader, writer, err := os.Pipe()
-	s.must(err)
+	s.NoError(err)
 	piped := s.startCaptureTo(writer, capturedVM, "--tcp=1", "-w", "-")
-	s.must(errors.Join(writer.Close(), reader.Close()))
+	s.NoError(errors.Join(writer.Close(), reader.Close()))
 	piped.waitEnd("the reader has closed the output")
 }
 
@@ -168,38 +170,38 @@ func TestACaptureEndsWhenTheInterfaceIsNoLongerTheVMs(t *testing.T) {
 	s, red := newCaptureSite(t, 1)
 	send := s.sender(red.vm1, vm2IP, openPort)
 	attach := func(mac string) {
-		s.shell(w1, fmt.Sprintf(`ovs-vsctl set interface %s 'external_ids:attached-mac="%s"'`, red.vm1.Tap, mac))
+		s.Shell(w1, fmt.Sprintf(`ovs-vsctl set interface %s 'external_ids:attached-mac="%s"'`, red.vm1.Tap, mac))
 	}
 
 	c := s.startCapture(capturedVM)
 	c.waitText("of the first VM", send)
 	// The server would end the capture too, but it may learn of the change late. So the agent must see it alone.
-	s.must(s.Servers[0].Signal(unix.SIGSTOP))
+	s.NoError(s.Servers[0].Signal(unix.SIGSTOP))
 	attach(red.mac(9))
 	send("of the next VM")
-	s.waitLog(s.agents[w1].path("agent.log"), "the VM's interface is gone")
-	s.must(s.Servers[0].Signal(unix.SIGCONT))
+	s.waitLog(s.Agents[w1].Path("agent.log"), "the VM's interface is gone")
+	s.NoError(s.Servers[0].Signal(unix.SIGCONT))
 	c.waitEnd("the VM's interface is gone")
 	if hasText(c.packets(), "of the next VM") {
 		t.Error("the capture has a packet of the interface's next VM")
 	}
 	attach(red.mac(1))
-	s.eventually("the binding", func() error { return s.tryCapture(capturedVM) })
+	s.Eventually("the binding", func() error { return s.tryCapture(capturedVM) })
 
 	c = s.startCapture(capturedVM)
 	n := tenantNetwork("net1", red.segment)
 	target := n.Guest("target", red.mac(1), vm1IP.String())
 	target.InterfaceID = capturedVM
-	s.PlugVM(s.ctx, w2, n.Bridge(), target)
-	s.WaitInstalled(s.ctx)
-	s.shell(w1, "ovs-vsctl del-port "+red.vm1.Tap)
+	s.PlugVM(s.Ctx, w2, n.Bridge(), target)
+	s.WaitInstalled(s.Ctx)
+	s.Shell(w1, "ovs-vsctl del-port "+red.vm1.Tap)
 	c.waitEnd("the VM") // has migrated, unless its interface goes before the server knows the target
 
 	c = s.startCapture("vm1-2")
-	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("port", red.mac(2)), nil)
+	s.Delete("port", red.mac(2))
 	c.waitEnd("the port was deleted")
 
-	s.Create(s.ctx, "port", testbed.PortBody("stopped", n.ID, red.mac(4), "10.10.0.14", ""))
+	s.Create(s.Ctx, "port", testbed.PortBody("stopped", n.ID, red.mac(4), "10.10.0.14", ""))
 	s.waitRefusal("stopped", "is not bound to an interface")
 }
 
@@ -216,25 +218,25 @@ func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 
 	// One is the command, whose pipe is not read. The other is a program that does not read its socket.
 	reader, writer, err := os.Pipe()
-	s.must(err)
+	s.NoError(err)
 	defer reader.Close()
 	defer writer.Close()
 	command := s.startCaptureTo(writer, capturedVM, "-w", "-")
-	request, err := http.NewRequestWithContext(s.ctx, http.MethodPost, "http://"+s.Servers[0].REST+"/kvnet/v1/capture?seconds=600&vm="+capturedVM, nil)
-	s.must(err)
+	request, err := http.NewRequestWithContext(s.Ctx, http.MethodPost, "http://"+s.Servers[0].REST+"/kvnet/v1/capture?seconds=600&vm="+capturedVM, nil)
+	s.NoError(err)
 	request.SetBasicAuth("onos", "rocks")
 	response, err := (&http.Transport{DialContext: s.Servers[0].NS.Dial}).RoundTrip(request)
-	s.must(err)
+	s.NoError(err)
 	defer response.Body.Close()
 
 	s.waitRefusal(capturedVM, "node w1: it runs 2 captures already")
-	s.must(s.tryCapture("vm1-2")) // on another node
+	s.NoError(s.tryCapture("vm1-2")) // on another node
 
 	// The packets fill all buffers. They stay far from the size limit, because a full path takes no more.
 	send := s.sender(red.vm1, vm2IP, openPort)
 	length := 60000
-	leaks, err := s.Node(w1).LeaksFragments(s.ctx)
-	s.must(err)
+	leaks, err := s.Node(w1).LeaksFragments(s.Ctx)
+	s.NoError(err)
 	if leaks {
 		length = 1300 // a flood of fragments has crashed such a switch
 	}
@@ -242,7 +244,7 @@ func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 		for range 600000 / length {
 			send(strings.Repeat("x", length))
 		}
-		log, err := os.ReadFile(s.agents[w1].path("agent.log"))
+		log, err := os.ReadFile(s.Agents[w1].Path("agent.log"))
 		if running := strings.Count(string(log), "capture started") - strings.Count(string(log), "capture ended"); running > 0 {
 			return fmt.Errorf("%d are running", running)
 		}
@@ -255,48 +257,48 @@ func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
 	for _, c := range []*capture{s.startCapture(capturedVM), s.startCapture(capturedVM)} {
 		c.waitText("afterwards", send)
 	}
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
 }
 
 var permittedCapabilities = regexp.MustCompile(`CapPrm:\s*(\w+)`)
 
-func (a *agentProcess) hasNetRaw() bool {
-	a.s.t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", a.cmd.Process.Pid))
-	a.s.must(err)
+func (s *site) hasNetRaw(a *testagent.Process) bool {
+	s.T.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", a.Cmd.Process.Pid))
+	s.NoError(err)
 	permitted, err := strconv.ParseUint(string(permittedCapabilities.FindSubmatch(status)[1]), 16, 64)
-	a.s.must(err)
+	s.NoError(err)
 	return permitted&(1<<unix.CAP_NET_RAW) != 0
 }
 
 func TestCapturesAreOffUntilEnabledAndThenOnlyForServers(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen)
-	s.startAgents([]string{w1})
-	s.waitTLSOnly(w1)
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn([]string{w1})
+	s.WaitTLSOnly(w1)
+	s.waitComplete(s.Nodes()...)
 	s.addTenant(1)
-	a := s.agents[w1]
-	managementIP := strings.TrimPrefix(s.shell(w1, "ovs-vsctl --bare --columns=target list manager"), "pssl:6651:")
+	a := s.Agents[w1]
+	managementIP := strings.TrimPrefix(s.Shell(w1, "ovs-vsctl --bare --columns=target list manager"), "pssl:6651:")
 	address := managementIP + ":8185"
 
 	s.waitRefusal("vm1-2", "node w2 has no agent")
 	s.waitRefusal(capturedVM, "captures are off on node w1")
-	if _, err := s.Servers[0].NS.Dial(s.ctx, "tcp", address); !errors.Is(err, unix.ECONNREFUSED) {
+	if _, err := s.Servers[0].NS.Dial(s.Ctx, "tcp", address); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("the port is not closed: %v", err)
 	}
-	if a.hasNetRaw() {
+	if s.hasNetRaw(a) {
 		// The race detector needs cgo, with which Go cannot change all threads.
-		s.waitLog(a.path("agent.log"), "capset: operation not supported")
+		s.waitLog(a.Path("agent.log"), "capset: operation not supported")
 	}
 
-	a.kill()
-	a.flags = []string{"--capture"}
-	a.start()
-	s.eventually("a capture", func() error { return s.tryCapture(capturedVM) })
+	a.Kill()
+	a.Flags = []string{"--capture"}
+	a.Start()
+	s.Eventually("a capture", func() error { return s.tryCapture(capturedVM) })
 
-	node, err := tls.LoadX509KeyPair(a.path("agent/node.pem"), a.path("agent/node.pem"))
-	s.must(err)
+	node, err := tls.LoadX509KeyPair(a.Path("agent/node.pem"), a.Path("agent/node.pem"))
+	s.NoError(err)
 	for name, certificates := range map[string][]tls.Certificate{"no certificate": nil, "a node's certificate": {node}} {
 		client := &http.Client{Timeout: timeout, Transport: &http.Transport{
 			DialContext: s.Servers[0].NS.Dial, TLSClientConfig: &tls.Config{Certificates: certificates, InsecureSkipVerify: true},
@@ -308,7 +310,7 @@ func TestCapturesAreOffUntilEnabledAndThenOnlyForServers(t *testing.T) {
 	}
 
 	c := s.startCapture(capturedVM)
-	a.kill()
+	a.Kill()
 	c.waitMessage("capture broke off: the agent of node w1")
 	if c.cmd.Wait() == nil {
 		t.Error("a capture that breaks off succeeds")

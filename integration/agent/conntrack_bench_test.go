@@ -39,9 +39,9 @@ func checkRatio(t *testing.T, what string, loaded, base time.Duration, goal floa
 // openUDP sends a datagram to each of n ports, and returns the median time for one. The kernel datapath
 // tracks a packet within the system call.
 func (s *site) openUDP(from *netns.NS, to netip.Addr, firstPort, n int) time.Duration {
-	s.t.Helper()
+	s.T.Helper()
 	times := make([]time.Duration, n)
-	s.must(from.Do(func() error {
+	s.NoError(from.Do(func() error {
 		conn, err := net.ListenUDP("udp4", nil)
 		if err != nil {
 			return err
@@ -68,22 +68,22 @@ const keepUDP = "sysctl -qw net.netfilter.nf_conntrack_udp_timeout=3600"
 func TestCostOfANewConnection(t *testing.T) {
 	needCosts(t)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen)
-	s.waitComplete(s.nodes()...)
-	s.shell(w1, keepUDP)
-	s.shell(w2, keepUDP)
+	s.waitComplete(s.Nodes()...)
+	s.Shell(w1, keepUDP)
+	s.Shell(w2, keepUDP)
 	measure := func(t tenant) time.Duration {
 		before := s.sysctl(w1, "nf_conntrack_count")
 		s.openUDP(t.vm1.NS, vm2IP, 1024, 6000)
 		if n := s.sysctl(w1, "nf_conntrack_count") - before; n < 5900 {
-			s.t.Fatalf("the zone has only %d entries", n)
+			s.T.Fatalf("the zone has only %d entries", n)
 		}
 		return s.openUDP(t.vm1.NS, vm2IP, 8000, 200)
 	}
 	unlimited := measure(s.addTenant(1))
 	limited := s.addTenant(2)
-	s.startAgents(s.nodes(), "--conntrack-zone-limit=30000")
-	for _, a := range s.agents {
-		a.waitPage("/metrics", `zone="49152"} 30000`)
+	s.StartAgentsOn(s.Nodes(), "--conntrack-zone-limit=30000")
+	for _, a := range s.Agents {
+		a.WaitPage("/metrics", `zone="49152"} 30000`)
 	}
 	checkRatio(t, "a new connection in a zone with 6,000 entries, with a limit and without", measure(limited), unlimited, 1.2)
 }
@@ -93,35 +93,35 @@ func TestCostOfATakeover(t *testing.T) {
 	const routers = 50
 	const rest = 10 * time.Second // for the flushes and gratuitous ARP of a move
 	s := newSite(t, lab.BareConfig{Gateways: 2}, 1)
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	s.drain(gw2)
-	s.Create(s.ctx, "network", testbed.External.Body())
+	s.Create(s.Ctx, "network", testbed.External.Body())
 	for i := 1; i <= routers; i++ {
 		n := tenantNetwork(fmt.Sprint("net", i), i)
-		s.Create(s.ctx, "network", n.Body())
-		s.Create(s.ctx, "router", testbed.RouterBody(fmt.Sprint("r", i), fmt.Sprintf("fa:16:3e:01:00:%02x", i), "external", fmt.Sprint("172.16.0.", 100+i), n.ID))
+		s.Create(s.Ctx, "network", n.Body())
+		s.Create(s.Ctx, "router", testbed.RouterBody(fmt.Sprint("r", i), fmt.Sprintf("fa:16:3e:01:00:%02x", i), "external", fmt.Sprint("172.16.0.", 100+i), n.ID))
 	}
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 	s.undrain(gw2)
 	// move returns the time from the loss of an uplink until the external network has heard of all SNAT addresses.
 	// A drain would move one router at a time.
 	move := func(from, to string) time.Duration {
-		s.must(s.SetLink(s.ctx, to, lab.IntfExternal, true))
+		s.NoError(s.SetLink(s.Ctx, to, lab.IntfExternal, true))
 		s.waitComplete(to)
 		time.Sleep(rest)
 		capture, err := probe.StartCapture(s.Lab.Host(lab.External).NS, "eth0")
-		s.must(err)
+		s.NoError(err)
 		defer func() { _, _ = capture.Stop() }()
 		began := time.Now()
-		s.must(s.SetLink(s.ctx, from, lab.IntfExternal, false))
+		s.NoError(s.SetLink(s.Ctx, from, lab.IntfExternal, false))
 		var last time.Time
 		for i := 1; i <= routers; i++ {
 			address := netip.AddrFrom4([4]byte{172, 16, 0, byte(100 + i)})
-			frames, err := capture.Wait(s.within(timeout), 1, func(p gopacket.Packet) bool {
+			frames, err := capture.Wait(s.Within(timeout), 1, func(p gopacket.Packet) bool {
 				a, ok := probe.ParseARP(p)
 				return ok && a.SenderIP == address && a.TargetIP == address
 			})
-			s.must(err)
+			s.NoError(err)
 			if frames[0].Time.After(last) {
 				last = frames[0].Time
 			}
@@ -131,7 +131,7 @@ func TestCostOfATakeover(t *testing.T) {
 	besideNone := move(gw1, gw2)
 	move(gw2, gw1)
 	time.Sleep(rest)
-	s.shell(gw2, keepUDP+"\nnft 'add table ip track; add chain ip track out { type filter hook output priority 0; }; add rule ip track out ct state new'")
+	s.Shell(gw2, keepUDP+"\nnft 'add table ip track; add chain ip track out { type filter hook output priority 0; }; add rule ip track out ct state new'")
 	s.openUDP(s.Node(gw2).NS, netip.MustParseAddr("127.0.0.1"), 1024, 20000)
 	if n := s.sysctl(gw2, "nf_conntrack_count"); n < 20000 {
 		t.Fatalf("the table has only %d entries", n)

@@ -22,20 +22,20 @@ import (
 
 // setNamespaces stores the networks of tenants as Kubernetes would. REST cannot write a namespace.
 func (s *site) setNamespaces(tenants map[string][]tenant) {
-	s.t.Helper()
+	s.T.Helper()
 	s.backUpAndEdit(func() {
 		config := store.Config{Dir: s.DataDir(), Name: s.Server.Name, Listen: "127.0.0.1:0", MinFree: -1, Logger: slog.New(slog.DiscardHandler)}
-		st, err := store.Open(s.ctx, config, state.New())
-		s.must(err)
-		defer func() { s.must(st.Close()) }()
+		st, err := store.Open(s.Ctx, config, state.New())
+		s.NoError(err)
+		defer func() { s.NoError(st.Close()) }()
 		for namespace, list := range tenants {
 			for _, t := range list {
-				_, err := st.Update(s.ctx, model.KindNetwork, fmt.Sprint("net", t.segment), func(old model.Object) (model.Object, error) {
+				_, err := st.Update(s.Ctx, model.KindNetwork, fmt.Sprint("net", t.segment), func(old model.Object) (model.Object, error) {
 					n := *old.(*model.Network)
 					n.Origin = model.Origin{Kind: "Network.kvnet.io", UID: n.ID, Namespace: namespace, Name: n.ID}
 					return &n, nil
 				})
-				s.must(err)
+				s.NoError(err)
 			}
 		}
 	})()
@@ -44,33 +44,33 @@ func (s *site) setNamespaces(tenants map[string][]tenant) {
 // setTableSize sets the size of all nodes' conntrack tables. The kernel has one for the whole machine, which only
 // its first namespace can change.
 func (s *site) setTableSize(size int) {
-	s.t.Helper()
+	s.T.Helper()
 	if !ovs.InKernel() {
-		for _, node := range s.nodes() {
-			s.shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", size))
+		for _, node := range s.Nodes() {
+			s.Shell(node, fmt.Sprint("ovs-appctl dpctl/ct-set-maxconns ", size))
 		}
 		return
 	}
 	if cpu, err := os.ReadFile("/proc/cpuinfo"); err != nil || !strings.Contains(string(cpu), "User Mode Linux") {
-		s.t.Skip("changes the kernel's table, and so needs a machine of its own: make test-shipped")
+		s.T.Skip("changes the kernel's table, and so needs a machine of its own: make test-shipped")
 	}
 	set := func(size int) {
 		if out, err := exec.Command("nsenter", "--net=/proc/1/ns/net", "sysctl", "-w", fmt.Sprint("net.netfilter.nf_conntrack_max=", size)).CombinedOutput(); err != nil {
-			s.t.Fatalf("set the table's size: %v: %s", err, out)
+			s.T.Fatalf("set the table's size: %v: %s", err, out)
 		}
 	}
 	former := s.sysctl(w1, "nf_conntrack_max")
-	s.t.Cleanup(func() { set(former) })
+	s.T.Cleanup(func() { set(former) })
 	set(size)
 }
 
 func (s *site) tableEntries(node string) int {
-	s.t.Helper()
+	s.T.Helper()
 	if ovs.InKernel() {
 		return s.sysctl(node, "nf_conntrack_count")
 	}
-	n, err := strconv.Atoi(s.shell(node, "ovs-appctl dpctl/ct-get-nconns"))
-	s.must(err)
+	n, err := strconv.Atoi(s.Shell(node, "ovs-appctl dpctl/ct-get-nconns"))
+	s.NoError(err)
 	return n
 }
 
@@ -84,8 +84,8 @@ func TestANamespaceWithManyZonesLeavesRoomInTheConntrackTable(t *testing.T) {
 	)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 	s.setTableSize(table)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	service := netip.AddrPortFrom(vm2IP, 80)
 	var greedy []tenant
 	for i := range networks {
@@ -96,19 +96,19 @@ func TestANamespaceWithManyZonesLeavesRoomInTheConntrackTable(t *testing.T) {
 	harness.ServeTCP(t, other.vm2.NS, service)
 	ofHost := harness.ServeTCP(t, s.Node(w2).NS, netip.MustParseAddrPort("10.0.0.12:80"))
 	s.setNamespaces(map[string][]tenant{"greedy": greedy, "other": {other}})
-	s.waitComplete(s.nodes()...)
-	for _, a := range s.agents {
-		s.waitLog(a.path("agent/settings.json"), "greedy")
+	s.waitComplete(s.Nodes()...)
+	for _, a := range s.Agents {
+		s.waitLog(a.Path("agent/settings.json"), "greedy")
 	}
 	echo := harness.ServeTCP(t, greedy[0].vm2.NS, netip.AddrPortFrom(vm2IP, 81))
-	established, err := probe.OpenTCP(s.within(timeout), greedy[0].vm1.NS, echo.Address)
-	s.must(err)
+	established, err := probe.OpenTCP(s.Within(timeout), greedy[0].vm1.NS, echo.Address)
+	s.NoError(err)
 	defer established.Close()
 
 	// openRound opens a connection in each of the namespace's networks, and returns how many have failed.
 	openRound := func(wait time.Duration) (failed int) {
 		for _, network := range greedy {
-			conn, err := network.vm1.NS.Dial(s.within(wait), "tcp", service.String())
+			conn, err := network.vm1.NS.Dial(s.Within(wait), "tcp", service.String())
 			if err != nil {
 				failed++
 				continue
@@ -137,22 +137,22 @@ func TestANamespaceWithManyZonesLeavesRoomInTheConntrackTable(t *testing.T) {
 	}
 
 	for range 10 {
-		connection, err := probe.OpenTCP(s.within(timeout), other.vm1.NS, service)
-		s.must(err)
+		connection, err := probe.OpenTCP(s.Within(timeout), other.vm1.NS, service)
+		s.NoError(err)
 		t.Cleanup(func() { _ = connection.Close() })
 	}
-	_, err = probe.AskTCP(s.within(timeout), s.Node(w1).NS, 0, ofHost.Address)
-	s.must(err)
-	s.must(established.Echo("still open", timeout))
+	_, err = probe.AskTCP(s.Within(timeout), s.Node(w1).NS, 0, ofHost.Address)
+	s.NoError(err)
+	s.NoError(established.Echo("still open", timeout))
 	s.waitFinding("namespace greedy has more entries than the nearly full conntrack table has left")
 
-	for _, node := range s.nodes() {
-		s.shell(node, fmt.Sprint("ovs-appctl dpctl/flush-conntrack zone=", model.ZoneNetworks+1))
-		s.shell(node, fmt.Sprint("ovs-appctl dpctl/flush-conntrack zone=", model.ZoneNetworks+2))
+	for _, node := range s.Nodes() {
+		s.Shell(node, fmt.Sprint("ovs-appctl dpctl/flush-conntrack zone=", model.ZoneNetworks+1))
+		s.Shell(node, fmt.Sprint("ovs-appctl dpctl/flush-conntrack zone=", model.ZoneNetworks+2))
 	}
 	flushed := fullest()
-	s.eventually("the namespace gets entries again", func() error {
-		if _, err := probe.AskTCP(s.within(time.Second), greedy[0].vm1.NS, 0, echo.Address); err != nil || fullest() > flushed+networks {
+	s.Eventually("the namespace gets entries again", func() error {
+		if _, err := probe.AskTCP(s.Within(time.Second), greedy[0].vm1.NS, 0, echo.Address); err != nil || fullest() > flushed+networks {
 			return err
 		}
 		return fmt.Errorf("the table has %d", fullest())

@@ -19,11 +19,11 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -35,37 +35,37 @@ const (
 )
 
 func (s *site) drain(gateway string) {
-	s.t.Helper()
-	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
+	s.T.Helper()
+	s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
 }
 
 func (s *site) undrain(gateway string) {
-	s.t.Helper()
-	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/undrain", nil)
+	s.T.Helper()
+	s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/undrain", nil)
 }
 
 // waitEmptyZones waits until a gateway has the markers of n zones.
 func (s *site) waitEmptyZones(gateway string, n int) {
-	s.t.Helper()
-	s.waitOutput(gateway, fmt.Sprintf("echo markers=$(ovs-ofctl -O OpenFlow13 dump-flows br-int table=%d | grep -c metadata).", flow.TableGwEmptyZones), fmt.Sprintf("markers=%d.", n))
+	s.T.Helper()
+	s.WaitOutput(gateway, fmt.Sprintf("echo markers=$(ovs-ofctl -O OpenFlow13 dump-flows br-int table=%d | grep -c metadata).", flow.TableGwEmptyZones), fmt.Sprintf("markers=%d.", n))
 }
 
 func (s *site) waitEntries(node, pattern string, want bool) {
-	s.t.Helper()
-	s.waitOutput(node, "ovs-appctl dpctl/dump-conntrack | grep -q '"+pattern+"' && echo true || echo false", fmt.Sprint(want))
+	s.T.Helper()
+	s.WaitOutput(node, "ovs-appctl dpctl/dump-conntrack | grep -q '"+pattern+"' && echo true || echo false", fmt.Sprint(want))
 }
 
 func TestConntrackIsFlushedWhereARouterLeavesAndNotWhereItComes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Gateways: 2, Workers: 2}, 1)
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	s.drain(gw2)
 	tenant := s.addTenant(1)
 	s.addRouter(tenant)
 	s.undrain(gw2)
 	service := harness.ServeTCP(t, s.Lab.Host(lab.External).NS, netip.AddrPortFrom(internet, 80))
-	connection, err := probe.OpenTCP(s.within(timeout), tenant.vm1.NS, service.Address)
-	s.must(err)
+	connection, err := probe.OpenTCP(s.Within(timeout), tenant.vm1.NS, service.Address)
+	s.NoError(err)
 	defer connection.Close()
 	const (
 		ofRouter = "^tcp.*zone=1,"
@@ -77,15 +77,15 @@ func TestConntrackIsFlushedWhereARouterLeavesAndNotWhereItComes(t *testing.T) {
 		from, to := move[0], move[1]
 		s.waitEntries(from, ofRouter, true)
 		s.waitEmptyZones(to, 3)
-		s.shell(to, "ovs-ofctl -O OpenFlow13 packet-out br-int 'in_port=controller packet="+canary+" actions=ct(commit,zone=1)'")
+		s.Shell(to, "ovs-ofctl -O OpenFlow13 packet-out br-int 'in_port=controller packet="+canary+" actions=ct(commit,zone=1)'")
 		s.waitEntries(to, "192.0.2.200", true)
-		s.must(errors.Join(s.Server.Kill(), s.Server.Start(s.ctx)))
-		s.waitComplete(s.nodes()...)
+		s.NoError(errors.Join(s.Server.Kill(), s.Server.Start(s.Ctx)))
+		s.waitComplete(s.Nodes()...)
 
 		s.drain(from)
-		s.must(connection.Echo("on "+to, timeout))
+		s.NoError(connection.Echo("on "+to, timeout))
 		s.waitEntries(from, ofRouter, false)
-		if !strings.Contains(s.shell(to, "ovs-appctl dpctl/dump-conntrack zone=1"), "192.0.2.200") {
+		if !strings.Contains(s.Shell(to, "ovs-appctl dpctl/dump-conntrack zone=1"), "192.0.2.200") {
 			t.Errorf("the takeover has flushed the zone on %s", to)
 		}
 		s.undrain(from)
@@ -96,7 +96,7 @@ func TestConntrackEntriesOfADeletedNetworkAreFlushed(t *testing.T) {
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1)
 	s.dualStack = true
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	entry := func(f model.Family, segment int) string {
 		return fmt.Sprintf("dst=%s,sport=[0-9]*,dport=%d)", inFamily(f, vm2IP), 80+segment)
 	}
@@ -104,14 +104,14 @@ func TestConntrackEntriesOfADeletedNetworkAreFlushed(t *testing.T) {
 		tenant := s.addTenant(segment)
 		for _, f := range model.Families {
 			service := harness.ServeTCP(t, tenant.vm2.NS, netip.AddrPortFrom(inFamily(f, vm2IP), uint16(80+segment)))
-			connection, err := probe.OpenTCP(s.within(timeout), tenant.vm1.NS, service.Address)
-			s.must(err)
+			connection, err := probe.OpenTCP(s.Within(timeout), tenant.vm1.NS, service.Address)
+			s.NoError(err)
 			defer connection.Close()
 			s.waitEntries(w1, entry(f, segment), true)
 		}
 	}
-	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("network", "net1"), nil)
-	for _, worker := range s.nodes() {
+	s.Delete("network", "net1")
+	for _, worker := range s.Nodes() {
 		for _, f := range model.Families {
 			s.waitEntries(worker, entry(f, 1), false)
 			s.waitEntries(worker, entry(f, 2), true)
@@ -121,8 +121,8 @@ func TestConntrackEntriesOfADeletedNetworkAreFlushed(t *testing.T) {
 
 // sysctl reads a number of net.netfilter on a node.
 func (s *site) sysctl(node, name string) (n int) {
-	s.t.Helper()
-	s.must(s.Node(node).NS.Do(func() error {
+	s.T.Helper()
+	s.NoError(s.Node(node).NS.Do(func() error {
 		text, err := os.ReadFile("/proc/sys/net/netfilter/" + name)
 		if err == nil {
 			n, err = strconv.Atoi(strings.TrimSpace(string(text)))
@@ -135,8 +135,8 @@ func (s *site) sysctl(node, name string) (n int) {
 // serveSilently accepts connections, and closes each after its client.
 func (s *site) serveSilently(ns *netns.NS, address string) {
 	var l net.Listener
-	s.must(ns.Bind(func() (err error) { l, err = net.Listen("tcp", address); return err }))
-	s.t.Cleanup(func() { _ = l.Close() })
+	s.NoError(ns.Bind(func() (err error) { l, err = net.Listen("tcp", address); return err }))
+	s.T.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {
 			conn, err := l.Accept()
@@ -186,31 +186,31 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 
 // waitFinding waits until kvnet check has a text.
 func (s *site) waitFinding(want string) {
-	s.t.Helper()
-	s.eventually("a finding of kvnet check", func() error {
-		_, body, err := s.Server.Do(s.ctx, http.MethodGet, "/kvnet/v1/check", nil)
-		return errors.Join(err, contains(string(body), want))
+	s.T.Helper()
+	s.Eventually("a finding of kvnet check", func() error {
+		_, body, err := s.Server.Do(s.Ctx, http.MethodGet, "/kvnet/v1/check", nil)
+		return errors.Join(err, testsite.Contains(string(body), want))
 	})
 }
 
 func floodKernelTable(t *testing.T, family model.Family) {
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 	s.dualStack = family == model.IPv6
-	s.must(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 1 << 16, Max: 1 << 16}))
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.NoError(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 1 << 16, Max: 1 << 16}))
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	greedy, other := s.addTenant(1), s.addTenant(2)
 	table := s.sysctl(w1, "nf_conntrack_max")
 	share := table / 5
-	for _, a := range s.agents {
-		a.waitPage("/metrics", fmt.Sprintf(`zone="49153"} %d`, share))
+	for _, a := range s.Agents {
+		a.WaitPage("/metrics", fmt.Sprintf(`zone="49153"} %d`, share))
 	}
 	ofTenant := harness.ServeTCP(t, other.vm2.NS, netip.AddrPortFrom(inFamily(family, vm2IP), 80))
 	ofHost := harness.ServeTCP(t, s.Node(w2).NS, netip.MustParseAddrPort("10.0.0.12:80"))
 	s.serveSilently(greedy.vm2.NS, ofTenant.Address.String())
 	// With the openvswitch module every namespace tracks its connections, so the guests' own tables would fill too.
 	for _, ns := range []*netns.NS{greedy.vm1.NS, greedy.vm2.NS} {
-		s.must(ns.Do(func() error {
+		s.NoError(ns.Do(func() error {
 			return os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait", []byte("0"), 0)
 		}))
 	}
@@ -221,7 +221,7 @@ func floodKernelTable(t *testing.T, family model.Family) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			flood(s.ctx, greedy.vm1.NS, ofTenant.Address.String(), int64(table+share), func(c net.Conn) { count.Add(1); opened(c) })
+			flood(s.Ctx, greedy.vm1.NS, ofTenant.Address.String(), int64(table+share), func(c net.Conn) { count.Add(1); opened(c) })
 		}()
 		peak := 0
 		for flooding := true; flooding; {
@@ -233,9 +233,9 @@ func floodKernelTable(t *testing.T, family model.Family) {
 			if peak = max(peak, s.sysctl(w1, "nf_conntrack_count"), s.sysctl(w2, "nf_conntrack_count")); peak >= table*9/10 {
 				t.Fatalf("%s connections have filled the table: %d of %d entries", kind, peak, table)
 			}
-			_, errTenant := probe.AskTCP(s.within(timeout), other.vm1.NS, 0, ofTenant.Address)
-			_, errHost := probe.AskTCP(s.within(timeout), s.Node(w1).NS, 0, ofHost.Address)
-			s.must(errors.Join(errTenant, errHost))
+			_, errTenant := probe.AskTCP(s.Within(timeout), other.vm1.NS, 0, ofTenant.Address)
+			_, errHost := probe.AskTCP(s.Within(timeout), s.Node(w1).NS, 0, ofHost.Address)
+			s.NoError(errors.Join(errTenant, errHost))
 		}
 		t.Logf("%d %s connections; at most %d of %d entries", count.Load(), kind, peak, table)
 		if count.Load() < int64(share/2) {
@@ -244,32 +244,32 @@ func floodKernelTable(t *testing.T, family model.Family) {
 	}
 	run("short", func(c net.Conn) { _ = c.Close() })
 	// Where one worker refuses a connection, the other keeps its SYN for two minutes.
-	for _, node := range s.nodes() {
-		s.shell(node, "ovs-appctl dpctl/flush-conntrack zone=49152")
-		s.waitOutput(node, zoneLimits, "limits=0.")
+	for _, node := range s.Nodes() {
+		s.Shell(node, "ovs-appctl dpctl/flush-conntrack zone=49152")
+		s.WaitOutput(node, zoneLimits, "limits=0.")
 	}
 
 	held := make(chan net.Conn, 2*table)
 	run("long", func(c net.Conn) { held <- c })
-	s.waitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", fmt.Sprintf("limit of %d entries", share))
+	s.WaitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", fmt.Sprintf("limit of %d entries", share))
 	s.waitFinding("beyond which new connections fail; it belongs to network net1")
-	s.waitOutput(w1, zoneLimits, "limits=1.")
-	if entries := s.shell(w1, "ovs-appctl dpctl/dump-conntrack | grep -w dport=4789 || true"); entries != "" {
+	s.WaitOutput(w1, zoneLimits, "limits=1.")
+	if entries := s.Shell(w1, "ovs-appctl dpctl/dump-conntrack | grep -w dport=4789 || true"); entries != "" {
 		t.Errorf("tunnel packets have left entries in the host's zone:\n%s", entries)
 	}
 
 	// An agent that stops leaves the share as a limit, and the next one removes it.
-	a := s.agents[w1]
-	s.must(errors.Join(a.cmd.Process.Signal(syscall.SIGTERM), a.cmd.Wait()))
-	s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", fmt.Sprintf("limit=%d,", share))
+	a := s.Agents[w1]
+	s.NoError(errors.Join(a.Cmd.Process.Signal(syscall.SIGTERM), a.Cmd.Wait()))
+	s.WaitOutput(w1, "ovs-appctl dpctl/ct-get-limits", fmt.Sprintf("limit=%d,", share))
 	for len(held) > 0 {
 		_ = (<-held).Close()
 	}
-	a.start()
-	for _, node := range s.nodes() {
-		s.waitOutput(node, zoneLimits, "limits=0.")
+	a.Start()
+	for _, node := range s.Nodes() {
+		s.WaitOutput(node, zoneLimits, "limits=0.")
 	}
-	conn, err := greedy.vm1.NS.Dial(s.within(timeout), "tcp", ofTenant.Address.String())
-	s.must(err)
-	s.must(conn.Close())
+	conn, err := greedy.vm1.NS.Dial(s.Within(timeout), "tcp", ofTenant.Address.String())
+	s.NoError(err)
+	s.NoError(conn.Close())
 }

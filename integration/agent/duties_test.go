@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvnet/integration/internal/testagent"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/internal/externalids"
@@ -22,7 +23,7 @@ var recordAgent = flag.String("record-agent", "", "write what the agent of KVNET
 // busyHost is a node on which every duty has work.
 type busyHost struct {
 	*egressSite
-	agent  *agentProcess
+	agent  *testagent.Process
 	cniDir string
 	// before is the egressState without an agent.
 	before string
@@ -31,25 +32,25 @@ type busyHost struct {
 func newBusyHost(t *testing.T) busyHost {
 	t.Helper()
 	s, before := newEgressSite(t)
-	h := busyHost{egressSite: s, agent: s.agents[w1], cniDir: s.agents[w1].path("cni"), before: before[w1]}
-	h.agent.kill()
-	h.agent.flags = append(h.agent.flags, "--capture", "--open-firewall", "--cni-bin-dir", h.cniDir)
-	h.agent.start()
+	h := busyHost{egressSite: s, agent: s.Agents[w1], cniDir: s.Agents[w1].Path("cni"), before: before[w1]}
+	h.agent.Kill()
+	h.agent.Flags = append(h.agent.Flags, "--capture", "--open-firewall", "--cni-bin-dir", h.cniDir)
+	h.agent.Start()
 	s.requireSource(s.tenants[0], s.tenants[0].vm1)
 	s.addNames(s.tenants[0], internet)
 	s.waitAgentAnswers(s.tenants[0])
-	s.waitLog(h.agent.path("agent/names.json"), "vm1-2")
-	h.agent.waitPage("/readyz", "")
+	s.waitLog(h.agent.Path("agent/names.json"), "vm1-2")
+	h.agent.WaitPage("/readyz", "")
 	return h
 }
 
 // waitRound waits until each loop has written its report again.
 func (h busyHost) waitRound() {
-	h.t.Helper()
+	h.T.Helper()
 	keys := []string{externalids.AgentMTU, externalids.AgentMACs, externalids.AgentLogs}
-	h.shell(w1, "ovs-vsctl remove open_vswitch . external_ids "+strings.Join(keys, " "))
+	h.Shell(w1, "ovs-vsctl remove open_vswitch . external_ids "+strings.Join(keys, " "))
 	for _, key := range keys {
-		h.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids", key+"=")
+		h.WaitOutput(w1, "ovs-vsctl get open_vswitch . external_ids", key+"=")
 	}
 }
 
@@ -70,11 +71,11 @@ func TestDutiesChangeNothingTwiceAndCleanupSaysWhatAReleaseSaid(t *testing.T) {
 	h := newBusyHost(t)
 	h.waitRound() // this one may have begun before the last change
 	h.waitRound()
-	want := h.shell(w1, made)
-	handles := h.shell(w1, tableHandles)
+	want := h.Shell(w1, made)
+	handles := h.Shell(w1, tableHandles)
 	requireSame := func(after, script, want string) {
 		t.Helper()
-		if got := h.shell(w1, script); got != want {
+		if got := h.Shell(w1, script); got != want {
 			t.Errorf("the host after %s:\n%s\nand before:\n%s", after, got, want)
 		}
 	}
@@ -82,11 +83,11 @@ func TestDutiesChangeNothingTwiceAndCleanupSaysWhatAReleaseSaid(t *testing.T) {
 	requireSame("another round", made, want)
 	requireSame("another round", tableHandles, handles)
 
-	h.must(h.agent.cmd.Process.Signal(syscall.SIGTERM))
-	h.must(h.agent.cmd.Wait())
+	h.NoError(h.agent.Cmd.Process.Signal(syscall.SIGTERM))
+	h.NoError(h.agent.Cmd.Wait())
 	requireSame("the agent has stopped", made, want)
-	h.agent.start()
-	h.agent.waitPage("/readyz", "")
+	h.agent.Start()
+	h.agent.WaitPage("/readyz", "")
 	h.waitRound()
 	requireSame("a restart", made, want)
 
@@ -100,8 +101,8 @@ ovs-vsctl get open_vswitch . external_ids | grep kvnet-agent || true`, "")
 
 // describe returns the agent's report, metrics, readiness and files.
 func (h busyHost) describe() (lines []string) {
-	h.t.Helper()
-	ids := h.shell(w1, "ovs-vsctl get open_vswitch . external_ids")
+	h.T.Helper()
+	ids := h.Shell(w1, "ovs-vsctl get open_vswitch . external_ids")
 	for _, key := range regexp.MustCompile(`kvnet-agent[a-z-]*`).FindAllString(ids, -1) {
 		switch key {
 		case externalids.AgentPurges: // only some switches need it
@@ -110,47 +111,47 @@ func (h busyHost) describe() (lines []string) {
 			lines = append(lines, "report: "+key) // the value differs between labs
 		case externalids.AgentAddressed: // only the labs of the userspace datapath have such a bridge
 		default:
-			lines = append(lines, "report: "+key+"="+h.shell(w1, "ovs-vsctl get open_vswitch . external_ids:"+key))
+			lines = append(lines, "report: "+key+"="+h.Shell(w1, "ovs-vsctl get open_vswitch . external_ids:"+key))
 		}
 	}
-	metrics, err := h.agent.get("/metrics")
-	h.must(err)
+	metrics, err := h.agent.Get("/metrics")
+	h.NoError(err)
 	lines = append(lines, regexp.MustCompile(`(?m)^(# \w+ kvnet_.*|kvnet_\w+\{(task|result|reason)=.*\})`).FindAllString(metrics, -1)...)
-	ready, err := h.agent.get("/readyz")
-	h.must(err)
+	ready, err := h.agent.Get("/readyz")
+	h.NoError(err)
 	lines = append(lines, fmt.Sprintf("readyz: %q", ready))
-	return append(lines, strings.Split(h.shell(w1, "cd $OVS_RUNDIR; stat -c 'file: %n %a' agent/* cni/*"), "\n")...)
+	return append(lines, strings.Split(h.Shell(w1, "cd $OVS_RUNDIR; stat -c 'file: %n %a' agent/* cni/*"), "\n")...)
 }
 
 // cleanup returns the output of kvnet agent cleanup.
 func (h busyHost) cleanup() []string {
-	h.t.Helper()
-	h.agent.kill()
-	h.shell(w1, `for port in $(ovs-vsctl --bare --columns=name find interface 'external_ids:iface-id!=""'); do ovs-vsctl del-port $port; done`)
-	out, err := h.agent.command("agent", "cleanup", "--cni-bin-dir", h.cniDir).CombinedOutput()
+	h.T.Helper()
+	h.agent.Kill()
+	h.Shell(w1, `for port in $(ovs-vsctl --bare --columns=name find interface 'external_ids:iface-id!=""'); do ovs-vsctl del-port $port; done`)
+	out, err := h.agent.Command("agent", "cleanup", "--cni-bin-dir", h.cniDir).CombinedOutput()
 	if err != nil {
-		h.t.Fatalf("cleanup: %v: %s", err, out)
+		h.T.Fatalf("cleanup: %v: %s", err, out)
 	}
-	general := strings.NewReplacer(h.agent.path("")+"/", "", "netdev@ovs-netdev", "DATAPATH", "system@ovs-system", "DATAPATH")
+	general := strings.NewReplacer(h.agent.Path("")+"/", "", "netdev@ovs-netdev", "DATAPATH", "system@ovs-system", "DATAPATH")
 	return strings.Split(strings.TrimSpace(general.Replace(string(out))), "\n")
 }
 
 // requireReleased requires the lines of a released agent, in their order. New duties may add others.
 func (h busyHost) requireReleased(lines []string) {
-	h.t.Helper()
+	h.T.Helper()
 	text := strings.Join(lines, "\n") + "\n"
 	if *recordAgent != "" {
-		h.must(os.WriteFile(*recordAgent, []byte(text), 0o644))
+		h.NoError(os.WriteFile(*recordAgent, []byte(text), 0o644))
 	}
 	released, err := os.ReadFile("testdata/agent-v0.7.0.txt")
-	h.must(err)
+	h.NoError(err)
 	for want := range strings.Lines(string(released)) {
 		if strings.HasPrefix(want, "# HELP kvnet_agent_connection_log_lost_total") {
 			continue // it listed the reasons of that release
 		}
 		i := slices.Index(lines, strings.TrimSpace(want))
 		if i < 0 {
-			h.t.Fatalf("the line %q of v0.7.0 is missing or out of order in:\n%s", want, text)
+			h.T.Fatalf("the line %q of v0.7.0 is missing or out of order in:\n%s", want, text)
 		}
 		lines = lines[i+1:]
 	}
@@ -162,17 +163,17 @@ func TestABlockedHostLoopDelaysNeitherDNSNorTheReportOfALostCarrier(t *testing.T
 	s.addLinuxBridge(w1, "br0", lab.IntfFlat)
 	nodes := s.NodeBody()
 	nodes.Nodes[0].PhysIntfs[0].Intf = "br0"
-	s.Must(s.ctx, http.MethodPost, server.NodePath, nodes)
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, nodes)
 	cniDir := t.TempDir()
-	s.startAgents([]string{w1}, "--cni-bin-dir", cniDir)
-	s.startAgents([]string{w2})
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn([]string{w1}, "--cni-bin-dir", cniDir)
+	s.StartAgentsOn([]string{w2})
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(1)
 
 	// The agent reads a plugin that has changed. A pipe holds it up as a hung disk would, until the writer closes it.
-	s.shell(w1, fmt.Sprintf("cd %s; mkfifo -m 755 pipe; mv pipe kvnet", cniDir))
+	s.Shell(w1, fmt.Sprintf("cd %s; mkfifo -m 755 pipe; mv pipe kvnet", cniDir))
 	var pipe *os.File
-	s.eventually("the agent opens the plugin", func() (err error) {
+	s.Eventually("the agent opens the plugin", func() (err error) {
 		pipe, err = os.OpenFile(filepath.Join(cniDir, "kvnet"), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		return err
 	})
@@ -180,6 +181,6 @@ func TestABlockedHostLoopDelaysNeitherDNSNorTheReportOfALostCarrier(t *testing.T
 
 	s.addNames(red, internet)
 	s.waitAgentAnswers(red)
-	s.must(s.SetLink(s.ctx, w1, lab.IntfFlat, false))
+	s.NoError(s.SetLink(s.Ctx, w1, lab.IntfFlat, false))
 	s.waitReason(w1, "interface br0 to physical network flt is down")
 }

@@ -20,14 +20,14 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, config, 1, agentListen, tlsOnly)
-			for _, node := range s.nodes() {
-				harness.UseStaticTunnelRoutes(s.ctx, t, s.Node(node))
+			for _, node := range s.Nodes() {
+				harness.UseStaticTunnelRoutes(s.Ctx, t, s.Node(node))
 			}
-			s.startAgents(s.nodes())
-			s.waitComplete(s.nodes()...)
+			s.StartAgentsOn(s.Nodes())
+			s.waitComplete(s.Nodes()...)
 			red := s.addTenant(1)
 			s.addRouter(red)
-			s.WaitInstalled(s.ctx)
+			s.WaitInstalled(s.Ctx)
 			requireNoLoss := s.startTraffic(red)
 
 			body := s.NodeBody()
@@ -38,18 +38,18 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 				uplink.PhysBridge = lab.BridgeDPID(n.Hostname, model.NodeEgress).String()
 				n.PhysIntfs = append(n.PhysIntfs, uplink)
 			}
-			s.Must(s.ctx, http.MethodPut, server.NodePath, body)
+			s.Must(s.Ctx, http.MethodPut, server.NodePath, body)
 			// As in a rollout, the uplink is missing until the agents have their flag.
-			for _, node := range s.nodes() {
+			for _, node := range s.Nodes() {
 				s.waitReason(node, "--node-egress")
 			}
-			s.must(probe.Ping(s.within(timeout), red.vm2.NS, internet))
-			for _, node := range s.nodes() {
-				s.agents[node].kill()
+			s.NoError(probe.Ping(s.Within(timeout), red.vm2.NS, internet))
+			for _, node := range s.Nodes() {
+				s.Agents[node].Kill()
 			}
-			s.startAgents(s.nodes(), "--node-egress")
-			s.waitComplete(s.nodes()...)
-			s.WaitInstalled(s.ctx)
+			s.StartAgentsOn(s.Nodes(), "--node-egress")
+			s.waitComplete(s.Nodes()...)
+			s.WaitInstalled(s.Ctx)
 			requireNoLoss()
 		})
 	}
@@ -58,15 +58,15 @@ func TestAddingAnUplinkLosesNoPacket(t *testing.T) {
 func TestAnEditThatBreaksAnUplinkMovesItsRouters(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 2, Combined: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(1)
 	s.addRouter(red)
-	router, err := s.Router(s.ctx, "router")
-	s.must(err)
+	router, err := s.Router(s.Ctx, "router")
+	s.NoError(err)
 
 	s.putNodes(http.MethodPut, "external", map[string]string{router.Gateway: "typo"}, false)
 	s.waitReason(router.Gateway, "does not exist")
-	s.waitOutput(router.Gateway, "ovs-vsctl port-to-br "+lab.IntfExternal+" || echo detached", "detached")
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+	s.WaitOutput(router.Gateway, "ovs-vsctl port-to-br "+lab.IntfExternal+" || echo detached", "detached")
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/internal/testenv"
@@ -30,7 +31,7 @@ func (s *site) findings(text string) (found []api.Finding, err error) {
 	if s.testPackets {
 		method = http.MethodPost
 	}
-	status, body, err := s.Do(s.ctx, method, "/kvnet/v1/check", nil)
+	status, body, err := s.Do(s.Ctx, method, "/kvnet/v1/check", nil)
 	if err == nil && status != http.StatusOK {
 		err = fmt.Errorf("%d %s", status, body)
 	}
@@ -47,8 +48,8 @@ func (s *site) findings(text string) (found []api.Finding, err error) {
 
 // waitFindings waits until kvnet check has a number of findings with a text.
 func (s *site) waitFindings(text string, want int) (found []api.Finding) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("%d findings with %q", want, text), func() (err error) {
+	s.T.Helper()
+	s.Eventually(fmt.Sprintf("%d findings with %q", want, text), func() (err error) {
 		if found, err = s.findings(text); err == nil && len(found) != want {
 			all, _ := s.findings("")
 			err = fmt.Errorf("kvnet check has %+v", all)
@@ -59,10 +60,10 @@ func (s *site) waitFindings(text string, want int) (found []api.Finding) {
 }
 
 func (s *site) waitResponse(path, want string) {
-	s.t.Helper()
-	s.eventually(path, func() error {
-		_, body, err := s.Do(s.ctx, http.MethodGet, path, nil)
-		return errors.Join(err, contains(string(body), want))
+	s.T.Helper()
+	s.Eventually(path, func() error {
+		_, body, err := s.Do(s.Ctx, http.MethodGet, path, nil)
+		return errors.Join(err, testsite.Contains(string(body), want))
 	})
 }
 
@@ -103,16 +104,16 @@ func (s *egressSite) requireFailover(f hostFault) time.Duration {
 	s.requireSource(red, red.vm1)
 	faulty := s.gateway(red)
 	pings, err := probe.StartPing(red.vm1.NS, internet, 100*time.Millisecond)
-	s.must(err)
+	s.NoError(err)
 	defer pings.Stop()
-	s.shell(faulty, f.plant)
-	defer s.shell(faulty, f.clear)
+	s.Shell(faulty, f.plant)
+	defer s.Shell(faulty, f.clear)
 	planted := time.Now()
-	testenv.Until(s.t, "the router moves", func() bool { return s.gateway(red) != faulty })
+	testenv.Until(s.T, "the router moves", func() bool { return s.gateway(red) != faulty })
 	took := time.Since(planted)
 	s.requireSource(red, red.vm1, faulty)
 	if found := s.waitFindings(f.cause, 1)[0]; found.Key != faulty {
-		s.t.Errorf("the fault is on %s: %+v", faulty, found)
+		s.T.Errorf("the fault is on %s: %+v", faulty, found)
 	}
 	return took
 }
@@ -123,7 +124,7 @@ func TestRoutersLeaveAHostWithoutAWayOut(t *testing.T) {
 	s, _ := newEgressSite(t)
 	red := s.tenants[0]
 	capture, err := probe.StartCapture(s.outside(), "eth0")
-	s.must(err)
+	s.NoError(err)
 	// settle outlasts the leader's delay for an uplink that is back.
 	settle := func() {
 		s.waitFindings(noWayOut, 0)
@@ -134,9 +135,9 @@ func TestRoutersLeaveAHostWithoutAWayOut(t *testing.T) {
 		s := s.in(t)
 		s.requireSource(red, red.vm1)
 		gateway := s.gateway(red)
-		for _, node := range s.nodes() {
-			s.shell(node, forwardingOff.plant)
-			defer s.shell(node, forwardingOff.clear)
+		for _, node := range s.Nodes() {
+			s.Shell(node, forwardingOff.plant)
+			defer s.Shell(node, forwardingOff.clear)
 		}
 		s.waitFindings(noWayOut, 2)
 		s.waitResponse("/kvnet/v1/describe/router/router1", "no way out through it: the host "+forwardingOff.cause)
@@ -184,13 +185,13 @@ func TestANamedAddressShowsAFaultBeyondTheNextHop(t *testing.T) {
 	s.waitFindings(noWayOut, 0)
 
 	// A probe of a dead address does not overrule a real response.
-	for _, node := range s.nodes() {
-		s.agents[node].kill()
+	for _, node := range s.Nodes() {
+		s.Agents[node].Kill()
 	}
-	s.startAgents(s.nodes(), "--node-egress", "--egress-probe="+silent.String())
+	s.StartAgentsOn(s.Nodes(), "--node-egress", "--egress-probe="+silent.String())
 	s.waitFindings(noWayOut, 2)
-	s.eventually("a live trace works", func() error {
-		_, body, err := s.Do(s.ctx, http.MethodPost, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", s.tenants[0].mac(1), internet), nil)
-		return errors.Join(err, contains(string(body), `"works":true`))
+	s.Eventually("a live trace works", func() error {
+		_, body, err := s.Do(s.Ctx, http.MethodPost, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", s.tenants[0].mac(1), internet), nil)
+		return errors.Join(err, testsite.Contains(string(body), `"works":true`))
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"strconv"
@@ -15,14 +14,13 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 )
 
 // waitHostEntries waits until the first router has at most some entries in the zone of its host.
 func (s *egressSite) waitHostEntries(most int) {
-	s.t.Helper()
-	s.eventually("the host's entries of the router", func() error {
-		n, err := strconv.Atoi(s.shell(w1, fmt.Sprintf("conntrack -L -s %s | wc -l", egressNetwork.Address(11))))
+	s.T.Helper()
+	s.Eventually("the host's entries of the router", func() error {
+		n, err := strconv.Atoi(s.Shell(w1, fmt.Sprintf("conntrack -L -s %s | wc -l", egressNetwork.Address(11))))
 		if err == nil && n > most {
 			err = fmt.Errorf("it has %d, want at most %d", n, most)
 		}
@@ -32,10 +30,10 @@ func (s *egressSite) waitHostEntries(most int) {
 
 // floodUDP sends one datagram from each of some ports. It pauses for pings, because a switch drops a long burst.
 func (s *egressSite) floodUDP(from *netns.NS, to netip.AddrPort, flows int) {
-	s.t.Helper()
+	s.T.Helper()
 	const burst = 100
 	for first := 0; first < flows; first += burst {
-		s.must(from.Do(func() error {
+		s.NoError(from.Do(func() error {
 			for i := range burst {
 				conn, err := net.DialUDP("udp4", &net.UDPAddr{Port: 2000 + first + i}, net.UDPAddrFromAddrPort(to))
 				if err != nil {
@@ -46,7 +44,7 @@ func (s *egressSite) floodUDP(from *netns.NS, to netip.AddrPort, flows int) {
 			}
 			return nil
 		}))
-		s.must(probe.Ping(s.within(timeout), s.tenants[1].vm1.NS, internet))
+		s.NoError(probe.Ping(s.Within(timeout), s.tenants[1].vm1.NS, internet))
 	}
 }
 
@@ -57,19 +55,19 @@ func TestNodeEgressLeavesPortsToOtherRouters(t *testing.T) {
 	t.Parallel()
 	s, _ := newEgressSite(t)
 	s.gatherRouters()
-	s.shell(w1, "sysctl -qw net.netfilter.nf_conntrack_udp_timeout=600")
+	s.Shell(w1, "sysctl -qw net.netfilter.nf_conntrack_udp_timeout=600")
 	echo := harness.ServeUDP(t, s.outside(), netip.AddrPortFrom(internet, 7))
 	s.floodUDP(s.tenants[0].vm1.NS, echo.Address, 32000)
 	s.waitHostEntries(28232/2 + 100)
 	for range 20 {
-		s.must(probe.AskUDP(s.within(timeout), s.tenants[1].vm1.NS, 0, echo.Address))
+		s.NoError(probe.AskUDP(s.Within(timeout), s.tenants[1].vm1.NS, 0, echo.Address))
 	}
 	s.waitConnects(s.Node(w1).NS, outsideWeb)
 	s.waitFinding("source ports towards " + internet.String() + ", so its new connections there fail; it belongs to router router1")
-	s.shell(w1, `file=$OVS_RUNDIR/saved.nft; { echo flush ruleset; nft list ruleset; } >$file; nft --check -f $file`)
+	s.Shell(w1, `file=$OVS_RUNDIR/saved.nft; { echo flush ruleset; nft list ruleset; } >$file; nft --check -f $file`)
 
 	// The next router with this address starts afresh.
-	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("router", "router1"), nil)
+	s.Delete("router", "router1")
 	s.waitHostEntries(0)
 }
 
@@ -86,28 +84,28 @@ func TestNodeEgressKeepsTheConntrackLimit(t *testing.T) {
 	s.serveSilently(s.outside(), target.String())
 	if ovs.InKernel() { // every namespace then tracks its connections
 		for _, ns := range []*netns.NS{greedy, s.outside()} {
-			s.must(ns.Do(func() error {
+			s.NoError(ns.Do(func() error {
 				return os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_time_wait", []byte("0"), 0)
 			}))
 		}
 	}
 	othersConnect := func() {
 		t.Helper()
-		_, errTenant := probe.AskTCP(s.within(timeout), s.tenants[1].vm1.NS, 0, outsideWeb)
-		_, errHost := probe.AskTCP(s.within(timeout), s.Node(w1).NS, 0, outsideWeb)
-		s.must(errors.Join(errTenant, errHost))
+		_, errTenant := probe.AskTCP(s.Within(timeout), s.tenants[1].vm1.NS, 0, outsideWeb)
+		_, errHost := probe.AskTCP(s.Within(timeout), s.Node(w1).NS, 0, outsideWeb)
+		s.NoError(errors.Join(errTenant, errHost))
 	}
-	s.shell(w1, "sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_time_wait=600")
+	s.Shell(w1, "sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_time_wait=600")
 	var opened atomic.Int64
-	for opened.Load() < 2*share && s.ctx.Err() == nil {
-		flood(s.ctx, greedy, target.String(), share*2/3, func(c net.Conn) {
+	for opened.Load() < 2*share && s.Ctx.Err() == nil {
+		flood(s.Ctx, greedy, target.String(), share*2/3, func(c net.Conn) {
 			opened.Add(1)
 			_ = c.Close()
 		})
 		othersConnect()
 		t.Logf("after %d connections, the host has %d entries", opened.Load(), s.sysctl(w1, "nf_conntrack_count"))
 		if !ovs.InKernel() { // its limit counts closed connections, which would end the flood
-			s.shell(w1, "ovs-appctl dpctl/flush-conntrack")
+			s.Shell(w1, "ovs-appctl dpctl/flush-conntrack")
 		}
 	}
 	s.waitHostEntries(share)

@@ -24,8 +24,7 @@ import (
 // in returns the site for a subtest.
 func (s *egressSite) in(t *testing.T) *egressSite {
 	inner := *s.site
-	inner.t = t
-	inner.Bare = s.In(t)
+	inner.Site = s.In(t)
 	return &egressSite{site: &inner, tenants: s.tenants, listeners: s.listeners}
 }
 
@@ -33,7 +32,7 @@ func (s *egressSite) outside() *netns.NS { return s.listeners[lab.External] }
 
 // gatherRouters moves all routers to w1, and keeps them there while it has a way out.
 func (s *egressSite) gatherRouters() {
-	s.t.Helper()
+	s.T.Helper()
 	for _, tenant := range s.tenants {
 		s.requireSource(tenant, tenant.vm1)
 	}
@@ -45,19 +44,19 @@ func (s *egressSite) gatherRouters() {
 
 // withoutAgent runs a function while the agent of w1 is paused.
 func (s *egressSite) withoutAgent(f func()) {
-	s.t.Helper()
-	agent := s.agents[w1].cmd.Process
-	s.must(agent.Signal(syscall.SIGSTOP))
-	defer func() { s.must(agent.Signal(syscall.SIGCONT)) }()
+	s.T.Helper()
+	agent := s.Agents[w1].Cmd.Process
+	s.NoError(agent.Signal(syscall.SIGSTOP))
+	defer func() { s.NoError(agent.Signal(syscall.SIGCONT)) }()
 	f()
 }
 
 func TestNodeEgressTranslates(t *testing.T) {
 	t.Parallel()
 	s, _ := newEgressSite(t)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID),
+	s.Must(s.Ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID),
 		egressBody(testbed.Object{"dnses": []string{"10.53.0.53"}, "allowedPrefixes": []string{"10.96.0.80/32"}}))
-	s.waitOutput(w1, "nft list ruleset", "10.96.0.80")
+	s.WaitOutput(w1, "nft list ruleset", "10.96.0.80")
 	s.gatherRouters()
 	t.Run("source ports", func(t *testing.T) { s.in(t).requireSourcePorts(700, 4789, 30080, 65000) })
 	t.Run("FTP", func(t *testing.T) { s.in(t).requireActiveFTP() })
@@ -66,7 +65,7 @@ func TestNodeEgressTranslates(t *testing.T) {
 	t.Run("save and load", func(t *testing.T) {
 		s := s.in(t)
 		s.withoutAgent(func() {
-			s.shell(w1, `file=$OVS_RUNDIR/saved.nft; { echo flush ruleset; nft list ruleset; } >$file; nft -f $file`)
+			s.Shell(w1, `file=$OVS_RUNDIR/saved.nft; { echo flush ruleset; nft list ruleset; } >$file; nft -f $file`)
 			s.requireSourcePorts(701)
 		})
 	})
@@ -75,52 +74,52 @@ func TestNodeEgressTranslates(t *testing.T) {
 }
 
 func (s *egressSite) requireSourcePorts(ports ...uint16) {
-	s.t.Helper()
+	s.T.Helper()
 	vm := s.tenants[0].vm1.NS
-	udp := harness.ServeUDP(s.t, s.outside(), netip.AddrPortFrom(internet, 2049))
+	udp := harness.ServeUDP(s.T, s.outside(), netip.AddrPortFrom(internet, 2049))
 	var seen []netip.AddrPort
 	for _, port := range ports {
-		source, err := probe.AskTCP(s.within(timeout), vm, port, outsideWeb)
-		s.must(errors.Join(err, probe.AskUDP(s.within(timeout), vm, port, udp.Address)))
+		source, err := probe.AskTCP(s.Within(timeout), vm, port, outsideWeb)
+		s.NoError(errors.Join(err, probe.AskUDP(s.Within(timeout), vm, port, udp.Address)))
 		seen = append(seen, source)
 	}
 	for _, source := range append(seen, udp.Peers()...) {
 		if source.Addr().Unmap() != nicAddresses[w1] || source.Port() < 32768 || source.Port() > 60999 {
-			s.t.Errorf("the server sees %s", source)
+			s.T.Errorf("the server sees %s", source)
 		}
 	}
 }
 
 // connect returns both ends of a connection from a VM to a port of the external host.
 func (s *egressSite) connect(port uint16) (client, accepted net.Conn) {
-	s.t.Helper()
+	s.T.Helper()
 	address := netip.AddrPortFrom(internet, port)
 	var listener *net.TCPListener
-	s.must(s.outside().Bind(func() (err error) {
+	s.NoError(s.outside().Bind(func() (err error) {
 		listener, err = net.ListenTCP("tcp4", net.TCPAddrFromAddrPort(address))
 		return err
 	}))
 	defer listener.Close()
 	deadline := time.Now().Add(timeout)
-	client, err := s.tenants[0].vm1.NS.Dial(s.within(timeout), "tcp4", address.String())
-	s.must(errors.Join(err, listener.SetDeadline(deadline)))
+	client, err := s.tenants[0].vm1.NS.Dial(s.Within(timeout), "tcp4", address.String())
+	s.NoError(errors.Join(err, listener.SetDeadline(deadline)))
 	accepted, err = listener.Accept()
-	s.must(err)
+	s.NoError(err)
 	for _, end := range []net.Conn{client, accepted} {
-		s.t.Cleanup(func() { _ = end.Close() })
-		s.must(end.SetDeadline(deadline))
+		s.T.Cleanup(func() { _ = end.Close() })
+		s.NoError(end.SetDeadline(deadline))
 	}
 	return client, accepted
 }
 
 func (s *egressSite) requireActiveFTP() {
-	s.must(s.outside().IP(s.ctx, "route", "add", nicAddresses[w1].String(), "dev", "eth0", "src", internet.String()))
+	s.NoError(s.outside().IP(s.Ctx, "route", "add", nicAddresses[w1].String(), "dev", "eth0", "src", internet.String()))
 	client, ftp := s.connect(21)
 	say := func(from, to net.Conn, line string) string {
 		_, err := io.WriteString(from, line+"\r\n")
-		s.must(err)
+		s.NoError(err)
 		read, err := bufio.NewReader(to).ReadString('\n')
-		s.must(err)
+		s.NoError(err)
 		return strings.TrimSpace(read)
 	}
 	command := func(ip netip.Addr, port uint16) string {
@@ -131,26 +130,26 @@ func (s *egressSite) requireActiveFTP() {
 	// The host itself listens on port 80, and no VM may take its connections.
 	for port, want := range map[uint16]int{40000: 1, 80: 0} {
 		say(ftp, client, "200 OK")
-		data := harness.ServeTCP(s.t, s.tenants[0].vm1.NS, netip.AddrPortFrom(vm1IP, port))
+		data := harness.ServeTCP(s.T, s.tenants[0].vm1.NS, netip.AddrPortFrom(vm1IP, port))
 		if told := say(client, ftp, command(vm1IP, port)); told != command(nicAddresses[w1], port) {
-			s.t.Fatalf("the server is told %s", told)
+			s.T.Fatalf("the server is told %s", told)
 		}
-		_, err := probe.AskTCP(s.within(timeout), s.outside(), 0, netip.AddrPortFrom(nicAddresses[w1], port))
-		s.must(err)
+		_, err := probe.AskTCP(s.Within(timeout), s.outside(), 0, netip.AddrPortFrom(nicAddresses[w1], port))
+		s.NoError(err)
 		if got := len(data.Peers()); got != want {
-			s.t.Errorf("the VM has got %d connections on port %d, want %d", got, port, want)
+			s.T.Errorf("the VM has got %d connections on port %d, want %d", got, port, want)
 		}
 	}
 }
 
 func (s *site) listenUDP(ns *netns.NS, address netip.AddrPort) (conn *net.UDPConn) {
-	s.t.Helper()
-	s.must(ns.Bind(func() (err error) {
+	s.T.Helper()
+	s.NoError(ns.Bind(func() (err error) {
 		conn, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(address))
 		return err
 	}))
-	s.t.Cleanup(func() { _ = conn.Close() })
-	s.must(conn.SetDeadline(time.Now().Add(timeout)))
+	s.T.Cleanup(func() { _ = conn.Close() })
+	s.NoError(conn.SetDeadline(time.Now().Add(timeout)))
 	return conn
 }
 
@@ -158,9 +157,9 @@ func (s *egressSite) requireTFTP() {
 	tftp := netip.AddrPortFrom(internet, 69)
 	transfer := func(from, to *net.UDPConn, address netip.AddrPort, payload string) netip.AddrPort {
 		_, err := from.WriteToUDPAddrPort([]byte(payload), address)
-		s.must(err)
+		s.NoError(err)
 		_, source, err := to.ReadFromUDPAddrPort(make([]byte, 100))
-		s.must(err)
+		s.NoError(err)
 		return source
 	}
 	client := s.listenUDP(s.tenants[0].vm1.NS, netip.AddrPortFrom(vm1IP, 2070))
@@ -170,28 +169,28 @@ func (s *egressSite) requireTFTP() {
 
 // The link drops larger frames without an ICMP error.
 func (s *egressSite) requireMSSClamp() {
-	s.shell(w1, "ip link set eth2 mtu 1300")
-	defer s.shell(w1, "ip link set eth2 mtu 1500")
+	s.Shell(w1, "ip link set eth2 mtu 1300")
+	defer s.Shell(w1, "ip link set eth2 mtu 1500")
 	client, web := s.connect(8080)
 	download := make([]byte, 10000)
 	_, err := web.Write(download)
-	s.must(err)
+	s.NoError(err)
 	_, err = io.ReadFull(client, download)
-	s.must(err)
+	s.NoError(err)
 }
 
 func (s *egressSite) requireFlowRecovers() {
-	echo := harness.ServeUDP(s.t, s.outside(), netip.AddrPortFrom(internet, 7))
+	echo := harness.ServeUDP(s.T, s.outside(), netip.AddrPortFrom(internet, 7))
 	var stream *probe.Stream
 	s.withoutAgent(func() {
-		s.shell(w1, "nft flush ruleset; "+podNAT)
+		s.Shell(w1, "nft flush ruleset; "+podNAT)
 		var err error
 		stream, err = probe.StartUDP(s.tenants[0].vm1.NS, echo.Address, 50*time.Millisecond)
-		s.must(err)
-		s.waitOutput(w1, "conntrack -L -p udp --dport 7 -s "+egressNetwork.Address(11).String(), "UNREPLIED")
+		s.NoError(err)
+		s.WaitOutput(w1, "conntrack -L -p udp --dport 7 -s "+egressNetwork.Address(11).String(), "UNREPLIED")
 	})
 	defer stream.Stop()
-	s.eventually("the flow gets responses", func() error {
+	s.Eventually("the flow gets responses", func() error {
 		if stream.Answered() == 0 {
 			return errors.New("it has none")
 		}
@@ -201,16 +200,16 @@ func (s *egressSite) requireFlowRecovers() {
 
 func (s *egressSite) requireRepairs() {
 	const tables = "nft -s list table inet kvnet-egress; nft -s list table inet kvnet"
-	s.waitOutput(w1, "nft list ruleset", "nodes4")
-	want := s.shell(w1, tables)
+	s.WaitOutput(w1, "nft list ruleset", "nodes4")
+	want := s.Shell(w1, tables)
 	for _, damage := range []string{
 		"flush chain inet kvnet-egress postrouting; flush chain inet kvnet input",
 		"flush set inet kvnet-egress blocked; delete element inet kvnet nodes4 { 10.0.0.12 }",
 		"insert rule inet kvnet-egress forward accept; add table inet kvnet { flags dormant; }",
 		"add chain inet kvnet-egress forward { policy drop; }",
 	} {
-		s.shell(w1, "nft '"+damage+"'")
-		s.waitOutput(w1, tables, want)
+		s.Shell(w1, "nft '"+damage+"'")
+		s.WaitOutput(w1, tables, want)
 	}
 	s.requireSourcePorts(702)
 }

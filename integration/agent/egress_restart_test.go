@@ -1,26 +1,25 @@
 package agent
 
 import (
-	"net/http"
 	"testing"
 	"time"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 )
 
 // moveRouter waits first, because a gateway that has just returned takes no router.
 func (s *egressSite) moveRouter(t tenant, gateway string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.waitComplete(gateway)
 	time.Sleep(6 * time.Second)
 	router := egressRouterBody(t.segment)
 	router["gateway"] = gateway
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("router", router["name"].(string)), router)
-	s.eventually("the router moves", func() error { return contains(s.gateway(t), gateway) })
+	s.Update("router", router["name"].(string), router)
+	s.Eventually("the router moves", func() error { return testsite.Contains(s.gateway(t), gateway) })
 	s.requireSource(t, t.vm2)
 }
 
@@ -35,8 +34,8 @@ func TestARouterOnTheNodeEgressWaitsTenSecondsForItsSwitch(t *testing.T) {
 	s.moveRouter(red, w1)
 	var held []*probe.Connection
 	for _, vm := range []*lab.Host{red.vm1, red.vm2} {
-		conn, err := probe.OpenTCP(s.ctx, vm.NS, outsideWeb)
-		s.must(err)
+		conn, err := probe.OpenTCP(s.Ctx, vm.NS, outsideWeb)
+		s.NoError(err)
 		defer conn.Close()
 		held = append(held, conn)
 	}
@@ -48,7 +47,7 @@ func TestARouterOnTheNodeEgressWaitsTenSecondsForItsSwitch(t *testing.T) {
 		t.Fatalf("the restart has moved the router to %s", gateway)
 	}
 	for _, conn := range held {
-		s.must(conn.Echo("still there", timeout))
+		s.NoError(conn.Echo("still there", timeout))
 	}
 
 	requireMove := func(cause string, least, most time.Duration) {
@@ -67,16 +66,16 @@ func TestARouterOnTheNodeEgressWaitsTenSecondsForItsSwitch(t *testing.T) {
 	stop = s.startSwitch(switchRunning)
 
 	s.moveRouter(red, w1)
-	s.must(s.Node(w1).Unplug(s.ctx))
+	s.NoError(s.Node(w1).Unplug(s.Ctx))
 	requireMove("the host is dead", 0, time.Second)
 	if testing.Short() {
 		return
 	}
-	s.must(s.Node(w1).Plug(s.ctx))
+	s.NoError(s.Node(w1).Plug(s.Ctx))
 	time.Sleep(10 * time.Second)
 
 	s.moveRouter(red, w1)
 	stop()
-	s.must(s.Node(w1).Unplug(s.ctx))
+	s.NoError(s.Node(w1).Unplug(s.Ctx))
 	requireMove("the host shuts down", 0, 1500*time.Millisecond)
 }

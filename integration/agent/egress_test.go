@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
@@ -58,10 +59,10 @@ func newEgressSiteOf(t *testing.T, c lab.BareConfig, agentFlags ...string) (s *e
 	s.listeners = map[string]*netns.NS{lab.External: s.Lab.Host(lab.External).NS}
 	before = map[string]string{}
 	for node, ip := range nicAddresses {
-		s.shell(node, fmt.Sprintf(`ovs-vsctl del-manager; ip link set lo up; sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.eth2.disable_ipv6=1
+		s.Shell(node, fmt.Sprintf(`ovs-vsctl del-manager; ip link set lo up; sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.eth2.disable_ipv6=1
 			ip address add %s/24 dev eth2; ip route add default via %s
 			%s`, ip, lab.PeerIP, podNAT))
-		before[node], s.listeners[node] = s.shell(node, egressState), s.Node(node).NS
+		before[node], s.listeners[node] = s.Shell(node, egressState), s.Node(node).NS
 	}
 	for _, ns := range s.listeners {
 		harness.ServeTCP(t, ns, netip.AddrPortFrom(netip.IPv4Unspecified(), 53))
@@ -73,13 +74,13 @@ func newEgressSiteOf(t *testing.T, c lab.BareConfig, agentFlags ...string) (s *e
 		n.PhysIntfs = n.PhysIntfs[1:]
 		n.GatewayBridgeName, n.PhysIntfs[0].Network, n.PhysIntfs[0].Intf = model.NodeEgress, model.NodeEgress, model.NodeEgress
 	}
-	s.Must(s.ctx, http.MethodPost, server.NodePath, nodes)
-	s.startAgents(s.nodes(), append(agentFlags, "--node-egress")...)
-	s.waitComplete(s.nodes()...)
-	s.Create(s.ctx, "network", egressBody(nil))
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, nodes)
+	s.StartAgentsOn(s.Nodes(), append(agentFlags, "--node-egress")...)
+	s.waitComplete(s.Nodes()...)
+	s.Create(s.Ctx, "network", egressBody(nil))
 	for segment := 1; segment <= 2; segment++ {
 		s.tenants = append(s.tenants, s.addTenant(segment))
-		s.Create(s.ctx, "router", egressRouterBody(segment))
+		s.Create(s.Ctx, "router", egressRouterBody(segment))
 	}
 	return s, before
 }
@@ -99,33 +100,33 @@ func egressBody(fields testbed.Object) testbed.Object {
 }
 
 func (s *egressSite) gateway(t tenant) string {
-	s.t.Helper()
-	r, err := s.Router(s.ctx, fmt.Sprint("router", t.segment))
-	s.must(err)
+	s.T.Helper()
+	r, err := s.Router(s.Ctx, fmt.Sprint("router", t.segment))
+	s.NoError(err)
 	return r.Gateway
 }
 
 func (s *egressSite) waitConnects(from *netns.NS, to netip.AddrPort) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("a connection from %s to %s", from.Name, to), func() error {
-		_, err := probe.AskTCP(s.within(attempt), from, 0, to)
+	s.T.Helper()
+	s.Eventually(fmt.Sprintf("a connection from %s to %s", from.Name, to), func() error {
+		_, err := probe.AskTCP(s.Within(attempt), from, 0, to)
 		return err
 	})
 }
 
 // connects reports whether a connection is established before a later one to the outside.
 func (s *egressSite) connects(from *netns.NS, to netip.AddrPort) bool {
-	s.t.Helper()
+	s.T.Helper()
 	connected, err := probe.ConnectsBefore(from, to, func() { s.waitConnects(from, outsideWeb) })
-	s.must(err)
+	s.NoError(err)
 	return connected
 }
 
 // requireSource waits until a VM leaves with the address of its router's host, which is none of some.
 func (s *egressSite) requireSource(t tenant, vm *lab.Host, dead ...string) {
-	s.t.Helper()
-	s.eventually(vm.Name+" leaves with its gateway's address", func() error {
-		seen, err := probe.AskTCP(s.within(attempt), vm.NS, 0, outsideWeb)
+	s.T.Helper()
+	s.Eventually(vm.Name+" leaves with its gateway's address", func() error {
+		seen, err := probe.AskTCP(s.Within(attempt), vm.NS, 0, outsideWeb)
 		if gateway := s.gateway(t); err == nil && (seen.Addr().Unmap() != nicAddresses[gateway] || slices.Contains(dead, gateway)) {
 			err = fmt.Errorf("it leaves with %s, and its router is on %s", seen, gateway)
 		}
@@ -141,25 +142,25 @@ func TestNodeEgressFollowsItsRouterAndIsCleanedUp(t *testing.T) {
 		s.requireSource(tenant, tenant.vm2)
 	}
 	red := s.tenants[0]
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
 
-	s.shell(s.gateway(red), "nft flush ruleset; "+podNAT) // as the restart of a firewall does
+	s.Shell(s.gateway(red), "nft flush ruleset; "+podNAT) // as the restart of a firewall does
 	s.requireSource(red, red.vm1)
 
 	dead, survivor := s.gateway(red), red.vm1
 	if dead == w1 {
 		survivor = red.vm2
 	}
-	s.must(s.Node(dead).KillSwitch())
+	s.NoError(s.Node(dead).KillSwitch())
 	s.requireSource(red, survivor, dead)
-	s.must(s.Node(dead).StartSwitch(s.ctx))
+	s.NoError(s.Node(dead).StartSwitch(s.Ctx))
 	s.requireSource(red, red.vm1)
 	s.requireSource(red, red.vm2)
 
-	for _, node := range s.nodes() {
-		s.shell(node, "for port in $(ovs-vsctl --bare --columns=name find interface 'external_ids:iface-id!=none'); do ovs-vsctl del-port $port; done")
+	for _, node := range s.Nodes() {
+		s.Shell(node, "for port in $(ovs-vsctl --bare --columns=name find interface 'external_ids:iface-id!=none'); do ovs-vsctl del-port $port; done")
 		s.cleanUp(node)
-		if after := s.shell(node, egressState); after != before[node] {
+		if after := s.Shell(node, egressState); after != before[node] {
 			t.Errorf("%s after cleanup:\n%s\nand before:\n%s", node, after, before[node])
 		}
 	}
@@ -171,10 +172,10 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 	const private, linkLocal, listed, resolver, service, unknown = "10.244.0.5", "169.254.7.7", "198.51.100.7", "10.53.0.53", "203.0.113.99", "198.51.100.99"
 	const clusterDNS, clusterIP = "10.96.0.10", "10.96.0.80"
 	for _, ip := range []string{private, linkLocal, listed, resolver} {
-		s.must(s.listeners[lab.External].IP(s.ctx, "address", "add", ip+"/32", "dev", "eth0"))
+		s.NoError(s.listeners[lab.External].IP(s.Ctx, "address", "add", ip+"/32", "dev", "eth0"))
 	}
-	for _, node := range s.nodes() {
-		s.shell(node, fmt.Sprintf(`ip address add %s/32 dev lo; nft add table ip proxy
+	for _, node := range s.Nodes() {
+		s.Shell(node, fmt.Sprintf(`ip address add %s/32 dev lo; nft add table ip proxy
 			for hook in prerouting output; do
 				nft add chain ip proxy $hook "{ type nat hook $hook priority -100; }"; nft add rule ip proxy $hook ip daddr %s dnat to %s
 				nft add rule ip proxy $hook ip daddr { %s, %s } ip protocol tcp dnat to %s:80
@@ -189,16 +190,16 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 		"w1":        at("192.0.2.11", 80), "w2": at("192.0.2.12", 80), "the tunnel endpoint of w1": at("10.0.0.11", 80), "that of w2": at("10.0.0.12", 80),
 	}
 	lists := testbed.Object{"dnses": []string{resolver, clusterDNS}, "blockedPrefixes": []string{"198.51.100.0/28"}}
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID), egressBody(lists))
-	s.WaitInstalled(s.ctx)
+	s.Update("network", egressNetwork.ID, egressBody(lists))
+	s.WaitInstalled(s.Ctx)
 
 	// A namespace on the host's bridge passes none of the switch's rules, so only the host can stop it.
-	direct, err := s.AddNamespace(s.ctx, "direct")
-	s.must(err)
-	s.must(lab.Veth(s.ctx, direct, "eth0", s.Node(w1).NS, "direct"))
-	s.shell(w1, "ip link set direct master "+model.NodeEgress)
-	s.must(direct.IP(s.ctx, "address", "add", "169.254.200.1/18", "dev", "eth0"))
-	s.must(direct.IP(s.ctx, "route", "add", "default", "via", "169.254.192.1"))
+	direct, err := s.AddNamespace(s.Ctx, "direct")
+	s.NoError(err)
+	s.NoError(lab.Veth(s.Ctx, direct, "eth0", s.Node(w1).NS, "direct"))
+	s.Shell(w1, "ip link set direct master "+model.NodeEgress)
+	s.NoError(direct.IP(s.Ctx, "address", "add", "169.254.200.1/18", "dev", "eth0"))
+	s.NoError(direct.IP(s.Ctx, "route", "add", "default", "via", "169.254.192.1"))
 	red := s.tenants[0]
 	clients := []*netns.NS{direct, red.vm1.NS, s.tenants[1].vm2.NS}
 	for _, from := range clients {
@@ -216,22 +217,22 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 
 	// The LAN cannot use a host as a way to its routers.
 	inside := harness.ServeTCP(t, direct, at("169.254.200.1", 80))
-	s.must(s.listeners[lab.External].IP(s.ctx, "route", "add", egressNetwork.CIDR, "via", nicAddresses[w1].String()))
+	s.NoError(s.listeners[lab.External].IP(s.Ctx, "route", "add", egressNetwork.CIDR, "via", nicAddresses[w1].String()))
 	if got, err := probe.ConnectsBefore(s.listeners[lab.External], inside.Address, func() { s.waitConnects(direct, outsideWeb) }); got || err != nil {
 		t.Errorf("the external host connects to the private network: %t, %v", got, err)
 	}
 
 	for ip, want := range map[string]string{listed: "blockedPrefixes of network egress", private: "network egress blocks " + private} {
-		_, trace, err := s.Do(s.ctx, http.MethodGet, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", red.mac(1), ip), nil)
-		s.must(errors.Join(err, contains(string(trace), want)))
+		_, trace, err := s.Do(s.Ctx, http.MethodGet, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=80", red.mac(1), ip), nil)
+		s.NoError(errors.Join(err, testsite.Contains(string(trace), want)))
 	}
 	translated := closed["a Service with a public address"]
-	_, live, err := s.Do(s.ctx, http.MethodPost,
+	_, live, err := s.Do(s.Ctx, http.MethodPost,
 		fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=%d", red.mac(1), translated.Addr(), translated.Port()), nil)
-	s.must(errors.Join(err, contains(string(live), "host also filters the node egress")))
-	s.eventually("the router counts the drops", func() error {
+	s.NoError(errors.Join(err, testsite.Contains(string(live), "host also filters the node egress")))
+	s.Eventually("the router counts the drops", func() error {
 		var traffic api.Traffic
-		err := s.Read(s.ctx, "/kvnet/v1/traffic/router/router1", &traffic)
+		err := s.Read(s.Ctx, "/kvnet/v1/traffic/router/router1", &traffic)
 		if err == nil && !slices.ContainsFunc(traffic.Drops, func(d api.Drops) bool { return d.Reason == "blockedPrefix" && d.Packets > 0 }) {
 			err = fmt.Errorf("it has %v", traffic.Drops)
 		}
@@ -239,7 +240,7 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 	})
 
 	lists["allowedPrefixes"] = []string{"10.244.0.0/24", listed + "/32", "192.0.2.0/24", "10.0.0.11/32", clusterIP + "/32"}
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", egressNetwork.ID), egressBody(lists))
+	s.Update("network", egressNetwork.ID, egressBody(lists))
 	for _, from := range clients {
 		for _, what := range []string{"a pod", "a listed prefix", "a Service", "a Service with a public address", "the tunnel endpoint of w1"} {
 			s.waitConnects(from, closed[what])
@@ -255,7 +256,7 @@ func TestNodeEgressKeepsVMsOutOfTheCluster(t *testing.T) {
 		"id": "floating", "routerName": "router1", "networkName": egressNetwork.ID, "floatingIp": egressNetwork.Address(99),
 		"fixedIp": vm1IP, "vmName": red.vm1.Name,
 	}
-	s.Create(s.ctx, "floating-ip", floating)
-	_, description, err := s.Do(s.ctx, http.MethodGet, "/kvnet/v1/describe/floating-ip/floating", nil)
-	s.must(errors.Join(err, contains(string(description), "VMs have no floating IPs")))
+	s.Create(s.Ctx, "floating-ip", floating)
+	_, description, err := s.Do(s.Ctx, http.MethodGet, "/kvnet/v1/describe/floating-ip/floating", nil)
+	s.NoError(errors.Join(err, testsite.Contains(string(description), "VMs have no floating IPs")))
 }

@@ -23,8 +23,8 @@ func newEncryptionBench(t *testing.T, virtualClock bool, nodes lab.BareConfig, f
 		t.Skip("make bench-encryption runs it, on the clock that it needs")
 	}
 	s := newWireGuardSite(t, nodes, flags...)
-	s.startAgents(s.nodes(), "--tunnel-filter=false") // it would drop the packets of another link
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes(), "--tunnel-filter=false") // it would drop the packets of another link
+	s.waitComplete(s.Nodes()...)
 	return s, s.addTenant(1)
 }
 
@@ -34,35 +34,35 @@ func medianDuration(times []time.Duration) time.Duration {
 
 func TestEncryptionCostOfAPacket(t *testing.T) {
 	s, red := newEncryptionBench(t, false, lab.BareConfig{Workers: 2}, encryptTunnels)
-	s.must(s.Server.Stop())
+	s.NoError(s.Server.Stop())
 	addresses := map[string]string{w1: "10.0.0.11", w2: "10.0.0.12"}
 	keys := map[string]string{}
 	for node, address := range addresses {
-		s.agents[node].kill()
-		keys[node] = s.shell(node, `ip link add manual mtu 65000 type wireguard; ip address add 127.0.1.1/32 dev manual
+		s.Agents[node].Kill()
+		keys[node] = s.Shell(node, `ip link add manual mtu 65000 type wireguard; ip address add 127.0.1.1/32 dev manual
 			echo 2 >/proc/sys/net/ipv4/conf/all/rp_filter
 			umask 077; wg genkey >$OVS_RUNDIR/key; wg set manual listen-port 51820 private-key $OVS_RUNDIR/key; ip link set manual up
 			ip route add default dev manual table 100 src `+address+`; wg show manual public-key`)
 	}
 	for node, peer := range map[string]string{w1: w2, w2: w1} {
-		s.shell(node, fmt.Sprintf("wg set manual peer %s endpoint %s:51820 allowed-ips %[2]s", keys[peer], addresses[peer]))
+		s.Shell(node, fmt.Sprintf("wg set manual peer %s endpoint %s:51820 allowed-ips %[2]s", keys[peer], addresses[peer]))
 	}
 	service := harness.ServeUDP(t, red.vm2.NS, netip.AddrPortFrom(vm2IP, 7))
-	conn, err := red.vm1.NS.Dial(s.ctx, "udp", service.Address.String())
-	s.must(err)
+	conn, err := red.vm1.NS.Dial(s.Ctx, "udp", service.Address.String())
+	s.NoError(err)
 	defer conn.Close()
 	roundTrips := func(setUp string) (times []time.Duration) {
 		for node := range addresses {
-			s.shell(node, setUp)
+			s.Shell(node, setUp)
 		}
-		s.must(conn.SetDeadline(time.Now().Add(timeout)))
+		s.NoError(conn.SetDeadline(time.Now().Add(timeout)))
 		buffer := make([]byte, 64)
 		for range 500 {
 			start := time.Now()
 			_, err := conn.Write(buffer)
-			s.must(err)
+			s.NoError(err)
 			_, err = conn.Read(buffer)
-			s.must(err)
+			s.NoError(err)
 			times = append(times, time.Since(start))
 		}
 		return times
@@ -85,16 +85,16 @@ func TestEncryptionCostOfAFailover(t *testing.T) {
 		var gaps []time.Duration
 		for range 3 {
 			time.Sleep(30 * time.Second) // both gateways are eligible again
-			router, err := s.Router(s.ctx, "router")
-			s.must(err)
+			router, err := s.Router(s.Ctx, "router")
+			s.NoError(err)
 			pings, err := probe.StartPing(red.vm1.NS, internet, 10*time.Millisecond)
-			s.must(err)
+			s.NoError(err)
 			time.Sleep(100 * time.Millisecond)
-			s.must(s.Node(router.Gateway).Unplug(s.ctx))
-			s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+			s.NoError(s.Node(router.Gateway).Unplug(s.Ctx))
+			s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
 			time.Sleep(100 * time.Millisecond)
 			gaps = append(gaps, pings.Stop().LongestGap)
-			s.must(s.Node(router.Gateway).Plug(s.ctx))
+			s.NoError(s.Node(router.Gateway).Plug(s.Ctx))
 		}
 		t.Log(gaps)
 		return medianDuration(gaps)
@@ -109,15 +109,15 @@ func TestEncryptionCostOfAFlood(t *testing.T) {
 	s, red := newEncryptionBench(t, false, twoGateways, encryptTunnels)
 	s.addRouter(red)
 	for _, node := range s.Workers {
-		s.waitOutput(node, "ovs-vsctl --bare --columns=name find interface bfd_status:state=up | grep -c bfd || true", "2")
+		s.WaitOutput(node, "ovs-vsctl --bare --columns=name find interface bfd_status:state=up | grep -c bfd || true", "2")
 	}
 	c := s.watchCables()
 	const moved = "router changed its gateway"
 	before := s.countInLogs(moved)
 	sink := netip.AddrPortFrom(internet, 9)
 	s.listenUDP(s.Lab.Host(lab.External).NS, sink)
-	conn, err := red.vm1.NS.Dial(s.ctx, "udp", sink.String())
-	s.must(err)
+	conn, err := red.vm1.NS.Dial(s.Ctx, "udp", sink.String())
+	s.NoError(err)
 	defer conn.Close()
 	datagram := make([]byte, 1300)
 	for start := time.Now(); time.Since(start) < 20*time.Second; {

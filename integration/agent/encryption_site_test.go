@@ -33,32 +33,32 @@ func newWireGuardSite(t *testing.T, nodes lab.BareConfig, flags ...string) *site
 }
 
 func (s *site) useStrictReversePathFilters() {
-	for _, node := range s.nodes() {
-		s.shell(node, "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter")
+	for _, node := range s.Nodes() {
+		s.Shell(node, "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter")
 	}
 }
 
 // setEncryption restarts the servers, one at a time, with or without the flag.
 func (s *site) setEncryption(on bool) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, m := range s.Servers {
 		m.Args = slices.DeleteFunc(slices.Clone(m.Args), func(arg string) bool { return arg == encryptTunnels })
 		if on {
 			m.Args = append(m.Args, encryptTunnels)
 		}
-		s.must(m.Stop())
-		s.must(m.Start(s.ctx))
+		s.NoError(m.Stop())
+		s.NoError(m.Start(s.Ctx))
 	}
 }
 
 // waitEncryption waits until the leader's metrics show a step, and a number of nodes that are not at the goal.
 func (s *site) waitEncryption(step model.EncryptionStep, pending int) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("the step %s with %d pending nodes", step, pending), func() (err error) {
+	s.T.Helper()
+	s.Eventually(fmt.Sprintf("the step %s with %d pending nodes", step, pending), func() (err error) {
 		time.Sleep(500 * time.Millisecond) // agents have followed the last step down by then
 		for _, m := range s.Servers {
-			at, leads, stepErr := m.Metric(s.ctx, "kvnet_encryption_step")
-			late, _, pendingErr := m.Metric(s.ctx, "kvnet_encryption_pending_nodes")
+			at, leads, stepErr := m.Metric(s.Ctx, "kvnet_encryption_step")
+			late, _, pendingErr := m.Metric(s.Ctx, "kvnet_encryption_pending_nodes")
 			if leads && pendingErr == nil && at == float64(step) && late == float64(pending) {
 				return nil
 			}
@@ -92,7 +92,7 @@ const cableRules = `table bridge cables {
 }`
 
 func (s *site) watchCables() *cables {
-	s.t.Helper()
+	s.T.Helper()
 	c := &cables{s: s}
 	c.fabric, _ = s.Bare.Bare.Flat().Underlay(w1)
 	c.nft(cableRules)
@@ -100,20 +100,20 @@ func (s *site) watchCables() *cables {
 }
 
 func (c *cables) nft(commands string) string {
-	c.s.t.Helper()
-	out, err := c.fabric.Command(c.s.ctx, "nft", commands).CombinedOutput()
+	c.s.T.Helper()
+	out, err := c.fabric.Command(c.s.Ctx, "nft", commands).CombinedOutput()
 	if err != nil {
-		c.s.t.Fatalf("nft %s: %v: %s", commands, err, out)
+		c.s.T.Fatalf("nft %s: %v: %s", commands, err, out)
 	}
 	return string(out)
 }
 
 // take reads and resets a counter.
 func (c *cables) take(counter string) (frames int) {
-	c.s.t.Helper()
+	c.s.T.Helper()
 	_, text, _ := strings.Cut(c.nft("reset counter bridge cables "+counter), "packets")
 	_, err := fmt.Sscan(text, &frames)
-	c.s.must(err)
+	c.s.NoError(err)
 	return frames
 }
 
@@ -121,12 +121,12 @@ func (c *cables) reset() { c.nft("reset counters table bridge cables") }
 
 // expectEncrypted judges the frames since its last call.
 func (c *cables) expectEncrypted(when string) {
-	c.s.t.Helper()
+	c.s.T.Helper()
 	encrypted := c.take("encrypted")
 	readable := c.take("readable") + c.take("bfd")
-	c.s.t.Logf("%s: %d encrypted and %d readable frames", when, encrypted, readable)
+	c.s.T.Logf("%s: %d encrypted and %d readable frames", when, encrypted, readable)
 	if encrypted == 0 || readable > 0 {
-		c.s.t.Errorf("%s, the tunnels are not encrypted", when)
+		c.s.T.Errorf("%s, the tunnels are not encrypted", when)
 	}
 }
 
@@ -143,7 +143,7 @@ type wiretap struct {
 // expect checks that the datagram can be both read and forged, or neither. Its first call must be in plaintext.
 func (w *wiretap) expect(plaintext bool) {
 	s := w.s
-	s.t.Helper()
+	s.T.Helper()
 	const (
 		secret = "a tenant's secret"
 		forged = "a forged datagram" // of the same length
@@ -154,10 +154,10 @@ func (w *wiretap) expect(plaintext bool) {
 	// exchange sends the secret, and returns what arrives before it.
 	exchange := func() (before []string) {
 		w.send(secret)
-		s.must(receiver.SetReadDeadline(time.Now().Add(timeout)))
+		s.NoError(receiver.SetReadDeadline(time.Now().Add(timeout)))
 		for buffer := make([]byte, 100); ; {
 			n, err := receiver.Read(buffer)
-			s.must(err)
+			s.NoError(err)
 			if string(buffer[:n]) == secret {
 				return before
 			}
@@ -166,13 +166,13 @@ func (w *wiretap) expect(plaintext bool) {
 	}
 
 	cable, err := probe.StartCapture(underlay(w.fromNode))
-	s.must(err)
+	s.NoError(err)
 	exchange()
 	_, err = cable.Stop()
-	s.must(err)
+	s.NoError(err)
 	read := cable.Matching(func(p gopacket.Packet) bool { return bytes.Contains(p.Data(), []byte(secret)) })
 	if (len(read) > 0) != plaintext {
-		s.t.Fatalf("%d frames to %s are readable; plaintext is expected: %t", len(read), w.destination, plaintext)
+		s.T.Fatalf("%d frames to %s are readable; plaintext is expected: %t", len(read), w.destination, plaintext)
 	}
 	if plaintext {
 		w.recorded = read[0].Data
@@ -182,17 +182,17 @@ func (w *wiretap) expect(plaintext bool) {
 	frame := bytes.Replace(w.recorded, []byte(secret), []byte(forged), 1)
 	clear(frame[outerUDPChecksum:][:2])
 	fabric, port := underlay(w.toNode)
-	s.must(probe.SendFrame(fabric, port, frame))
+	s.NoError(probe.SendFrame(fabric, port, frame))
 	ovs.WaitForUpcalls()
 	if arrived := slices.Contains(exchange(), forged); arrived != plaintext {
-		s.t.Errorf("a forged frame arrives at %s: %t, want %t", w.destination, arrived, plaintext)
+		s.T.Errorf("a forged frame arrives at %s: %t, want %t", w.destination, arrived, plaintext)
 	}
 }
 
 // send leaves out the checksum, so that the datagram stays valid with another text.
 func (w *wiretap) send(text string) {
-	w.s.t.Helper()
-	w.s.must(w.from.Do(func() error {
+	w.s.T.Helper()
+	w.s.NoError(w.from.Do(func() error {
 		fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return err

@@ -29,7 +29,7 @@ func withEncryption(d disturbance) disturbance {
 		c := s.watchCables()
 		s.setEncryption(true)
 		s.waitEncryption(model.EncryptionRequire, 0)
-		s.t.Cleanup(func() { c.expectEncrypted("in the whole test") })
+		s.T.Cleanup(func() { c.expectEncrypted("in the whole test") })
 	}
 	return encrypted
 }
@@ -43,7 +43,7 @@ func encryptionOnAndOff() disturbance {
 			tap.expect(true)
 		}
 		if c.take("readable") == 0 {
-			s.t.Error("the cables show no plaintext")
+			s.T.Error("the cables show no plaintext")
 		}
 	}
 	turnOn := func(s *workloadSite) {

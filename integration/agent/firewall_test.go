@@ -65,16 +65,16 @@ type firewallSite struct {
 func (s firewallSite) command(script string) *exec.Cmd {
 	node := s.Node(w1)
 	if s.packaged {
-		return node.NS.Command(s.ctx, "../firewall/run", filepath.Join(node.Dir, "firewall"), script)
+		return node.NS.Command(s.Ctx, "../firewall/run", filepath.Join(node.Dir, "firewall"), script)
 	}
-	return node.NS.Command(s.ctx, "bash", "-ec", script)
+	return node.NS.Command(s.Ctx, "bash", "-ec", script)
 }
 
 func (s firewallSite) run(script string) string {
-	s.t.Helper()
+	s.T.Helper()
 	out, err := s.command(script).CombinedOutput()
 	if err != nil {
-		s.t.Fatalf("%s: %v: %s", script, err, out)
+		s.T.Fatalf("%s: %v: %s", script, err, out)
 	}
 	return string(out)
 }
@@ -83,8 +83,8 @@ func (s firewallSite) enable() {
 	s.run("true") // creates the state
 	for _, script := range s.daemons {
 		daemon := s.command(script)
-		s.must(netns.Spawn(daemon))
-		s.t.Cleanup(func() {
+		s.NoError(netns.Spawn(daemon))
+		s.T.Cleanup(func() {
 			_ = daemon.Process.Kill() // it may have ended with the context
 			_ = daemon.Wait()
 		})
@@ -93,21 +93,21 @@ func (s firewallSite) enable() {
 }
 
 func (s firewallSite) restartAgent(flags ...string) {
-	a := s.agents[w1]
-	a.kill()
-	a.flags = append([]string{"--node-egress"}, flags...)
-	a.start()
+	a := s.Agents[w1]
+	a.Kill()
+	a.Flags = append([]string{"--node-egress"}, flags...)
+	a.Start()
 }
 
 // follow runs the commands that a finding of kvnet check has in a group of a pattern, and waits until it is gone.
 func (s firewallSite) follow(finding, pattern string) {
-	s.t.Helper()
+	s.T.Helper()
 	var commands string
-	s.eventually("commands for "+finding, func() error {
+	s.Eventually("commands for "+finding, func() error {
 		found, err := s.findings(finding)
 		for _, f := range found {
 			if match := regexp.MustCompile(pattern).FindStringSubmatch(f.Found + "\n" + f.Cure); match != nil {
-				s.t.Logf("%s: %s\n%s", f.Subject, f.Found, f.Cure)
+				s.T.Logf("%s: %s\n%s", f.Subject, f.Found, f.Cure)
 				commands = match[1]
 				return nil
 			}
@@ -120,13 +120,13 @@ func (s firewallSite) follow(finding, pattern string) {
 
 // requireWayOut also checks that the open firewall leaves the host closed.
 func (s firewallSite) requireWayOut() {
-	s.t.Helper()
+	s.T.Helper()
 	for _, tenant := range s.tenants {
 		s.requireSource(tenant, tenant.vm2, w2)
 	}
 	s.waitFindings(noWayOut, 0)
 	if s.connects(s.tenants[0].vm1.NS, netip.AddrPortFrom(egressNetwork.Address(1), 80)) {
-		s.t.Error("a VM reaches the host")
+		s.T.Error("a VM reaches the host")
 	}
 }
 
@@ -145,7 +145,7 @@ func TestBesideAFirewall(t *testing.T) {
 			s.enable()
 			if f.packaged {
 				s.restartAgent() // it reads the firewalls only once a minute
-				s.must(errors.Join(s.Kill(), s.Start(s.ctx)))
+				s.NoError(errors.Join(s.Kill(), s.Start(s.Ctx)))
 				s.follow("no server connects", `firewall \(remedy: ([^)]*)\)`)
 				if ovs.InKernel() { // the userspace datapath receives tunnels before the firewall
 					s.testPackets = true
@@ -155,7 +155,7 @@ func TestBesideAFirewall(t *testing.T) {
 			}
 			s.waitFindings("firewall drops", 1)
 			// Its router may have moved to the drained node, as a last resort.
-			if seen, _ := probe.AskTCP(s.within(attempt), s.tenants[0].vm1.NS, 0, outsideWeb); seen.Addr().Unmap() == nicAddresses[w1] {
+			if seen, _ := probe.AskTCP(s.Within(attempt), s.tenants[0].vm1.NS, 0, outsideWeb); seen.Addr().Unmap() == nicAddresses[w1] {
 				t.Error("a VM passes the closed firewall")
 			}
 

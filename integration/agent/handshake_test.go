@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/internal/pause"
@@ -15,18 +16,18 @@ import (
 
 // delayHandshakes puts a proxy before the stopped server's OpenFlow port.
 func (s *site) delayHandshakes(delay time.Duration) {
-	s.t.Helper()
+	s.T.Helper()
 	const behind = "127.0.0.1:6654"
 	s.Server.Args = append(s.Server.Args, "--agent-openflow-listen="+behind)
 	var listener net.Listener
-	s.must(s.Server.NS.Do(func() (err error) {
+	s.NoError(s.Server.NS.Do(func() (err error) {
 		listener, err = net.Listen("tcp", s.Server.Host+":6654")
 		return err
 	}))
-	ctx := s.t.Context()
+	ctx := s.T.Context()
 	context.AfterFunc(ctx, func() { listener.Close() })
 	var running sync.WaitGroup
-	s.t.Cleanup(running.Wait)
+	s.T.Cleanup(running.Wait)
 	forward := func(to, from net.Conn) {
 		defer to.Close()
 		defer context.AfterFunc(ctx, func() { from.Close() })()
@@ -53,19 +54,19 @@ func (s *site) delayHandshakes(delay time.Duration) {
 func TestSwitchesConnectToAServerWithSlowHandshakes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(1)
-	for _, node := range s.nodes() { // the short timeout is in force from then on
-		s.waitOutput(node, "ovs-vsctl get controller br-int external_ids", "kvnet-connected")
+	for _, node := range s.Nodes() { // the short timeout is in force from then on
+		s.WaitOutput(node, "ovs-vsctl get controller br-int external_ids", "kvnet-connected")
 	}
-	s.shell(w1, "ovs-ofctl -O OpenFlow13 add-flow br-int table=200,cookie=0x77,actions=drop")
-	s.must(s.Server.Stop())
+	s.Shell(w1, "ovs-ofctl -O OpenFlow13 add-flow br-int table=200,cookie=0x77,actions=drop")
+	s.NoError(s.Server.Stop())
 	s.delayHandshakes(1400 * time.Millisecond)
-	s.must(s.Server.Start(s.ctx))
+	s.NoError(s.Server.Start(s.Ctx))
 
 	s.addTenant(2)
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
 	// Nobody would have restored this rule, had the bridge been emptied.
-	s.must(contains(s.shell(w1, "ovs-ofctl -O OpenFlow13 dump-flows br-int table=200"), "cookie=0x77"))
+	s.NoError(testsite.Contains(s.Shell(w1, "ovs-ofctl -O OpenFlow13 dump-flows br-int table=200"), "cookie=0x77"))
 }

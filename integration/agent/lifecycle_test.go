@@ -15,6 +15,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -34,57 +35,57 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
 	bin := t.TempDir()
-	s.must(os.WriteFile(filepath.Join(bin, "other"), nil, 0o755))
-	s.must(s.Node(w1).AddBridge(s.ctx, ovs.Bridge{Name: "br-other"}))
-	s.shell(w1, `ovs-vsctl del-manager -- set-manager punix:$OVS_RUNDIR/other.sock -- set open_vswitch . external_ids:other=1
+	s.NoError(os.WriteFile(filepath.Join(bin, "other"), nil, 0o755))
+	s.NoError(s.Node(w1).AddBridge(s.Ctx, ovs.Bridge{Name: "br-other"}))
+	s.Shell(w1, `ovs-vsctl del-manager -- set-manager punix:$OVS_RUNDIR/other.sock -- set open_vswitch . external_ids:other=1
 		nft add table inet other
 		ovs-appctl dpctl/ct-set-limits zone=7,limit=77
 		ip link add vxlan.other type vxlan id 1 dstport 8472`)
-	before := s.shell(w1, hostState)
+	before := s.Shell(w1, hostState)
 
-	a := s.startAgent(w1, s.token(w1), "--cni-bin-dir", bin, "--conntrack-zone-limit=1234")
+	a := s.StartAgent(w1, s.JoinToken(w1), "--cni-bin-dir", bin, "--conntrack-zone-limit=1234")
 	s.waitComplete(w1)
-	s.waitTLSOnly(w1)
-	a.waitPage("/readyz", "")
-	s.Create(s.ctx, "network", tenantNetwork("n", 1).Body())
-	s.Create(s.ctx, "port", testbed.PortBody("vm", "n", "02:00:00:00:00:01", "10.10.0.10", w1)) // only zones in use get a limit
-	s.waitOutput(w1, "ovs-vsctl --bare --columns=is_connected list controller | grep true | wc -l", "3")
+	s.WaitTLSOnly(w1)
+	a.WaitPage("/readyz", "")
+	s.Create(s.Ctx, "network", tenantNetwork("n", 1).Body())
+	s.Create(s.Ctx, "port", testbed.PortBody("vm", "n", "02:00:00:00:00:01", "10.10.0.10", w1)) // only zones in use get a limit
+	s.WaitOutput(w1, "ovs-vsctl --bare --columns=is_connected list controller | grep true | wc -l", "3")
 	if ovs.InKernel() { // there the agent sets a limit only for a full zone
-		a.waitPage("/metrics", `kvnet_agent_conntrack_limit{datapath="system@ovs-system",zone="all"}`)
+		a.WaitPage("/metrics", `kvnet_agent_conntrack_limit{datapath="system@ovs-system",zone="all"}`)
 	} else {
-		s.waitOutput(w1, "ovs-appctl dpctl/ct-get-limits", "limit=1234")
+		s.WaitOutput(w1, "ovs-appctl dpctl/ct-get-limits", "limit=1234")
 	}
-	s.waitOutput(w1, "nft list table inet kvnet", "10.0.0.11")
-	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-udp-ports", "8472=vxlan.other")
-	s.waitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-mtu", "eth1=1500")
-	_, err := s.Node(w1).CNI(s.ctx, "STATUS", lab.CNICall{Binary: filepath.Join(bin, "kvnet")})
-	s.must(err)
-	if _, err := s.Node(w1).NS.Dial(s.ctx, "tcp", s.Server.Host+":6653"); !errors.Is(err, syscall.ECONNREFUSED) {
+	s.WaitOutput(w1, "nft list table inet kvnet", "10.0.0.11")
+	s.WaitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-udp-ports", "8472=vxlan.other")
+	s.WaitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-mtu", "eth1=1500")
+	_, err := s.Node(w1).CNI(s.Ctx, "STATUS", lab.CNICall{Binary: filepath.Join(bin, "kvnet")})
+	s.NoError(err)
+	if _, err := s.Node(w1).NS.Dial(s.Ctx, "tcp", s.Server.Host+":6653"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("connecting to the plaintext OpenFlow port: %v, want a refusal", err)
 	}
 
 	cleanup := func() (string, error) {
-		out, err := a.command("agent", "cleanup", "--cni-bin-dir", bin).CombinedOutput()
+		out, err := a.Command("agent", "cleanup", "--cni-bin-dir", bin).CombinedOutput()
 		return string(out), err
 	}
 	if out, err := cleanup(); err == nil || !strings.Contains(out, "stop it first") {
 		t.Fatalf("cleanup beside a running agent: %v: %s", err, out)
 	}
-	a.kill()
-	s.shell(w1, "ovs-vsctl add-port br-int foreign -- set interface foreign type=internal")
+	a.Kill()
+	s.Shell(w1, "ovs-vsctl add-port br-int foreign -- set interface foreign type=internal")
 	if out, err := cleanup(); err == nil || !strings.Contains(out, "port foreign") {
 		t.Fatalf("cleanup with another's port in br-int: %v: %s", err, out)
 	}
-	s.shell(w1, `ovs-vsctl del-port foreign
+	s.Shell(w1, `ovs-vsctl del-port foreign
 		ip link add pod type veth peer name pod-peer
 		ovs-vsctl add-port br-int pod -- set port pod external_ids:kvnet-cni=n`)
 	if out, err := cleanup(); err != nil || !strings.Contains(out, "removed port pod") || !strings.Contains(out, "removed bridge br-int") {
 		t.Fatalf("cleanup: %v: %s", err, out)
 	}
-	if after := s.shell(w1, hostState); after != before {
+	if after := s.Shell(w1, hostState); after != before {
 		t.Errorf("the host after cleanup:\n%s\nand before the agent:\n%s", after, before)
 	}
-	if _, err := os.Stat(a.path("agent")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(a.Path("agent")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the state directory: %v, want it gone", err)
 	}
 	if files, err := os.ReadDir(bin); err != nil || len(files) != 1 || files[0].Name() != "other" {
@@ -99,41 +100,41 @@ func TestMoveFromPlaintextLosesNoPacket(t *testing.T) {
 	testenv.Alone(t)
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Gateways: 2, Workers: 2}, 3)
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	tenant := s.addTenant(1)
 	s.addRouter(tenant)
 	requireNoLoss := s.startTraffic(tenant)
 	restartServers := func(flag string) {
 		for _, m := range s.Servers {
-			s.must(m.Stop())
+			s.NoError(m.Stop())
 			m.Args = append(m.Args, flag)
-			s.must(m.Start(s.ctx))
-			s.eventually("all switches connect to "+m.Name, func() error { return s.allSwitchesConnected(m) })
+			s.NoError(m.Start(s.Ctx))
+			s.Eventually("all switches connect to "+m.Name, func() error { return s.allSwitchesConnected(m) })
 		}
 	}
 	restartServers(agentListen)
 	disconnections := s.countInLogs("state=INCOMPLETE")
 
 	// Nodes with and without an agent work together.
-	s.startAgents([]string{gw1, w1})
-	s.waitTLSOnly(gw1)
-	s.waitTLSOnly(w1)
-	s.waitComplete(s.nodes()...)
-	s.must(contains(s.shell(w2, "ovs-vsctl get-controller br-int"), "tcp:"))
+	s.StartAgentsOn([]string{gw1, w1})
+	s.WaitTLSOnly(gw1)
+	s.WaitTLSOnly(w1)
+	s.waitComplete(s.Nodes()...)
+	s.NoError(testsite.Contains(s.Shell(w2, "ovs-vsctl get-controller br-int"), "tcp:"))
 
-	s.startAgents([]string{lab.GatewayName(2), w2})
-	for _, node := range s.nodes() {
-		s.waitTLSOnly(node)
+	s.StartAgentsOn([]string{lab.GatewayName(2), w2})
+	for _, node := range s.Nodes() {
+		s.WaitTLSOnly(node)
 	}
 	if n := s.countInLogs("state=INCOMPLETE") - disconnections; n > 0 {
 		t.Errorf("nodes became INCOMPLETE %d times while they moved to TLS", n)
 	}
 	restartServers(tlsOnly)
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	requireNoLoss()
 
 	for _, address := range []string{"192.0.2.11:6650", s.Server.Host + ":6653"} {
-		if _, err := s.Node(w2).NS.Dial(s.ctx, "tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := s.Node(w2).NS.Dial(s.Ctx, "tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("connecting to %s: %v, want a refusal", address, err)
 		}
 	}
@@ -143,13 +144,13 @@ func TestMoveFromPlaintextLosesNoPacket(t *testing.T) {
 // allSwitchesConnected checks that a server has as many switches as the nodes have controlled bridges.
 func (s *site) allSwitchesConnected(m *server.Server) error {
 	want := 0
-	for _, node := range s.nodes() {
-		want += len(strings.Fields(s.shell(node, "ovs-vsctl --bare --columns=name find bridge 'controller!=[]'")))
+	for _, node := range s.Nodes() {
+		want += len(strings.Fields(s.Shell(node, "ovs-vsctl --bare --columns=name find bridge 'controller!=[]'")))
 	}
 	var page struct {
 		Switches []struct{ Connected bool }
 	}
-	if err := m.Read(s.ctx, "/kvnet/v1/switches", &page); err != nil {
+	if err := m.Read(s.Ctx, "/kvnet/v1/switches", &page); err != nil {
 		return err
 	}
 	connected := slices.DeleteFunc(page.Switches, func(sw struct{ Connected bool }) bool { return !sw.Connected })
@@ -160,10 +161,10 @@ func (s *site) allSwitchesConnected(m *server.Server) error {
 }
 
 func (s *site) countInLogs(text string) (n int) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, m := range s.Servers {
 		log, err := os.ReadFile(m.LogFile())
-		s.must(err)
+		s.NoError(err)
 		n += strings.Count(string(log), text)
 	}
 	return n
@@ -173,78 +174,78 @@ func TestRenewalExpiryAndAKilledAgentLoseNoPacket(t *testing.T) {
 	testenv.Alone(t)
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen, tlsOnly, shortLived)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	tenant := s.addTenant(1)
 	s.addRouter(tenant)
-	for _, a := range s.agents {
-		s.must(os.Remove(a.path("token")))
+	for _, a := range s.Agents {
+		s.NoError(os.Remove(a.Path("token")))
 	}
 	requireNoLoss := s.startTraffic(tenant)
 
 	// New connections succeed after the first certificates have expired, so Open vSwitch has reloaded them.
-	waitExpired(s.agents[w2].certificate())
-	s.must(s.Stop())
-	s.must(s.Start(s.ctx))
-	s.eventually("all switches connect", func() error { return s.allSwitchesConnected(s.Server) })
-	s.waitComplete(s.nodes()...)
+	waitExpired(s.Agents[w2].Certificate())
+	s.NoError(s.Stop())
+	s.NoError(s.Start(s.Ctx))
+	s.Eventually("all switches connect", func() error { return s.allSwitchesConnected(s.Server) })
+	s.waitComplete(s.Nodes()...)
 
-	a := s.agents[w1]
-	a.kill()
-	waitExpired(a.certificate())
+	a := s.Agents[w1]
+	a.Kill()
+	waitExpired(a.Certificate())
 	requireNoLoss()
 
 	// The host reboots with an expired certificate.
 	node := s.Node(w1)
-	s.must(errors.Join(node.KillSwitch(), node.KillDatabase()))
-	s.shell(w1, "nft flush ruleset")
-	s.must(node.StartDatabase(s.ctx))
-	s.must(node.StartSwitch(s.ctx))
-	s.shell(w1, "if ip link show br-phy; then ip link set br-phy up; ip address replace 10.0.0.11/24 dev br-phy; fi")
+	s.NoError(errors.Join(node.KillSwitch(), node.KillDatabase()))
+	s.Shell(w1, "nft flush ruleset")
+	s.NoError(node.StartDatabase(s.Ctx))
+	s.NoError(node.StartSwitch(s.Ctx))
+	s.Shell(w1, "if ip link show br-phy; then ip link set br-phy up; ip address replace 10.0.0.11/24 dev br-phy; fi")
 	s.waitReason(w1, "the certificate is valid only")
-	a.start()
+	a.Start()
 	s.waitComplete(w1)
-	s.must(probe.Ping(s.within(timeout), tenant.vm1.NS, vm2IP))
-	s.waitOutput(w1, "nft list tables", "kvnet")
+	s.NoError(probe.Ping(s.Within(timeout), tenant.vm1.NS, vm2IP))
+	s.WaitOutput(w1, "nft list tables", "kvnet")
 }
 
 func TestCredentialsAreValidForOneNodeOnly(t *testing.T) {
 	harness.Long(t)
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 
-	expired := s.token(w1, "--ttl=1s")
+	expired := s.JoinToken(w1, "--ttl=1s")
 	time.Sleep(time.Second)
 	otherKey := filepath.Join(t.TempDir(), "key")
-	s.must(os.WriteFile(otherKey, []byte(strings.Repeat("A", 43)+"="), 0o600))
-	a := s.startAgent(w1, s.token(w1, "--gossip-key-file", otherKey))
-	s.waitLog(a.path("agent.log"), "not from the expected CA")
-	a.setToken(s.token("w9"))
-	s.waitLog(a.path("agent.log"), "node w9 does not exist")
-	a.setToken(expired)
-	s.waitLog(a.path("agent.log"), "the join token expired")
-	if _, err := a.get("/readyz"); err == nil {
+	s.NoError(os.WriteFile(otherKey, []byte(strings.Repeat("A", 43)+"="), 0o600))
+	a := s.StartAgent(w1, s.JoinToken(w1, "--gossip-key-file", otherKey))
+	s.waitLog(a.Path("agent.log"), "not from the expected CA")
+	a.SetToken(s.JoinToken("w9"))
+	s.waitLog(a.Path("agent.log"), "node w9 does not exist")
+	a.SetToken(expired)
+	s.waitLog(a.Path("agent.log"), "the join token expired")
+	if _, err := a.Get("/readyz"); err == nil {
 		t.Error("an agent without a certificate is ready")
 	}
-	a.setToken(s.token(w1))
+	a.SetToken(s.JoinToken(w1))
 	s.waitComplete(w1)
 
 	// The host of w2 has a token of w1, and so gets a certificate of w1.
-	b := s.startAgent(w2, s.token(w1))
-	b.waitPage("/readyz", "")
-	b.kill()
-	s.shell(w2, "ovs-vsctl set-manager pssl:6651")
+	b := s.StartAgent(w2, s.JoinToken(w1))
+	b.WaitPage("/readyz", "")
+	b.Kill()
+	s.Shell(w2, "ovs-vsctl set-manager pssl:6651")
 	s.waitReason(w2, "its certificate is for node w1, not for w2")
-	s.shell(w2, "ovs-vsctl add-br br-int -- set bridge br-int datapath_type=netdev fail_mode=secure protocols=OpenFlow13 other-config:datapath-id="+
+	s.Shell(w2, "ovs-vsctl add-br br-int -- set bridge br-int datapath_type=netdev fail_mode=secure protocols=OpenFlow13 other-config:datapath-id="+
 		strings.TrimPrefix(lab.BridgeDPID(w2, lab.BrInt).String(), "of:")+" -- set-controller br-int ssl:"+s.Server.Host+":6654")
 	s.waitLog(s.LogFile(), "the certificate is for node w1, which has no bridge with this datapath id")
 
 	// A node that was deleted does not come back with its old certificate.
-	s.must(s.Write(s.ctx, http.MethodDelete, server.NodePath+"/"+w1, nil))
-	s.must(os.Remove(a.path("token")))
+	s.NoError(s.Write(s.Ctx, http.MethodDelete, server.NodePath+"/"+w1, nil))
+	s.NoError(os.Remove(a.Path("token")))
 	body := s.NodeBody()
 	body.Nodes = body.Nodes[:1]
-	s.must(s.Write(s.ctx, http.MethodPost, server.NodePath, body))
-	s.waitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", "needs a new join token")
-	a.setToken(s.token(w1))
-	a.waitPage("/metrics", "kvnet_agent_certificate_renewals_total 2")
+	s.NoError(s.Write(s.Ctx, http.MethodPost, server.NodePath, body))
+	s.WaitOutput(w1, "ovs-vsctl --if-exists get open_vswitch . external_ids:kvnet-agent-problems", "needs a new join token")
+	a.SetToken(s.JoinToken(w1))
+	a.WaitPage("/metrics", "kvnet_agent_certificate_renewals_total 2")
 }

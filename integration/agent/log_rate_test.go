@@ -16,8 +16,8 @@ import (
 
 // waitLines waits until a destination port has exactly that many lines with a verdict.
 func (s *loggedSite) waitLines(verdict string, port uint16, want int) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("%d lines with %s for port %d", want, verdict, port), func() error {
+	s.T.Helper()
+	s.Eventually(fmt.Sprintf("%d lines with %s for port %d", want, verdict, port), func() error {
 		if got := len(slices.DeleteFunc(s.lines(), func(l logLine) bool { return l.Verdict != verdict || l.DestinationPort != port })); got != want {
 			return fmt.Errorf("there are %d", got)
 		}
@@ -30,7 +30,7 @@ func TestConnectionLogGivesAPortItsShareAndNoFlowAllOfIt(t *testing.T) {
 	testenv.Alone(t)
 	s := newLoggedSite(t, 1)
 	s.deny("no-syslog", portRule("egress", "udp", 514))
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 	pace := time.NewTicker(time.Second / 200)
 	defer pace.Stop()
 	start := time.Now()
@@ -60,7 +60,7 @@ func TestConnectionLogGivesAPortItsShareAndNoFlowAllOfIt(t *testing.T) {
 		<-pace.C
 		for conn, to := range busy {
 			_, err := conn.WriteToUDPAddrPort([]byte{0}, to)
-			s.must(err)
+			s.NoError(err)
 		}
 		if i >= 200 && i%10 == 0 { // these differ from a busy flow only in their source port
 			s.send(s.red.vm1, vm2IP, 514, 1).Close()

@@ -22,6 +22,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -53,18 +54,18 @@ func newLoggedSite(t *testing.T, servers int) *loggedSite {
 	t.Helper()
 	s := &loggedSite{site: newSite(t, lab.BareConfig{Workers: 2}, servers, agentListen), sourcePort: 2000}
 	s.dualStack = true
-	s.startAgents([]string{w1})
-	s.waitTLSOnly(w1)
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn([]string{w1})
+	s.WaitTLSOnly(w1)
+	s.waitComplete(s.Nodes()...)
 	s.red = s.addTenant(1)
 	s.addNames(s.red, internet)
 	rules := inBothFamilies(testbed.Object{"direction": "egress"}, portRule("ingress", "udp", echoPort), portRule("ingress", "tcp", 80))
 	group := testbed.GroupBody("net1", rules...)
 	group["log"] = "All"
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", "net1"), group)
+	s.Update("security-group", "net1", group)
 	for _, f := range model.Families {
 		echo, err := probe.ServeUDP(s.red.vm2.NS, netip.AddrPortFrom(inFamily(f, vm2IP), echoPort))
-		s.must(err)
+		s.NoError(err)
 		t.Cleanup(func() { echo.Close() })
 	}
 	s.waitLogging()
@@ -85,17 +86,17 @@ func inBothFamilies(rules ...testbed.Object) (out []testbed.Object) {
 }
 
 func (s *loggedSite) lines() []logLine {
-	return linesIn[logLine](s.site, s.agents[w1].path("agent.log"))
+	return linesIn[logLine](s.site, s.Agents[w1].Path("agent.log"))
 }
 
 func linesIn[Line any](s *site, file string) (out []Line) {
-	s.t.Helper()
+	s.T.Helper()
 	text, err := os.ReadFile(file)
-	s.must(err)
+	s.NoError(err)
 	for line := range bytes.Lines(text) {
 		if line[0] == '{' && line[len(line)-1] == '\n' {
 			var l Line
-			s.must(json.Unmarshal(line, &l))
+			s.NoError(json.Unmarshal(line, &l))
 			out = append(out, l)
 		}
 	}
@@ -104,7 +105,7 @@ func linesIn[Line any](s *site, file string) (out []Line) {
 
 // waitLine waits for a line about vm1 and vm2, and returns how often it is there.
 func (s *loggedSite) waitLine(f model.Family, want logLine) (count int) {
-	s.t.Helper()
+	s.T.Helper()
 	want.VM = "vm1-1"
 	want.Network = "net1"
 	want.PeerName = "vm1-2.internal"
@@ -113,7 +114,7 @@ func (s *loggedSite) waitLine(f model.Family, want logLine) (count int) {
 	if want.Direction == "ingress" {
 		want.Source, want.Destination = want.Destination, want.Source
 	}
-	s.eventually("a line of the connection log", func() error {
+	s.Eventually("a line of the connection log", func() error {
 		if count = len(slices.DeleteFunc(s.lines(), func(l logLine) bool { return l != want })); count == 0 {
 			return fmt.Errorf("there is no %+v", want)
 		}
@@ -124,24 +125,24 @@ func (s *loggedSite) waitLine(f model.Family, want logLine) (count int) {
 
 // send opens a UDP connection with some datagrams. The caller closes it.
 func (s *loggedSite) send(from *lab.Host, to netip.Addr, port uint16, lengths ...int) (conn *net.UDPConn) {
-	s.t.Helper()
+	s.T.Helper()
 	s.sourcePort++
-	s.must(from.NS.Do(func() (err error) {
+	s.NoError(from.NS.Do(func() (err error) {
 		conn, err = net.ListenUDP("udp", &net.UDPAddr{Port: s.sourcePort})
 		return err
 	}))
 	for _, n := range lengths {
 		_, err := conn.WriteToUDPAddrPort(make([]byte, n), netip.AddrPortFrom(to, port))
-		s.must(err)
+		s.NoError(err)
 	}
 	return conn
 }
 
 // waitLogging waits until a new connection of vm1 gets a line.
 func (s *loggedSite) waitLogging() {
-	s.t.Helper()
+	s.T.Helper()
 	marker := uint16(s.sourcePort)
-	s.eventually("the agent logs", func() error {
+	s.Eventually("the agent logs", func() error {
 		s.send(s.red.vm1, vm2IP, marker, 1).Close()
 		if !slices.ContainsFunc(s.lines(), func(l logLine) bool { return l.DestinationPort == marker }) {
 			return errors.New("it has written no line")
@@ -152,16 +153,16 @@ func (s *loggedSite) waitLogging() {
 
 // burst opens connections from vm1 in both families. It repeats no datagram, and each must get its response.
 func (s *loggedSite) burst() (connections int) {
-	s.t.Helper()
+	s.T.Helper()
 	for range 10 {
 		var open []*net.UDPConn
 		for i := range 20 { // more might overflow a socket of the lab
 			open = append(open, s.send(s.red.vm1, inFamily(model.Families[i%2], vm2IP), echoPort, 1))
 		}
 		for _, conn := range open {
-			s.must(conn.SetReadDeadline(time.Now().Add(timeout)))
+			s.NoError(conn.SetReadDeadline(time.Now().Add(timeout)))
 			_, err := conn.Read(make([]byte, 1))
-			s.must(errors.Join(err, conn.Close()))
+			s.NoError(errors.Join(err, conn.Close()))
 		}
 		connections += len(open)
 	}
@@ -170,30 +171,30 @@ func (s *loggedSite) burst() (connections int) {
 
 // shrinkShare adds logged ports to w1, until each may log 50 packets a second.
 func (s *loggedSite) shrinkShare() {
-	s.t.Helper()
+	s.T.Helper()
 	for i := range connlog.NodeRate/50 - 1 {
-		s.Create(s.ctx, "port", testbed.PortBody(fmt.Sprint("idle", i), "net1", s.red.mac(100+i), fmt.Sprint("10.10.0.", 100+i), w1, "net1"))
+		s.Create(s.Ctx, "port", testbed.PortBody(fmt.Sprint("idle", i), "net1", s.red.mac(100+i), fmt.Sprint("10.10.0.", 100+i), w1, "net1"))
 	}
-	s.waitLog(s.agents[w1].path("agent/names.json"), `"rate":50}`)
-	s.WaitInstalled(s.ctx)
+	s.waitLog(s.Agents[w1].Path("agent/names.json"), `"rate":50}`)
+	s.WaitInstalled(s.Ctx)
 }
 
 // requireLimited opens connections until the switch's meter drops copies. Each must be logged or counted as lost.
 func (s *loggedSite) requireLimited() {
-	s.t.Helper()
+	s.T.Helper()
 	const dropped = "ovs-ofctl -O OpenFlow13 meter-stats %s | grep '^0:' | grep -v packet_count:0 || true"
 	script := fmt.Sprintf(dropped, tenantNetwork("", s.red.segment).Bridge())
-	droppedBefore := s.shell(w1, script)
+	droppedBefore := s.Shell(w1, script)
 	linesBefore := len(s.lines())
 	var sent int
-	s.eventually("the meter drops", func() error {
+	s.Eventually("the meter drops", func() error {
 		sent += s.burst()
-		if s.shell(w1, script) == droppedBefore {
+		if s.Shell(w1, script) == droppedBefore {
 			return fmt.Errorf("it has passed %d packets", sent)
 		}
 		return nil
 	})
-	s.eventually("all connections are accounted for", func() error {
+	s.Eventually("all connections are accounted for", func() error {
 		var logged, lost int
 		for _, l := range s.lines()[linesBefore:] {
 			if l.DestinationPort == echoPort {
@@ -211,10 +212,10 @@ func (s *loggedSite) requireLimited() {
 }
 
 func (s *loggedSite) waitLost(reason string) {
-	s.t.Helper()
+	s.T.Helper()
 	counted := regexp.MustCompile(`kvnet_agent_connection_log_lost_total\{reason="` + reason + `"\} [1-9]`)
-	s.eventually("lost lines in the metrics", func() error {
-		page, err := s.agents[w1].get("/metrics")
+	s.Eventually("lost lines in the metrics", func() error {
+		page, err := s.Agents[w1].Get("/metrics")
 		if err == nil && !counted.MatchString(page) {
 			err = fmt.Errorf("nothing matches %s", counted)
 		}
@@ -225,8 +226,8 @@ func (s *loggedSite) waitLost(reason string) {
 func (s *loggedSite) trafficPath(vm int) string { return "/kvnet/v1/traffic/port/" + s.red.mac(vm) }
 
 func (s *loggedSite) deny(name string, rule testbed.Object) {
-	s.t.Helper()
-	s.Create(s.ctx, "firewall-policy", testbed.Object{"name": name, "priority": 1, "action": "Deny", "ports": []string{s.red.mac(1)}, "rules": []testbed.Object{rule}})
+	s.T.Helper()
+	s.Create(s.Ctx, "firewall-policy", testbed.Object{"name": name, "priority": 1, "action": "Deny", "ports": []string{s.red.mac(1)}, "rules": []testbed.Object{rule}})
 }
 
 func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
@@ -234,11 +235,11 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 	s := newLoggedSite(t, 1)
 	wide := testbed.GroupBody("wide", inBothFamilies(portRule("ingress", "udp", 123), portRule("ingress", "tcp", 80))...)
 	wide["audit"] = true
-	s.Create(s.ctx, "security-group", wide)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("port", s.red.mac(1)), testbed.PortBody("vm1-1", "net1", s.red.mac(1), vm1IP.String(), "", "net1", "wide"))
+	s.Create(s.Ctx, "security-group", wide)
+	s.Update("port", s.red.mac(1), testbed.PortBody("vm1-1", "net1", s.red.mac(1), vm1IP.String(), "", "net1", "wide"))
 	s.deny("no-syslog", portRule("egress", "udp", 514))
-	s.WaitInstalled(s.ctx)
-	s.waitLog(s.agents[w1].path("agent/names.json"), "no-syslog")
+	s.WaitInstalled(s.Ctx)
+	s.waitLog(s.Agents[w1].Path("agent/names.json"), "no-syslog")
 
 	broadcast := netip.MustParseAddr("10.10.0.255")
 	s.send(s.red.vm2, broadcast, 161, 1).Close()
@@ -248,8 +249,8 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 		s.send(s.red.vm2, inFamily(f, vm1IP), 123, 1).Close()
 		s.send(s.red.vm1, inFamily(f, vm2IP), 514, 2600).Close() // in fragments
 		web := harness.ServeTCP(t, s.red.vm1.NS, netip.AddrPortFrom(inFamily(f, vm1IP), 80))
-		conn, err := probe.OpenTCP(s.within(timeout), s.red.vm2.NS, web.Address)
-		s.must(err)
+		conn, err := probe.OpenTCP(s.Within(timeout), s.red.vm2.NS, web.Address)
+		s.NoError(err)
 		defer conn.Close()
 		open = append(open, conn)
 		for _, want := range []logLine{
@@ -269,7 +270,7 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 
 	s.deny("no-web", portRule("ingress", "tcp", 80))
 	for i, f := range model.Families {
-		s.eventually("the open connection ends", func() error {
+		s.Eventually("the open connection ends", func() error {
 			_ = open[i].Echo("refused", 100*time.Millisecond) // it passes until the rule is installed
 			if !slices.ContainsFunc(s.lines(), func(l logLine) bool { return l.Policy == "no-web" && f.Has(l.Source) }) {
 				return errors.New("it is not logged")
@@ -281,10 +282,10 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 
 	s.waitResponse(s.trafficPath(1), `"port":80,"policy":"no-web"`)
 	out, err := s.clientCommand("describe", "port", s.red.mac(1)).CombinedOutput()
-	s.must(errors.Join(err, contains(strings.Join(strings.Fields(string(out)), " "), "audit udp/123 from 10.10.0.12 (vm1-2.internal) security group wide")))
-	s.must(contains(s.waitFindings("are not logged, because it has no agent", 1)[0].Subject, w2))
-	s.agents[w1].kill()
-	s.shell(w1, "ovs-vsctl remove open_vswitch . external_ids kvnet-agent-logs")
+	s.NoError(errors.Join(err, testsite.Contains(strings.Join(strings.Fields(string(out)), " "), "audit udp/123 from 10.10.0.12 (vm1-2.internal) security group wide")))
+	s.NoError(testsite.Contains(s.waitFindings("are not logged, because it has no agent", 1)[0].Subject, w2))
+	s.Agents[w1].Kill()
+	s.Shell(w1, "ovs-vsctl remove open_vswitch . external_ids kvnet-agent-logs")
 	s.waitFindings("are not logged, because its agent is too old", 1)
 }
 
@@ -294,9 +295,9 @@ func TestConnectionLogNeverDropsTraffic(t *testing.T) {
 	s.shrinkShare()
 	s.requireLimited()
 	s.waitLost("rate")
-	s.must(s.agents[w1].cmd.Process.Signal(syscall.SIGSTOP))
+	s.NoError(s.Agents[w1].Cmd.Process.Signal(syscall.SIGSTOP))
 	s.burst()
-	s.agents[w1].kill()
+	s.Agents[w1].Kill()
 	s.burst()
 }
 
@@ -305,34 +306,34 @@ func TestConnectionLogOutlivesItsReader(t *testing.T) {
 	t.Parallel()
 	s := newLoggedSite(t, 1)
 	reader, writer, err := os.Pipe()
-	s.must(err)
+	s.NoError(err)
 	defer reader.Close()
 	defer writer.Close()
 	size, err := unix.FcntlInt(writer.Fd(), unix.F_GETPIPE_SZ, 0)
-	s.must(err)
+	s.NoError(err)
 	_, err = writer.Write(make([]byte, size))
-	s.must(err)
-	a := s.agents[w1]
-	a.kill()
-	a.stdout = writer
-	a.start()
+	s.NoError(err)
+	a := s.Agents[w1]
+	a.Kill()
+	a.Stdout = writer
+	a.Start()
 
 	s.waitDenialShown(s.Server, 161)
 	s.burst()
 	s.waitAgentAnswers(s.red)
-	a.waitPage("/metrics", "kvnet_agent_connection_log_lines_total 0")
-	s.must(reader.Close())
+	a.WaitPage("/metrics", "kvnet_agent_connection_log_lines_total 0")
+	s.NoError(reader.Close())
 	s.waitLost("output")
-	a.waitPage("/metrics", `kvnet_agent_task_failing{task="log-output"} 1`)
+	a.WaitPage("/metrics", `kvnet_agent_task_failing{task="log-output"} 1`)
 }
 
 // waitDenialShown sends to a closed port of vm1 until a server shows that.
 func (s *loggedSite) waitDenialShown(m *server.Server, port uint16) {
-	s.t.Helper()
-	s.eventually("a denied connection in REST", func() error {
+	s.T.Helper()
+	s.Eventually("a denied connection in REST", func() error {
 		s.send(s.red.vm2, vm1IP, port, 1).Close()
-		_, body, err := m.Do(s.ctx, http.MethodGet, s.trafficPath(1), nil)
-		return errors.Join(err, contains(string(body), fmt.Sprintf(`"port":%d`, port)))
+		_, body, err := m.Do(s.Ctx, http.MethodGet, s.trafficPath(1), nil)
+		return errors.Join(err, testsite.Contains(string(body), fmt.Sprintf(`"port":%d`, port)))
 	})
 }
 
@@ -341,38 +342,38 @@ func TestConnectionLogIsLimitedAfterRestarts(t *testing.T) {
 	t.Parallel()
 	s := newLoggedSite(t, 1)
 	s.shrinkShare()
-	s.must(s.Node(w1).KillSwitch())
-	s.must(s.Node(w1).StartSwitch(s.ctx))
+	s.NoError(s.Node(w1).KillSwitch())
+	s.NoError(s.Node(w1).StartSwitch(s.Ctx))
 	s.waitLogging()
 	s.waitLost("restart")
 	s.waitEcho()
 	s.requireLimited()
 
-	s.waitLog(s.agents[w1].path("agent/names.json"), `"log"`)
-	s.must(s.Kill())
-	s.agents[w1].kill()
-	s.agents[w1].start()
+	s.waitLog(s.Agents[w1].Path("agent/names.json"), `"log"`)
+	s.NoError(s.Kill())
+	s.Agents[w1].Kill()
+	s.Agents[w1].Start()
 	s.waitLogging()
 	s.requireLimited()
 
 	// Like ovs-save, this restores rules without their meters.
-	s.shell(w1, fmt.Sprintf(`of="ovs-ofctl -O OpenFlow13"; rules=$($of --no-stats dump-flows %[1]s table=247)
+	s.Shell(w1, fmt.Sprintf(`of="ovs-ofctl -O OpenFlow13"; rules=$($of --no-stats dump-flows %[1]s table=247)
 		$of del-meters %[1]s; echo "$rules" | $of add-flows %[1]s -`, tenantNetwork("", s.red.segment).Bridge()))
-	s.agents[w1].kill()
-	s.must(s.Start(s.ctx))
-	s.agents[w1].start()
-	s.waitOutput(w1, allRules, "rate=50")
+	s.Agents[w1].Kill()
+	s.NoError(s.Start(s.Ctx))
+	s.Agents[w1].Start()
+	s.WaitOutput(w1, allRules, "rate=50")
 	s.waitLogging()
 	s.waitEcho()
 	s.requireLimited()
 }
 
 func (s *loggedSite) waitEcho() {
-	s.t.Helper()
-	s.WaitInstalled(s.ctx)
+	s.T.Helper()
+	s.WaitInstalled(s.Ctx)
 	for _, f := range model.Families {
-		s.eventually("an echo", func() error {
-			return probe.AskUDP(s.within(attempt), s.red.vm1.NS, 0, netip.AddrPortFrom(inFamily(f, vm2IP), echoPort))
+		s.Eventually("an echo", func() error {
+			return probe.AskUDP(s.Within(attempt), s.red.vm1.NS, 0, netip.AddrPortFrom(inFamily(f, vm2IP), echoPort))
 		})
 	}
 	s.waitLogging()
@@ -389,25 +390,25 @@ func TestConnectionLogReachesEveryServer(t *testing.T) {
 	s.waitResponse(s.trafficPath(1), `"port":162`) // so no report is pending
 
 	for _, m := range s.Servers { // then none has it any more
-		s.must(m.Kill())
-		s.must(m.Start(s.ctx))
+		s.NoError(m.Kill())
+		s.NoError(m.Start(s.Ctx))
 	}
 	harness.Eventually(t, timeout+time.Minute, "the agent repeats its report", func() error {
-		_, body, err := s.Do(s.ctx, http.MethodGet, s.trafficPath(1), nil)
-		return errors.Join(err, contains(string(body), `"port":161`))
+		_, body, err := s.Do(s.Ctx, http.MethodGet, s.trafficPath(1), nil)
+		return errors.Join(err, testsite.Contains(string(body), `"port":161`))
 	})
 }
 
 func TestConnectionLogTakesOnlyValidReportsOfThePortsNode(t *testing.T) {
 	t.Parallel()
 	s := newLoggedSite(t, 1)
-	s.startAgents([]string{w2})
-	s.waitLog(s.agents[w2].path("agent/node.pem"), "CERTIFICATE")
-	stored := s.agents[w1].path("agent/names.json")
+	s.StartAgentsOn([]string{w2})
+	s.waitLog(s.Agents[w2].Path("agent/node.pem"), "CERTIFICATE")
+	stored := s.Agents[w1].Path("agent/names.json")
 	s.waitLog(stored, `"log"`)
 	var names struct{ Log connlog.Sources }
 	text, err := os.ReadFile(stored)
-	s.must(errors.Join(err, json.Unmarshal(text, &names)))
+	s.NoError(errors.Join(err, json.Unmarshal(text, &names)))
 	created := names.Log.Ports[s.red.mac(1)].Created
 
 	s.reportDenial(w2, created, "refused: another node")
@@ -415,8 +416,8 @@ func TestConnectionLogTakesOnlyValidReportsOfThePortsNode(t *testing.T) {
 	s.reportDenial(w1, created, "refused: \x1b")
 	s.reportDenial(w1, created, "refused: "+strings.Repeat("long", 1000))
 	s.reportDenial(w1, created, "accepted")
-	_, body, err := s.Do(s.ctx, http.MethodGet, s.trafficPath(1), nil)
-	s.must(errors.Join(err, contains(string(body), "accepted")))
+	_, body, err := s.Do(s.Ctx, http.MethodGet, s.trafficPath(1), nil)
+	s.NoError(errors.Join(err, testsite.Contains(string(body), "accepted")))
 	if bytes.Contains(body, []byte("refused")) {
 		t.Errorf("the port has %s", body)
 	}
@@ -424,19 +425,19 @@ func TestConnectionLogTakesOnlyValidReportsOfThePortsNode(t *testing.T) {
 
 // reportDenial tells the server of a connection of vm1, with the certificate of a node.
 func (s *loggedSite) reportDenial(node string, created int64, policy string) {
-	s.t.Helper()
-	file := s.agents[node].path("agent/node.pem")
+	s.T.Helper()
+	file := s.Agents[node].Path("agent/node.pem")
 	pair, err := tls.LoadX509KeyPair(file, file)
-	s.must(err)
+	s.NoError(err)
 	c := connlog.Connection{Time: time.Now(), Verdict: connlog.Deny, Direction: connlog.Egress, Protocol: "tcp", Peer: vm2IP, Policy: policy}
 	body, err := json.Marshal([]testbed.Object{{"mac": s.red.mac(1), "created": created, "connections": []connlog.Connection{c}}})
-	s.must(err)
+	s.NoError(err)
 	client := &http.Client{Timeout: timeout, Transport: &http.Transport{
 		DisableKeepAlives: true, DialContext: s.Node(node).NS.Dial,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{pair}},
 	}}
 	response, err := client.Post("https://"+net.JoinHostPort(s.Server.Host, "8184")+"/v1/connections", "application/json", bytes.NewReader(body))
-	s.must(err)
+	s.NoError(err)
 	defer response.Body.Close()
-	s.must(contains(response.Status, "200"))
+	s.NoError(testsite.Contains(response.Status, "200"))
 }

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"errors"
-	"net/http"
 	"net/netip"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 	"kvnet/internal/ovsbugs"
 )
 
@@ -19,14 +17,14 @@ func TestStaleMegaflowsAreReportedUntilAnAgentPurgesThem(t *testing.T) {
 	t.Parallel()
 	const finding = "can keep outdated flows"
 	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen)
-	version := s.shell(w1, "ovs-vswitchd --version | sed -n '1s/.* //p'")
+	version := s.Shell(w1, "ovs-vswitchd --version | sed -n '1s/.* //p'")
 	if ovs.InKernel() || !ovsbugs.StaleMegaflows(version, "netdev") {
 		t.Skip("this datapath does not have the fault")
 	}
-	s.shell(w1, "ovs-vsctl set open_vswitch . ovs_version="+version) // as ovs-ctl does
-	s.waitComplete(s.nodes()...)
+	s.Shell(w1, "ovs-vsctl set open_vswitch . ovs_version="+version) // as ovs-ctl does
+	s.waitComplete(s.Nodes()...)
 	s.waitFindings(finding, 1)
-	s.startAgents(s.nodes())
+	s.StartAgentsOn(s.Nodes())
 	s.waitFindings(finding, 0)
 
 	s.addTenant(2) // keeps the tunnel ports
@@ -38,7 +36,7 @@ func TestStaleMegaflowsAreReportedUntilAnAgentPurgesThem(t *testing.T) {
 		to   netip.Addr
 	}{{red.vm1, vm2IP}, {red.vm2, vm1IP}, {red.vm1, internet}, {red.vm2, internet}} {
 		stream, err := probe.StartPing(path.from.NS, path.to, 20*time.Millisecond)
-		s.must(err)
+		s.NoError(err)
 		defer stream.Stop()
 		streams = append(streams, stream)
 	}
@@ -50,7 +48,7 @@ func TestStaleMegaflowsAreReportedUntilAnAgentPurgesThem(t *testing.T) {
 		s.recreate(red)
 		for _, stream := range streams {
 			before := stream.Answered()
-			s.eventually("responses", func() error {
+			s.Eventually("responses", func() error {
 				if stream.Answered() < before+5 {
 					return errors.New("the pings are stalled")
 				}
@@ -62,15 +60,15 @@ func TestStaleMegaflowsAreReportedUntilAnAgentPurgesThem(t *testing.T) {
 
 // recreate deletes the router, ports and network of the first tenant, and creates them again.
 func (s *site) recreate(t tenant) {
-	s.t.Helper()
+	s.T.Helper()
 	n := tenantNetwork("net1", t.segment)
 	for _, object := range [][2]string{{"router", "router"}, {"port", t.mac(1)}, {"port", t.mac(2)}, {"network", n.ID}} {
-		s.Must(s.ctx, http.MethodDelete, server.ObjectPath(object[0], object[1]), nil)
+		s.Delete(object[0], object[1])
 	}
-	s.WaitInstalled(s.ctx)
-	s.Create(s.ctx, "network", n.Body())
-	s.Create(s.ctx, "port", testbed.PortBody("vm1-1", n.ID, t.mac(1), vm1IP.String(), "", n.ID))
-	s.Create(s.ctx, "port", testbed.PortBody("vm1-2", n.ID, t.mac(2), vm2IP.String(), "", n.ID))
-	s.Create(s.ctx, "router", testbed.RouterBody("router", "fa:16:3e:01:00:01", "external", "172.16.0.10", n.ID))
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
+	s.Create(s.Ctx, "network", n.Body())
+	s.Create(s.Ctx, "port", testbed.PortBody("vm1-1", n.ID, t.mac(1), vm1IP.String(), "", n.ID))
+	s.Create(s.Ctx, "port", testbed.PortBody("vm1-2", n.ID, t.mac(2), vm2IP.String(), "", n.ID))
+	s.Create(s.Ctx, "router", testbed.RouterBody("router", "fa:16:3e:01:00:01", "external", "172.16.0.10", n.ID))
+	s.WaitInstalled(s.Ctx)
 }

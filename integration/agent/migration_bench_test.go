@@ -2,22 +2,20 @@ package agent
 
 import (
 	"fmt"
-	"net/http"
 	"strconv"
 	"testing"
 	"time"
 
 	"kvnet/integration/internal/testbed"
-	"kvnet/integration/server"
 	"kvnet/model"
 )
 
-// cpuTime returns what the agent's process has used so far.
-func (a *agentProcess) cpuTime() time.Duration {
-	a.s.t.Helper()
+// cpuTime returns what a node's agent has used so far.
+func (s *site) cpuTime(node string) time.Duration {
+	s.T.Helper()
 	const tick = 10 * time.Millisecond
-	ticks, err := strconv.Atoi(a.s.shell(a.node, fmt.Sprintf("set -- $(cat /proc/%d/stat); echo $((${14} + ${15}))", a.cmd.Process.Pid)))
-	a.s.must(err)
+	ticks, err := strconv.Atoi(s.Shell(node, fmt.Sprintf("set -- $(cat /proc/%d/stat); echo $((${14} + ${15}))", s.Agents[node].Cmd.Process.Pid)))
+	s.NoError(err)
 	return time.Duration(ticks) * tick
 }
 
@@ -27,7 +25,7 @@ func newCopyBench(t *testing.T) (s *migrationSite, vm, peer *card) {
 		t.Skip("a benchmark: docs/develop/benchmarks.md has its command")
 	}
 	s = newMigrationSite(t, nil)
-	s.startAgents(s.nodes())
+	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm = s.addVM(n, 11, w1)
 	peer = s.addVM(n, 12, bystander)
@@ -49,20 +47,20 @@ func TestCopyOfIdleConnections(t *testing.T) {
 func TestCopyOfALargeZone(t *testing.T) {
 	const entries, goal = 100_000, 1.0 / 3
 	s, vm, peer := newCopyBench(t)
-	s.shell(w1, keepUDP)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", peer.name), testbed.GroupBody(peer.name)) // it logs nothing
+	s.Shell(w1, keepUDP)
+	s.Update("security-group", peer.name, testbed.GroupBody(peer.name)) // it logs nothing
 	for s.sysctl(w1, "nf_conntrack_count") < entries {
 		s.openUDP(vm.ns, peer.ip, 1024, entries/10)
 	}
 	measure := func(what string) {
 		before := map[string]time.Duration{}
-		for node, a := range s.agents {
-			before[node] = a.cpuTime()
+		for node := range s.Agents {
+			before[node] = s.cpuTime(node)
 		}
 		time.Sleep(time.Minute)
 		for _, node := range []string{w1, w2, bystander} {
-			cores := (s.agents[node].cpuTime() - before[node]).Minutes()
-			memory := s.shell(node, fmt.Sprintf("grep VmHWM /proc/%d/status", s.agents[node].cmd.Process.Pid))
+			cores := (s.cpuTime(node) - before[node]).Minutes()
+			memory := s.Shell(node, fmt.Sprintf("grep VmHWM /proc/%d/status", s.Agents[node].Cmd.Process.Pid))
 			t.Logf("%s, the agent of %s: %.3f cores, %d entries, %s", what, node, cores, s.sysctl(node, "nf_conntrack_count"), memory)
 			if cores > goal {
 				t.Error("the goal is missed")
@@ -74,6 +72,6 @@ func TestCopyOfALargeZone(t *testing.T) {
 	measure("while copying")
 	began := time.Now()
 	s.handOver(w2, vm)
-	s.waitLog(s.agents[w2].path("agent.log"), "missing=0")
+	s.waitLog(s.Agents[w2].Path("agent.log"), "missing=0")
 	t.Logf("the last copy is complete %v after the handover", time.Since(began))
 }

@@ -15,7 +15,7 @@ import (
 func TestMigratedResponsesAreNotLoggedAsRequests(t *testing.T) {
 	t.Parallel()
 	s := newMigrationSite(t, nil)
-	s.startAgents(s.nodes())
+	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm := s.addVM(n, 11, w1)
 	peer := s.addVM(n, 12, bystander)
@@ -25,16 +25,16 @@ func TestMigratedResponsesAreNotLoggedAsRequests(t *testing.T) {
 	s.settle()
 
 	// The target lacks the connections that are younger than the previous snapshot.
-	source := s.agents[w1].cmd.Process
-	s.must(source.Signal(syscall.SIGSTOP))
+	source := s.Agents[w1].Cmd.Process
+	s.NoError(source.Signal(syscall.SIGSTOP))
 	before := s.openAll(vm, clientPort, peer, servicePort)
 
 	// The source gets the responses to later ones, until the leader has moved the port binding.
-	s.must(s.Server.Signal(syscall.SIGSTOP))
+	s.NoError(s.Server.Signal(syscall.SIGSTOP))
 	s.handOver(w2, vm)
 	time.Sleep(200 * time.Millisecond)
 	after := s.openAll(vm, clientPort+1, laterPeer, servicePort)
-	s.must(s.Server.Signal(syscall.SIGCONT))
+	s.NoError(s.Server.Signal(syscall.SIGCONT))
 	s.settle()
 
 	senders := []net.Conn{s.dial(peer, net.UDPAddrFromAddrPort(peer.at(model.IPv4, 0)), vm.at(model.IPv4, 161))}
@@ -43,17 +43,17 @@ func TestMigratedResponsesAreNotLoggedAsRequests(t *testing.T) {
 	}
 	for _, conn := range senders {
 		_, err := io.WriteString(conn, "event\r\n")
-		s.must(err)
+		s.NoError(err)
 	}
 	time.Sleep(200 * time.Millisecond)
-	s.must(source.Signal(syscall.SIGCONT))
+	s.NoError(source.Signal(syscall.SIGCONT))
 	s.settle()
 	s.unplug(w1, vm)
 	s.serversSpeakFirst(after)
 
 	time.Sleep(8 * time.Second) // agents delay such lines
 	lines := func(worker string) string {
-		return s.shell(worker, "grep '^{' "+s.agents[worker].path("agent.log")+" || true")
+		return s.Shell(worker, "grep '^{' "+s.Agents[worker].Path("agent.log")+" || true")
 	}
 	if got := lines(w1); strings.Contains(got, "verdict") || !strings.Contains(got, `"reason":"migration"`) {
 		t.Errorf("the source has logged\n%s\nwant only a count of lost lines", got)

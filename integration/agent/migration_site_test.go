@@ -50,35 +50,35 @@ func newMigrationSite(t *testing.T, binary func() (string, error)) *migrationSit
 }
 
 func (s *migrationSite) addNetwork(segment int, cidr string) testbed.Network {
-	s.t.Helper()
-	s.waitComplete(s.nodes()...)
+	s.T.Helper()
+	s.waitComplete(s.Nodes()...)
 	n := tenantNetwork(fmt.Sprint("net", segment), segment)
 	n.CIDR = cidr
 	body := n.Body()
 	body["cidr6"] = twinPrefix(n)
-	s.Create(s.ctx, "network", body)
+	s.Create(s.Ctx, "network", body)
 	return n
 }
 
 func (s *migrationSite) addVM(n testbed.Network, host int, worker string) *card {
-	s.t.Helper()
-	ns, err := s.AddNamespace(s.ctx, fmt.Sprint("vm", s.cards))
-	s.must(err)
+	s.T.Helper()
+	ns, err := s.AddNamespace(s.Ctx, fmt.Sprint("vm", s.cards))
+	s.NoError(err)
 	return s.addCard(ns, n, host, worker)
 }
 
 func (s *migrationSite) addCard(ns *netns.NS, n testbed.Network, host int, worker string) *card {
-	s.t.Helper()
+	s.T.Helper()
 	s.cards++
 	c := &card{ns: ns, name: fmt.Sprint("nic", s.cards), mac: fmt.Sprintf("fa:16:3e:00:00:%02x", s.cards), network: n, ip: n.Address(host)}
 	var err error
-	c.NIC, err = nic.Add(s.ctx, ns, c.name, c.mac)
-	s.must(err)
-	s.must(ns.Batch(s.ctx, fmt.Sprintf("address add %[2]s/24 dev %[1]s\naddress add %[3]s/64 dev %[1]s nodad\n", c.name, c.ip, twin(c.ip))))
-	s.Create(s.ctx, "security-group", c.group(portRule("ingress", "tcp", servicePort), portRule("ingress", "udp", servicePort)))
-	s.Create(s.ctx, "port", testbed.PortBody(c.name, n.ID, c.mac, c.ip.String(), "", c.name))
+	c.NIC, err = nic.Add(s.Ctx, ns, c.name, c.mac)
+	s.NoError(err)
+	s.NoError(ns.Batch(s.Ctx, fmt.Sprintf("address add %[2]s/24 dev %[1]s\naddress add %[3]s/64 dev %[1]s nodad\n", c.name, c.ip, twin(c.ip))))
+	s.Create(s.Ctx, "security-group", c.group(portRule("ingress", "tcp", servicePort), portRule("ingress", "udp", servicePort)))
+	s.Create(s.Ctx, "port", testbed.PortBody(c.name, n.ID, c.mac, c.ip.String(), "", c.name))
 	s.plug(worker, c)
-	s.must(c.Use(s.ctx, c.linkTo(worker)))
+	s.NoError(c.Use(s.Ctx, c.linkTo(worker)))
 	return c
 }
 
@@ -100,40 +100,40 @@ func (c *card) at(f model.Family, port int) netip.AddrPort {
 
 // settle waits until packets follow the last change.
 func (s *migrationSite) settle() {
-	s.t.Helper()
+	s.T.Helper()
 	time.Sleep(copyTime)
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 }
 
 func (s *migrationSite) plug(worker string, cards ...*card) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, c := range cards {
-		s.WaitBridge(s.ctx, worker, c.network.Bridge(), true)
-		s.must(lab.Veth(s.ctx, s.Node(worker).NS, c.name, c.ns, c.linkTo(worker)))
-		s.must(s.Node(worker).AddPort(s.ctx, c.network.Bridge(), ovs.Port{Name: c.name, AttachedMAC: c.mac, InterfaceID: c.name}))
+		s.WaitBridge(s.Ctx, worker, c.network.Bridge(), true)
+		s.NoError(lab.Veth(s.Ctx, s.Node(worker).NS, c.name, c.ns, c.linkTo(worker)))
+		s.NoError(s.Node(worker).AddPort(s.Ctx, c.network.Bridge(), ovs.Port{Name: c.name, AttachedMAC: c.mac, InterfaceID: c.name}))
 	}
 }
 
 func (s *migrationSite) unplug(worker string, cards ...*card) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, c := range cards {
-		s.must(s.Node(worker).RemovePort(s.ctx, c.name))
-		s.must(c.ns.IP(s.ctx, "link", "del", c.linkTo(worker)))
+		s.NoError(s.Node(worker).RemovePort(s.Ctx, c.name))
+		s.NoError(c.ns.IP(s.Ctx, "link", "del", c.linkTo(worker)))
 	}
 	s.settle()
 }
 
 func (s *migrationSite) handOver(to string, cards ...*card) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, c := range cards {
-		s.must(c.Use(s.ctx, c.linkTo(to)))
-		s.must(nic.Announce(c.ns, c.linkTo(to), c.mac))
+		s.NoError(c.Use(s.Ctx, c.linkTo(to)))
+		s.NoError(nic.Announce(c.ns, c.linkTo(to), c.mac))
 	}
 }
 
 // migrate calls meanwhile just before the handover.
 func (s *migrationSite) migrate(from, to string, meanwhile func(), cards ...*card) {
-	s.t.Helper()
+	s.T.Helper()
 	s.plug(to, cards...)
 	s.settle()
 	meanwhile()
@@ -154,34 +154,34 @@ func tell(from, to net.Conn, line string) error {
 }
 
 func (s *migrationSite) dial(c *card, local net.Addr, to netip.AddrPort) (conn net.Conn) {
-	s.t.Helper()
-	s.must(c.ns.Do(func() (err error) {
+	s.T.Helper()
+	s.NoError(c.ns.Do(func() (err error) {
 		conn, err = (&net.Dialer{LocalAddr: local, KeepAlive: -1, Timeout: timeout}).Dial(local.Network(), to.String())
 		return err
 	}))
-	s.t.Cleanup(func() { conn.Close() })
+	s.T.Cleanup(func() { conn.Close() })
 	return conn
 }
 
 func (s *migrationSite) openTCP(f model.Family, client *card, from int, server *card, to int) (x session) {
-	s.t.Helper()
+	s.T.Helper()
 	var listener net.Listener
-	s.must(server.ns.Bind(func() (err error) {
-		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(s.ctx, "tcp", server.at(f, to).String())
+	s.NoError(server.ns.Bind(func() (err error) {
+		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(s.Ctx, "tcp", server.at(f, to).String())
 		return err
 	}))
 	defer listener.Close()
 	x.client = s.dial(client, net.TCPAddrFromAddrPort(client.at(f, from)), server.at(f, to))
 	var err error
 	x.server, err = listener.Accept()
-	s.must(err)
-	s.t.Cleanup(func() { x.server.Close() })
+	s.NoError(err)
+	s.T.Cleanup(func() { x.server.Close() })
 	return x
 }
 
 // openAll opens TCP and UDP in both families.
 func (s *migrationSite) openAll(client *card, from int, server *card, to int) (all []session) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, f := range model.Families {
 		udp := session{
 			client: s.dial(client, net.UDPAddrFromAddrPort(client.at(f, from)), server.at(f, to)),
@@ -194,17 +194,17 @@ func (s *migrationSite) openAll(client *card, from int, server *card, to int) (a
 }
 
 func (s *migrationSite) clientsSpeakFirst(sessions []session) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, x := range sessions {
-		s.must(tell(x.client, x.server, "request"))
-		s.must(tell(x.server, x.client, "response"))
+		s.NoError(tell(x.client, x.server, "request"))
+		s.NoError(tell(x.server, x.client, "response"))
 	}
 }
 
 func (s *migrationSite) serversSpeakFirst(sessions []session) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, x := range sessions {
-		s.must(tell(x.server, x.client, "event"))
-		s.must(tell(x.client, x.server, "confirmation"))
+		s.NoError(tell(x.server, x.client, "event"))
+		s.NoError(tell(x.client, x.server, "confirmation"))
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -27,9 +26,9 @@ const (
 
 // expectEntries waits until a worker has a number of entries with servicePort in all zones.
 func (s *migrationSite) expectEntries(worker string, want int) {
-	s.t.Helper()
-	s.eventually("the conntrack entries of "+worker, func() error {
-		entries := s.shell(worker, fmt.Sprintf("ovs-appctl dpctl/dump-conntrack | grep -w dport=%d || true", servicePort))
+	s.T.Helper()
+	s.Eventually("the conntrack entries of "+worker, func() error {
+		entries := s.Shell(worker, fmt.Sprintf("ovs-appctl dpctl/dump-conntrack | grep -w dport=%d || true", servicePort))
 		if strings.Count(entries, "zone=") != want {
 			return fmt.Errorf("want %d, got\n%s", want, entries)
 		}
@@ -39,20 +38,20 @@ func (s *migrationSite) expectEntries(worker string, want int) {
 
 // expectEnded lets both ends send. The marker is a connection on the same path.
 func (s *migrationSite) expectEnded(sessions, marker []session) {
-	s.t.Helper()
+	s.T.Helper()
 	var ends []net.Conn
 	for _, x := range sessions {
 		ends = append(ends, x.server, x.client)
 	}
 	for _, end := range ends {
 		_, err := io.WriteString(end, "revoked")
-		s.must(err)
+		s.NoError(err)
 	}
 	s.serversSpeakFirst(marker)
 	for _, end := range ends {
-		s.must(end.SetReadDeadline(time.Now().Add(100 * time.Millisecond)))
+		s.NoError(end.SetReadDeadline(time.Now().Add(100 * time.Millisecond)))
 		if _, err := end.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			s.t.Errorf("%s still gets %s from %s: %v", end.LocalAddr(), end.LocalAddr().Network(), end.RemoteAddr(), err)
+			s.T.Errorf("%s still gets %s from %s: %v", end.LocalAddr(), end.LocalAddr().Network(), end.RemoteAddr(), err)
 		}
 	}
 }
@@ -60,7 +59,7 @@ func (s *migrationSite) expectEnded(sessions, marker []session) {
 func TestMigratedConnectionsKeepTheirTenantAndDirection(t *testing.T) {
 	t.Parallel()
 	s := newMigrationSite(t, nil)
-	s.startAgents(s.nodes())
+	s.StartAgentsOn(s.Nodes())
 	red := s.addNetwork(1, "10.10.0.0/24")
 	storage := s.addNetwork(2, "10.20.0.0/24")
 	blue := s.addNetwork(3, red.CIDR)
@@ -96,20 +95,20 @@ func TestMigratedConnectionsKeepTheirTenantAndDirection(t *testing.T) {
 	s.expectEntries(w1, len(local))
 	s.serversSpeakFirst(all)
 	for _, worker := range []string{w1, w2} {
-		if lines := s.shell(worker, "grep '^{.*destinationPort' "+s.agents[worker].path("agent.log")+" || true"); lines != "" {
+		if lines := s.Shell(worker, "grep '^{.*destinationPort' "+s.Agents[worker].Path("agent.log")+" || true"); lines != "" {
 			t.Errorf("%s has logged\n%s", worker, lines)
 		}
 	}
 
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", blueVM.name), blueVM.group())
+	s.Update("security-group", blueVM.name, blueVM.group())
 	s.settle()
 	s.expectEnded(inbound, outbound)
-	s.Create(s.ctx, "firewall-policy", testbed.Object{
+	s.Create(s.Ctx, "firewall-policy", testbed.Object{
 		"name": "no-egress", "priority": 1, "action": "Deny", "ports": []string{redVM.mac}, "rules": []testbed.Object{{"direction": "egress"}},
 	})
 	s.settle()
 	s.expectEnded(slices.Concat(outbound, local), second)
-	s.waitOutput(w2, "grep '^{.*destinationPort' "+s.agents[w2].path("agent.log")+" || true", `"policy":"no-egress"`)
+	s.WaitOutput(w2, "grep '^{.*destinationPort' "+s.Agents[w2].Path("agent.log")+" || true", `"policy":"no-egress"`)
 	if !testing.Short() {
 		time.Sleep(copyTimeout)
 	}
@@ -131,10 +130,10 @@ const (
 )
 
 func (s *migrationSite) openSCTP(from, to *card, port uint16) sctpEnd {
-	s.t.Helper()
-	conn, err := from.ns.Dial(s.ctx, "ip4:132", to.ip.String())
-	s.must(err)
-	s.t.Cleanup(func() { conn.Close() })
+	s.T.Helper()
+	conn, err := from.ns.Dial(s.Ctx, "ip4:132", to.ip.String())
+	s.NoError(err)
+	s.T.Cleanup(func() { conn.Close() })
 	return sctpEnd{conn, port}
 }
 
@@ -158,37 +157,37 @@ func TestMigratedFTPAndSCTPAndAddresslessPortsContinue(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newMigrationSite(t, nil)
-	s.startAgents(s.nodes())
+	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm := s.addVM(n, 11, w1)
 	peer := s.addVM(n, 12, bystander)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", peer.name), peer.group(testbed.Object{"direction": "ingress"}))
+	s.Update("security-group", peer.name, peer.group(testbed.Object{"direction": "ingress"}))
 	lan := s.addNetwork(2, "10.20.0.0/24")
 	addressless := s.addCard(vm.ns, lan, 11, w1)
 	lanPeer := s.addCard(peer.ns, lan, 12, bystander)
 	port := testbed.PortBody(addressless.name, lan.ID, addressless.mac, "", "", addressless.name)
 	delete(port, "ipAddress")
-	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("port", addressless.mac), nil)
-	s.Create(s.ctx, "port", port)
+	s.Delete("port", addressless.mac)
+	s.Create(s.Ctx, "port", port)
 	s.settle()
 
 	control := s.openTCP(model.IPv4, vm, clientPort, peer, 21)
 	s.serversSpeakFirst([]session{control})
 	transfer := func(port int) session {
-		s.must(tell(control.client, control.server, fmt.Sprintf("PORT 10,10,0,11,%d,%d", port>>8, port&0xff)))
+		s.NoError(tell(control.client, control.server, fmt.Sprintf("PORT 10,10,0,11,%d,%d", port>>8, port&0xff)))
 		return s.openTCP(model.IPv4, peer, 0, vm, port)
 	}
 	download := transfer(clientPort + 1)
 	client := s.openSCTP(vm, peer, clientPort)
 	service := s.openSCTP(peer, vm, servicePort)
-	s.must(errors.Join(client.send(service, sctpInit), service.send(client, sctpInitAck), client.send(service, sctpCookieEcho), service.send(client, sctpCookieAck)))
+	s.NoError(errors.Join(client.send(service, sctpInit), service.send(client, sctpInitAck), client.send(service, sctpCookieEcho), service.send(client, sctpCookieAck)))
 
 	idle := s.openTCP(model.IPv4, addressless, clientPort, lanPeer, servicePort)
 
 	s.migrate(w1, w2, func() {}, vm, addressless)
 	s.serversSpeakFirst([]session{idle})
 	s.clientsSpeakFirst([]session{download, transfer(clientPort + 2)})
-	s.must(errors.Join(service.send(client, sctpData), client.send(service, sctpData)))
+	s.NoError(errors.Join(service.send(client, sctpData), client.send(service, sctpData)))
 }
 
 func TestMigratedBesideARelease(t *testing.T) {
@@ -207,9 +206,9 @@ func TestMigratedBesideARelease(t *testing.T) {
 			binaries[old] = released
 			s := newMigrationSite(t, func() (string, error) { return binaries["server"], nil })
 			s.Binary = binaries["agent"]
-			s.startAgents([]string{w2})
+			s.StartAgentsOn([]string{w2})
 			s.Binary = built
-			s.startAgents([]string{w1, bystander})
+			s.StartAgentsOn([]string{w1, bystander})
 			n := s.addNetwork(1, "10.10.0.0/24")
 			vm := s.addVM(n, 11, w1)
 			peer := s.addVM(n, 12, bystander)

@@ -23,26 +23,26 @@ func TestTheInternalPortOfTheEgressBridgeCarriesNothing(t *testing.T) {
 	node := s.gateway(red)
 	port := model.PhysicalBridge(model.NodeEgress)
 	const isolated = "ovs-vsctl --bare --columns=name find port 'trunks!=[]'"
-	s.shell(node, "ovs-vsctl clear port "+port+" trunks") // as v0.7.0 has made it
-	s.waitOutput(node, isolated, port)
-	if got := s.shell(node, isolated); got != port {
+	s.Shell(node, "ovs-vsctl clear port "+port+" trunks") // as v0.7.0 has made it
+	s.WaitOutput(node, isolated, port)
+	if got := s.Shell(node, isolated); got != port {
 		t.Errorf("the isolated ports are %s", got)
 	}
 
-	s.shell(node, "ovs-vsctl set bridge "+port+" external_ids:applied=yes; ip link set "+port+" up") // ovs-vsctl waits for the switch
+	s.Shell(node, "ovs-vsctl set bridge "+port+" external_ids:applied=yes; ip link set "+port+" up") // ovs-vsctl waits for the switch
 	capture, err := probe.StartCapture(s.Node(node).NS, model.NodeEgress)
-	s.must(err)
+	s.NoError(err)
 	for _, from := range []string{port, model.NodeEgress} { // broadcasts in both directions
-		s.shell(node, "busybox arping -D -c 1 -w 1 -I "+from+" 169.254.200.1")
+		s.Shell(node, "busybox arping -D -c 1 -w 1 -I "+from+" 169.254.200.1")
 	}
 	ovs.WaitForUpcalls()
 	s.requireSource(red, red.vm1)
-	mac := s.shell(node, "ip -br link show "+port+" | awk '{print $3}'")
+	mac := s.Shell(node, "ip -br link show "+port+" | awk '{print $3}'")
 	sent := capture.Matching(func(p gopacket.Packet) bool { return p.LinkLayer().(*layers.Ethernet).SrcMAC.String() == mac })
 	if all, err := capture.Stop(); len(sent) > 0 || len(all) == 0 || err != nil {
 		t.Errorf("of %d frames, these came from %s: %v, %v", len(all), port, sent, err)
 	}
-	if received := s.shell(node, "awk '$1 == \""+port+":\" {print $3}' /proc/net/dev"); received != "0" {
+	if received := s.Shell(node, "awk '$1 == \""+port+":\" {print $3}' /proc/net/dev"); received != "0" {
 		t.Errorf("%s has received %s frames", port, received)
 	}
 }
@@ -51,11 +51,11 @@ func TestCheckNamesAnUplinkThatKeepsGoingDown(t *testing.T) {
 	t.Parallel()
 	s := newHosts(t, lab.BareConfig{Workers: 1})
 	s.putNodes(http.MethodPost, "flt", nil, false)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	for range 3 {
-		s.shell(w1, "ip link set eth1 down")
-		s.waitOutput(w1, "ip link show eth1", ",UP")
+		s.Shell(w1, "ip link set eth1 down")
+		s.WaitOutput(w1, "ip link show eth1", ",UP")
 	}
 	if f := s.waitFindings("keeps setting uplink eth1 down", 1)[0]; f.Key != w1 || !strings.Contains(f.Cure, "#network-managers") {
 		t.Errorf("the finding is %+v", f)

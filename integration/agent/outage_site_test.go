@@ -14,6 +14,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -43,13 +44,12 @@ func newOutageSite(t *testing.T, hosts lab.BareConfig, o harness.Options) *outag
 		t.Skip("it needs the WireGuard of the shipped stack")
 	}
 	testenv.NeedPrograms(t, "dhclient", "wg")
-	s := &outageSite{site: &site{t: t, ctx: harness.Context(t, 2*time.Hour), agents: map[string]*agentProcess{}}}
 	o.SecurityGroups = server.Default
 	o.Args = append(o.Args, agentListen, tlsOnly)
-	s.Bare = harness.StartBare(t, s.ctx, hosts, o)
-	s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s := &outageSite{site: &site{Site: testsite.NewEmpty(t, harness.Context(t, 2*time.Hour), hosts, o)}}
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, s.NodeBody())
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 
 	peer := netip.MustParseAddr(lab.PeerIP)
 	s.upstream = s.Lab.Host(lab.External).NS
@@ -57,48 +57,48 @@ func newOutageSite(t *testing.T, hosts lab.BareConfig, o harness.Options) *outag
 	s.addExternalIPv6(s.upstream, peer)
 	create := func(kind string, body, more testbed.Object) {
 		maps.Copy(body, more)
-		s.Create(s.ctx, kind, body)
+		s.Create(s.Ctx, kind, body)
 	}
 	create("network", testbed.External.Body(), testbed.Object{"cidr6": "2001:db8:e::/64", "gatewayIp6": onExternal6(peer), "ipv6Mode": model.ModeExternal})
 	s.network = tenantNetwork("net", 100)
 	create("network", s.network.Body(), testbed.Object{"cidr6": tenantPrefix6, "mtu": 1450, "dedicatedBridge": false})
 	create("router", testbed.RouterBody("router", "fa:16:3e:01:00:01", "external", outageSNAT.String(), s.network.ID), testbed.Object{"routeExternal6": true})
-	s.Create(s.ctx, "security-group", testbed.GroupBody("egress", inBothFamilies(testbed.Object{"direction": "egress"})...))
+	s.Create(s.Ctx, "security-group", testbed.GroupBody("egress", inBothFamilies(testbed.Object{"direction": "egress"})...))
 	return s
 }
 
 func (s *outageSite) runIn(ns *netns.NS, script string) string {
-	s.t.Helper()
-	out, err := ns.Command(s.ctx, "sh", "-ec", script).CombinedOutput()
+	s.T.Helper()
+	out, err := ns.Command(s.Ctx, "sh", "-ec", script).CombinedOutput()
 	if err != nil {
-		s.t.Fatalf("%s: %v: %s", script, err, out)
+		s.T.Fatalf("%s: %v: %s", script, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }
 
 func (s *outageSite) addExternalIPv6(ns *netns.NS, ip netip.Addr) {
-	s.t.Helper()
-	s.must(ns.Batch(s.ctx, fmt.Sprintf("address add fe80::%s/64 dev eth0 nodad\naddress add %s/64 dev eth0 nodad\nroute add %s via %s\n",
+	s.T.Helper()
+	s.NoError(ns.Batch(s.Ctx, fmt.Sprintf("address add fe80::%s/64 dev eth0 nodad\naddress add %s/64 dev eth0 nodad\nroute add %s via %s\n",
 		ip, onExternal6(ip), tenantPrefix6, onExternal6(outageSNAT))))
 }
 
 // addSilentHost adds a host to the external network, and returns its two addresses.
 func (s *outageSite) addSilentHost() []netip.Addr {
-	s.t.Helper()
+	s.T.Helper()
 	s.lanHosts++
 	ip := testbed.External.Address(100 + s.lanHosts)
-	h, err := s.AddSegmentHost(s.ctx, lab.SegmentExternal, lab.HostConfig{
+	h, err := s.AddSegmentHost(s.Ctx, lab.SegmentExternal, lab.HostConfig{
 		Name: fmt.Sprint("lan", s.lanHosts), MAC: fmt.Sprintf("52:54:00:00:01:%02x", s.lanHosts), Address: ip.String() + "/24",
 	})
-	s.must(err)
+	s.NoError(err)
 	s.addExternalIPv6(h.NS, ip)
 	return []netip.Addr{ip, onExternal6(ip)}
 }
 
 func (s *outageSite) killServers() {
-	s.t.Helper()
+	s.T.Helper()
 	for _, srv := range s.Servers {
-		s.must(srv.Kill())
+		s.NoError(srv.Kill())
 	}
 }
 
@@ -125,26 +125,26 @@ type leasedGuest struct {
 }
 
 func (s *outageSite) addLeasedGuest(name, worker string, host int) *leasedGuest {
-	s.t.Helper()
-	g := &leasedGuest{s: s, ip: s.network.Address(host), dir: s.t.TempDir()}
-	s.must(os.WriteFile(g.path("script"), []byte(dhclientScript), 0o700))
-	s.must(os.WriteFile(g.path("config"), []byte("initial-interval 1; request subnet-mask, routers, interface-mtu;\n"), 0o600))
-	g.Host = s.PlugVM(s.ctx, worker, lab.BrInt, lab.HostConfig{Name: name, MAC: guestMAC(host), InterfaceID: name})
-	s.Create(s.ctx, "port", testbed.PortBody(name, s.network.ID, guestMAC(host), g.ip.String(), "", "egress"))
-	s.t.Cleanup(g.killClients)
+	s.T.Helper()
+	g := &leasedGuest{s: s, ip: s.network.Address(host), dir: s.T.TempDir()}
+	s.NoError(os.WriteFile(g.path("script"), []byte(dhclientScript), 0o700))
+	s.NoError(os.WriteFile(g.path("config"), []byte("initial-interval 1; request subnet-mask, routers, interface-mtu;\n"), 0o600))
+	g.Host = s.PlugVM(s.Ctx, worker, lab.BrInt, lab.HostConfig{Name: name, MAC: guestMAC(host), InterfaceID: name})
+	s.Create(s.Ctx, "port", testbed.PortBody(name, s.network.ID, guestMAC(host), g.ip.String(), "", "egress"))
+	s.T.Cleanup(g.killClients)
 	g.reboot()
 	return g
 }
 
 // addVPNGuests returns a guest behind SNAT, and one with a floating IP.
 func (s *outageSite) addVPNGuests() []*leasedGuest {
-	s.t.Helper()
+	s.T.Helper()
 	floating := testbed.External.Address(20)
-	s.Create(s.ctx, "floating-ip", testbed.Object{
+	s.Create(s.Ctx, "floating-ip", testbed.Object{
 		"id": "vpn", "routerName": "router", "networkName": "external", "floatingIp": floating, "fixedIp": s.network.Address(12), "vmName": "floating",
 	})
 	guests := []*leasedGuest{s.addLeasedGuest("snat", w1, 11), s.addLeasedGuest("floating", w2, 12)}
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 	return guests
 }
 
@@ -161,7 +161,7 @@ func (g *leasedGuest) killClients() {
 // reboot drops the guest's addresses, routes, neighbours and leases, and waits until both families work again.
 func (g *leasedGuest) reboot() {
 	s := g.s
-	s.t.Helper()
+	s.T.Helper()
 	g.killClients()
 	s.runIn(g.NS, `ip link set eth0 down; ip address flush dev eth0
 		cd /proc/sys/net/ipv6/conf/eth0; echo 0 >addr_gen_mode; echo 1 >accept_ra; ip link set eth0 up`)
@@ -170,9 +170,9 @@ func (g *leasedGuest) reboot() {
 	g.waitOutput("ip -6 route show default", "proto ra")
 	for _, family := range []string{"-4", "-6"} {
 		leases := g.path("leases" + family)
-		s.must(os.WriteFile(leases, nil, 0o600))
-		c := g.Command(s.ctx, "dhclient", family, "-d", "--no-pid", "-sf", g.path("script"), "-cf", g.path("config"), "-lf", leases, "eth0")
-		s.must(netns.Spawn(c))
+		s.NoError(os.WriteFile(leases, nil, 0o600))
+		c := g.Command(s.Ctx, "dhclient", family, "-d", "--no-pid", "-sf", g.path("script"), "-cf", g.path("config"), "-lf", leases, "eth0")
+		s.NoError(netns.Spawn(c))
 		g.clients = append(g.clients, c)
 	}
 	g.waitOutput("ip -4 route show default", "via")
@@ -183,9 +183,9 @@ func (g *leasedGuest) reboot() {
 }
 
 func (g *leasedGuest) waitOutput(script, want string) {
-	g.s.t.Helper()
-	g.s.eventually(script+" in "+g.Name, func() error {
-		err := contains(g.s.runIn(g.NS, script), want)
+	g.s.T.Helper()
+	g.s.Eventually(script+" in "+g.Name, func() error {
+		err := testsite.Contains(g.s.runIn(g.NS, script), want)
 		if err != nil {
 			time.Sleep(time.Second) // a process costs real time, and waiting does not
 		}
@@ -194,19 +194,19 @@ func (g *leasedGuest) waitOutput(script, want string) {
 }
 
 func (g *leasedGuest) reach(addresses ...netip.Addr) {
-	g.s.t.Helper()
+	g.s.T.Helper()
 	for _, ip := range addresses {
-		if err := probe.Ping(g.s.within(5*time.Second), g.NS, ip); err != nil {
-			g.s.t.Errorf("%s does not reach %s: %v", g.Name, ip, err)
+		if err := probe.Ping(g.s.Within(5*time.Second), g.NS, ip); err != nil {
+			g.s.T.Errorf("%s does not reach %s: %v", g.Name, ip, err)
 		}
 	}
 }
 
 // takeEvents returns dhclient's events since the last call.
 func (g *leasedGuest) takeEvents() []string {
-	g.s.t.Helper()
+	g.s.T.Helper()
 	text, err := os.ReadFile(g.path("events"))
-	g.s.must(err)
-	g.s.must(os.Truncate(g.path("events"), 0))
+	g.s.NoError(err)
+	g.s.NoError(os.Truncate(g.path("events"), 0))
 	return strings.Fields(string(text))
 }

@@ -44,9 +44,9 @@ func outlastOutage(t *testing.T, hosts lab.BareConfig) {
 	var usedBefore []netip.Addr
 	for round := range plan.rounds {
 		if round == plan.rounds/2 { // from now on the agents have only what they have stored
-			for _, a := range s.agents {
-				a.kill()
-				a.start()
+			for _, a := range s.Agents {
+				a.Kill()
+				a.Start()
 			}
 		}
 		for _, g := range guests {
@@ -74,11 +74,11 @@ func outlastOutage(t *testing.T, hosts lab.BareConfig) {
 	}
 
 	for _, srv := range s.Servers {
-		s.must(srv.Launch())
+		s.NoError(srv.Launch())
 	}
-	s.must(s.WaitReady(s.ctx))
-	s.waitComplete(s.nodes()...)
-	s.WaitInstalled(s.ctx)
+	s.NoError(s.WaitReady(s.Ctx))
+	s.waitComplete(s.Nodes()...)
+	s.WaitInstalled(s.Ctx)
 	rebooting.reboot()
 	for _, vpn := range vpns {
 		vpn.expectTransfers()

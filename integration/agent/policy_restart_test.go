@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"net/http"
 	"net/netip"
 	"testing"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
-	"kvnet/integration/server"
 	"kvnet/model"
 )
 
@@ -31,15 +29,15 @@ func newDeniedSite(t *testing.T, servers int) *deniedSite {
 	const deniedPort, segment = 2500, 1
 	s := &deniedSite{site: newSite(t, lab.BareConfig{Workers: 2}, servers, agentListen, tlsOnly)}
 	s.dualStack = true
-	s.startAgents(s.nodes())
+	s.StartAgentsOn(s.Nodes())
 	s.stopSwitch = s.superviseSwitch()
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	var rules []testbed.Object
 	for _, direction := range []string{"ingress", "egress"} {
 		rules = append(rules, testbed.Object{"direction": direction, "protocol": "udp", "portRangeMin": deniedPort, "portRangeMax": deniedPort})
 	}
 	// The policy is older than the port, so it holds as soon as the VM has any traffic.
-	s.Create(s.ctx, "firewall-policy", testbed.Object{
+	s.Create(s.Ctx, "firewall-policy", testbed.Object{
 		"name": "deny", "priority": 100, "action": "Deny", "log": "All", "ports": []string{tenant{segment: segment}.mac(1)}, "rules": rules,
 	})
 	red := s.addTenant(segment)
@@ -48,9 +46,9 @@ func newDeniedSite(t *testing.T, servers int) *deniedSite {
 		paths = append(paths, deniedAndAllowed(red.vm1, red.vm2, netip.AddrPortFrom(inFamily(f, vm2IP), deniedPort))...)
 		paths = append(paths, deniedAndAllowed(red.vm2, red.vm1, netip.AddrPortFrom(inFamily(f, vm1IP), deniedPort))...)
 	}
-	s.traffic = s.startWorkload(workload.Config{}, paths...)
+	s.traffic = s.StartWorkload(workload.Config{}, paths...)
 	s.requireDenied("the start")
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 	return s
 }
 
@@ -66,42 +64,42 @@ func deniedAndAllowed(from, to *lab.Host, denied netip.AddrPort) []workload.Path
 
 // requireDenied waits until allowed datagrams pass, and fails if a denied one has arrived.
 func (s *deniedSite) requireDenied(after string) {
-	s.t.Helper()
+	s.T.Helper()
 	if err := s.traffic.Check(workload.Allowance{Gap: timeout}).Err(); err != nil {
-		s.t.Fatalf("after %s: %v", after, err)
+		s.T.Fatalf("after %s: %v", after, err)
 	}
 }
 
 // requireDeniedUnderServer is requireDenied once a server has compared the switches' rules with its own.
 func (s *deniedSite) requireDeniedUnderServer(after string) {
-	s.t.Helper()
-	s.waitComplete(s.nodes()...)
-	s.WaitInstalled(s.ctx)
+	s.T.Helper()
+	s.waitComplete(s.Nodes()...)
+	s.WaitInstalled(s.Ctx)
 	s.requireDenied(after)
 }
 
 // requireOpenWithoutPolicy shows that nothing else has stopped the attempts.
 func (s *deniedSite) requireOpenWithoutPolicy() {
-	s.t.Helper()
-	s.Must(s.ctx, http.MethodDelete, server.ObjectPath("firewall-policy", "deny"), nil)
+	s.T.Helper()
+	s.Delete("firewall-policy", "deny")
 	open := workload.Allowance{Gap: timeout, Exempt: []workload.Exemption{{Kind: workload.DeniedUDP, Reason: "the policy is deleted"}}}
-	s.eventually("the denied datagrams arrive", func() error { return s.traffic.Check(open).Err() })
+	s.Eventually("the denied datagrams arrive", func() error { return s.traffic.Check(open).Err() })
 }
 
 func TestADenyHoldsThroughRestarts(t *testing.T) {
 	t.Parallel()
 	s := newDeniedSite(t, 1)
-	s.must(s.Kill())
-	s.agents[w1].kill()
+	s.NoError(s.Kill())
+	s.Agents[w1].Kill()
 	s.requireDenied("the end of server and agent")
 
 	s.stopSwitch()
 	s.startSwitch(switchRunning)
 	s.requireDenied("the switch's start with saved rules")
 
-	s.must(s.Start(s.ctx))
-	s.agents[w1].start()
-	s.agents[w1].waitPage("/readyz", "")
+	s.NoError(s.Start(s.Ctx))
+	s.Agents[w1].Start()
+	s.Agents[w1].WaitPage("/readyz", "")
 	s.requireDeniedUnderServer("the start of server and agent")
 	s.requireOpenWithoutPolicy()
 }
@@ -111,22 +109,22 @@ func TestADenyHoldsThroughCrashesInACluster(t *testing.T) {
 	t.Parallel()
 	s := newDeniedSite(t, 3)
 	for _, m := range s.Servers {
-		s.must(m.Kill())
+		s.NoError(m.Kill())
 	}
 	var starts errgroup.Group // none is ready without a quorum
 	for _, m := range s.Servers {
-		starts.Go(func() error { return m.Start(s.ctx) })
+		starts.Go(func() error { return m.Start(s.Ctx) })
 	}
-	s.must(starts.Wait())
+	s.NoError(starts.Wait())
 	s.requireDeniedUnderServer("a restart of all servers")
 
 	s.stopSwitch()
 	s.startSwitch(switchRunning)
 	s.requireDeniedUnderServer("a restart of the switch")
 
-	crashed := s.shell(w1, switchPID)
-	s.shell(w1, "kill -KILL "+crashed)
-	s.waitOutput(w1, "pid=$("+switchPID+") && [ $pid != "+crashed+" ] && ovs-ofctl -O OpenFlow13 dump-flows br-int || true", "cookie=0x6b")
+	crashed := s.Shell(w1, switchPID)
+	s.Shell(w1, "kill -KILL "+crashed)
+	s.WaitOutput(w1, "pid=$("+switchPID+") && [ $pid != "+crashed+" ] && ovs-ofctl -O OpenFlow13 dump-flows br-int || true", "cookie=0x6b")
 	s.requireDeniedUnderServer("a crash of the switch")
 	s.requireOpenWithoutPolicy()
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -33,38 +34,38 @@ func (s *site) addRestartingVM(tenant int) restartingVM {
 	n := tenantNetwork(fmt.Sprint("net", tenant), tenant)
 	body := n.Body()
 	body["dedicatedBridge"] = false
-	s.Create(s.ctx, "network", body)
+	s.Create(s.Ctx, "network", body)
 	peer := n.Guest(fmt.Sprint("peer", tenant), guestMAC(100+tenant), n.Address(restartingHost+1).String())
 	peer.InterfaceID = peer.Name
-	s.Create(s.ctx, "port", testbed.PortBody(peer.Name, n.ID, peer.MAC, n.Address(restartingHost+1).String(), "", "open"))
+	s.Create(s.Ctx, "port", testbed.PortBody(peer.Name, n.ID, peer.MAC, n.Address(restartingHost+1).String(), "", "open"))
 	name := fmt.Sprint("vm", tenant)
-	ns, err := s.AddNamespace(s.ctx, name)
-	s.must(err)
-	s.Create(s.ctx, "port", testbed.PortBody(name, n.ID, guestMAC(tenant), n.Address(restartingHost).String(), "", "open"))
-	return restartingVM{ns, n, guestMAC(tenant), s.PlugVM(s.ctx, w1, lab.BrInt, peer)}
+	ns, err := s.AddNamespace(s.Ctx, name)
+	s.NoError(err)
+	s.Create(s.Ctx, "port", testbed.PortBody(name, n.ID, guestMAC(tenant), n.Address(restartingHost).String(), "", "open"))
+	return restartingVM{ns, n, guestMAC(tenant), s.PlugVM(s.Ctx, w1, lab.BrInt, peer)}
 }
 
 func (s *site) startInOrder(vms []restartingVM) {
 	for i, vm := range vms {
 		name := fmt.Sprint("vnet", i)
-		s.must(lab.Veth(s.ctx, s.Node(w2).NS, name, vm.NS, "eth0"))
-		s.must(vm.Batch(s.ctx, fmt.Sprintf("link set eth0 address %s\naddress add %s/24 dev eth0\n", vm.mac, vm.network.Address(restartingHost))))
-		s.must(s.Node(w2).AddPort(s.ctx, lab.BrInt, ovs.Port{Name: name, AttachedMAC: vm.mac, InterfaceID: vm.Name}))
+		s.NoError(lab.Veth(s.Ctx, s.Node(w2).NS, name, vm.NS, "eth0"))
+		s.NoError(vm.Batch(s.Ctx, fmt.Sprintf("link set eth0 address %s\naddress add %s/24 dev eth0\n", vm.mac, vm.network.Address(restartingHost))))
+		s.NoError(s.Node(w2).AddPort(s.Ctx, lab.BrInt, ovs.Port{Name: name, AttachedMAC: vm.mac, InterfaceID: vm.Name}))
 	}
 	s.expectOwnPeers(vms)
 }
 
 func (s *site) stopAll(vms []restartingVM) {
 	for i, vm := range vms {
-		s.must(s.Node(w2).RemovePort(s.ctx, fmt.Sprint("vnet", i)))
-		s.must(vm.IP(s.ctx, "link", "del", "eth0"))
+		s.NoError(s.Node(w2).RemovePort(s.Ctx, fmt.Sprint("vnet", i)))
+		s.NoError(vm.IP(s.Ctx, "link", "del", "eth0"))
 	}
 }
 
 func (s *site) expectOwnPeers(vms []restartingVM) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, vm := range vms {
-		s.must(probe.Ping(s.within(timeout), vm.peer.NS, vm.network.Address(restartingHost)))
+		s.NoError(probe.Ping(s.Within(timeout), vm.peer.NS, vm.network.Address(restartingHost)))
 	}
 }
 
@@ -72,20 +73,20 @@ func (s *site) expectOwnPeers(vms []restartingVM) {
 func (s *site) watchForeignPings(vms []restartingVM) (requireNone func()) {
 	var streams []*probe.Stream
 	for _, vm := range vms {
-		s.must(vm.Command(s.ctx, "nft", `flush ruleset; add table netdev t; add chain netdev t in { type filter hook ingress device eth0 priority 0; }
+		s.NoError(vm.Command(s.Ctx, "nft", `flush ruleset; add table netdev t; add chain netdev t in { type filter hook ingress device eth0 priority 0; }
 			add rule netdev t in meta pkttype other counter`).Run())
 		stream, err := probe.StartPing(vm.peer.NS, vm.network.Address(restartingHost), 50*time.Millisecond)
-		s.must(err)
+		s.NoError(err)
 		streams = append(streams, stream)
 	}
 	return func() {
-		s.t.Helper()
+		s.T.Helper()
 		for i, vm := range vms {
 			streams[i].Stop()
-			rules, err := vm.Command(s.ctx, "nft", "list ruleset").Output()
-			s.must(err)
-			if err := contains(string(rules), "packets 0 "); err != nil {
-				s.t.Fatalf("%s has got the packets of another tenant: %v", vm.Name, err)
+			rules, err := vm.Command(s.Ctx, "nft", "list ruleset").Output()
+			s.NoError(err)
+			if err := testsite.Contains(string(rules), "packets 0 "); err != nil {
+				s.T.Fatalf("%s has got the packets of another tenant: %v", vm.Name, err)
 			}
 		}
 	}
@@ -97,9 +98,9 @@ func (s *site) waitProgrammed(round int) {
 	n := tenantNetwork("net1", 1)
 	c := n.Guest(fmt.Sprint("marker", round), guestMAC(host), n.Address(host).String())
 	c.InterfaceID = c.Name
-	marker := s.PlugVM(s.ctx, w1, lab.BrInt, c)
-	s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, n.Address(host).String(), "", "open"))
-	s.must(probe.Ping(s.within(timeout), marker.NS, n.Address(restartingHost+1)))
+	marker := s.PlugVM(s.Ctx, w1, lab.BrInt, c)
+	s.Create(s.Ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, n.Address(host).String(), "", "open"))
+	s.NoError(probe.Ping(s.Within(timeout), marker.NS, n.Address(restartingHost+1)))
 	time.Sleep(2 * time.Second) // twice a switch's pause between connections
 }
 
@@ -119,7 +120,7 @@ func TestRestartedVMsStayWithTheirTenantsThroughRestores(t *testing.T) {
 		t.Log("fault", i)
 		restore := s.backUpAndEdit(func() {
 			if faults[i].losesRules {
-				s.shell(w2, "ovs-ofctl -O OpenFlow13 del-flows br-int")
+				s.Shell(w2, "ovs-ofctl -O OpenFlow13 del-flows br-int")
 			}
 		})
 		s.stopAll(vms)
@@ -131,8 +132,8 @@ func TestRestartedVMsStayWithTheirTenantsThroughRestores(t *testing.T) {
 		requireNone := s.watchForeignPings(vms)
 		restore()
 		if random.IntN(2) == 0 { // the next leader must wait too
-			s.must(s.Server.Stop())
-			s.must(s.Server.Start(s.ctx))
+			s.NoError(s.Server.Stop())
+			s.NoError(s.Server.Start(s.Ctx))
 		}
 		s.waitProgrammed(round)
 		requireNone()
@@ -144,7 +145,7 @@ func TestRestartedVMsStayWithTheirTenantsThroughRestores(t *testing.T) {
 		reconnect()
 		s.waitFindings(unreadHost, 0)
 		s.waitComplete(w2)
-		s.WaitInstalled(s.ctx)
+		s.WaitInstalled(s.Ctx)
 		s.expectOwnPeers(vms)
 		requireNone()
 	}

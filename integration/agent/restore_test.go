@@ -16,6 +16,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -24,29 +25,29 @@ import (
 
 // backUp returns a function that restores the backup.
 func (s *site) backUp() (restore func()) {
-	s.t.Helper()
+	s.T.Helper()
 	return s.backUpAndEdit(func() {})
 }
 
 // backUpAndEdit is backUp with a function that changes the restored data before the server starts.
 func (s *site) backUpAndEdit(edit func()) (restore func()) {
-	s.t.Helper()
-	status, backup, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/cluster/backup", nil)
+	s.T.Helper()
+	status, backup, err := s.Do(s.Ctx, http.MethodPost, "/kvnet/v1/cluster/backup", nil)
 	if err != nil || status != http.StatusOK {
-		s.t.Fatalf("back up: status %d, %v", status, err)
+		s.T.Fatalf("back up: status %d, %v", status, err)
 	}
-	file := filepath.Join(s.t.TempDir(), "backup")
-	s.must(os.WriteFile(file, backup, 0o600))
+	file := filepath.Join(s.T.TempDir(), "backup")
+	s.NoError(os.WriteFile(file, backup, 0o600))
 	return func() {
-		s.t.Helper()
-		s.must(s.Server.Stop())
-		s.must(os.RemoveAll(s.DataDir()))
-		command := exec.CommandContext(s.ctx, s.Server.Binary, "cluster", "restore", file, "--data-dir", s.DataDir(), "--name", s.Server.Name)
+		s.T.Helper()
+		s.NoError(s.Server.Stop())
+		s.NoError(os.RemoveAll(s.DataDir()))
+		command := exec.CommandContext(s.Ctx, s.Server.Binary, "cluster", "restore", file, "--data-dir", s.DataDir(), "--name", s.Server.Name)
 		if out, err := command.CombinedOutput(); err != nil {
-			s.t.Fatalf("restore: %v: %s", err, out)
+			s.T.Fatalf("restore: %v: %s", err, out)
 		}
 		edit()
-		s.must(s.Server.Start(s.ctx))
+		s.NoError(s.Server.Start(s.Ctx))
 	}
 }
 
@@ -54,24 +55,24 @@ func TestARestoredClusterManagesTheBridgesAndClearsALaterGateway(t *testing.T) {
 	t.Parallel()
 	const later = "gw2"
 	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(1)
 	s.addRouter(red)
 	restore := s.backUp()
-	body, err := s.Bare.Bare.AddGateway(s.ctx, later)
-	s.must(err)
-	s.Must(s.ctx, http.MethodPost, server.NodePath, body)
-	s.startAgents([]string{later})
+	body, err := s.Bare.Bare.AddGateway(s.Ctx, later)
+	s.NoError(err)
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, body)
+	s.StartAgentsOn([]string{later})
 	s.waitComplete(later)
-	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gw1+"/drain", nil)
-	s.waitOutput(later, "ovs-ofctl -O OpenFlow13 dump-flows br-int", "arp_tpa=172.16.0.10")
+	s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/gateways/"+gw1+"/drain", nil)
+	s.WaitOutput(later, "ovs-ofctl -O OpenFlow13 dump-flows br-int", "arp_tpa=172.16.0.10")
 
 	restore()
 	s.addTenant(2) // its VMs need new bridges
 	s.waitNoRules(later)
 	s.waitFindings("a certificate for node gw2, which does not exist", 1)
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
 }
 
 func TestAdoptTakesHostsAndAgentsAlong(t *testing.T) {
@@ -81,40 +82,40 @@ func TestAdoptTakesHostsAndAgentsAlong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-			s.startAgents(s.nodes())
-			s.waitComplete(s.nodes()...)
+			s.StartAgentsOn(s.Nodes())
+			s.waitComplete(s.Nodes()...)
 			red := s.addTenant(1)
-			for _, a := range s.agents {
-				a.setToken("expired")
+			for _, a := range s.Agents {
+				a.SetToken("expired")
 			}
 			// The certificates must be older than the new store, and both times are in whole seconds.
 			time.Sleep(time.Second)
-			s.must(s.Server.Stop())
-			s.must(os.RemoveAll(s.DataDir()))
+			s.NoError(s.Server.Stop())
+			s.NoError(os.RemoveAll(s.DataDir()))
 			s.Server.Args = append(s.Server.Args, flags...)
-			s.must(s.Server.Start(s.ctx))
+			s.NoError(s.Server.Start(s.Ctx))
 			if flags == nil {
 				s.waitFindings("its store has no nodes", 1)
 			}
 			for i := range 5 { // the nodes get other revisions than in their certificates
-				s.Create(s.ctx, "security-group", testbed.GroupBody(fmt.Sprint("group", i)))
+				s.Create(s.Ctx, "security-group", testbed.GroupBody(fmt.Sprint("group", i)))
 			}
-			s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
-			for _, node := range s.nodes() {
+			s.Must(s.Ctx, http.MethodPost, server.NodePath, s.NodeBody())
+			for _, node := range s.Nodes() {
 				s.waitReason(node, "belongs to the kvnet cluster")
 			}
-			s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+			s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
 
-			_, response, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
+			_, response, err := s.Do(s.Ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
 			var report api.AdoptReport
-			s.must(errors.Join(err, json.Unmarshal(response, &report)))
-			if !slices.Equal(report.Hosts, s.nodes()) {
+			s.NoError(errors.Join(err, json.Unmarshal(response, &report)))
+			if !slices.Equal(report.Hosts, s.Nodes()) {
 				t.Errorf("adopt responds %s", response)
 			}
 			s.addTenant(2)
-			for node, a := range s.agents {
-				a.waitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 0`)
-				if marks := s.shell(node, "ovs-vsctl --columns=external_ids list bridge"); strings.Contains(marks, "kvnet-adopted") {
+			for node, a := range s.Agents {
+				a.WaitPage("/metrics", `kvnet_agent_task_failing{task="settings"} 0`)
+				if marks := s.Shell(node, "ovs-vsctl --columns=external_ids list bridge"); strings.Contains(marks, "kvnet-adopted") {
 					t.Errorf("the bridges of %s would outlive their node: %s", node, marks)
 				}
 			}
@@ -126,11 +127,11 @@ func TestCheckNamesServersThatHaveAllMoved(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 1}, 3)
 	for _, m := range s.Servers {
-		s.must(m.Stop())
+		s.NoError(m.Stop())
 	}
 	for _, m := range s.Servers {
 		m.Store = m.Host + ":2381"
-		s.must(m.Launch())
+		s.NoError(m.Launch())
 	}
 	s.waitFindings("s2 has moved from 192.0.2.202:2380 to 192.0.2.202:2381", 1)
 }
@@ -143,8 +144,8 @@ func TestDeletingANodeEndsTheWaitForItsHost(t *testing.T) {
 	s.cutControl(w2)
 	restore()
 	s.waitComplete(w1)
-	s.must(contains(s.waitFindings(unreadHost, 1)[0].Cure, "kvnet delete node w2"))
-	s.Must(s.ctx, http.MethodDelete, server.NodePath+"/"+w2, nil)
+	s.NoError(testsite.Contains(s.waitFindings(unreadHost, 1)[0].Cure, "kvnet delete node w2"))
+	s.Must(s.Ctx, http.MethodDelete, server.NodePath+"/"+w2, nil)
 	s.waitFindings(unreadHost, 0)
 	s.addGuests(s.addVLAN("later", 20), 10, w1)
 }
@@ -153,21 +154,21 @@ func TestAgentsWaitUntilABackupIsCorrected(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(1)
-	s.Must(s.ctx, http.MethodPost, "/onos/kubevirtnode/api-config", testbed.Object{"scheme": "HTTP", "ipAddress": "127.0.0.1", "port": 1})
+	s.Must(s.Ctx, http.MethodPost, "/onos/kubevirtnode/api-config", testbed.Object{"scheme": "HTTP", "ipAddress": "127.0.0.1", "port": 1})
 	s.setNamespaces(map[string][]tenant{"red": {red}}) // by a restore
 	s.waitFindings("until Kubernetes has been read", 1)
-	s.eventually("all switches connect", func() error { return s.allSwitchesConnected(s.Server) })
-	settings := s.agents[w1].path("agent/settings.json")
+	s.Eventually("all switches connect", func() error { return s.allSwitchesConnected(s.Server) })
+	settings := s.Agents[w1].Path("agent/settings.json")
 	const provisional = `"provisional":true`
 	s.waitLog(settings, provisional)
 	time.Sleep(time.Second) // in which a connected switch ends that for any other store
 	s.waitLog(settings, provisional)
 
-	s.Must(s.ctx, http.MethodDelete, "/onos/kubevirtnode/api-config/"+url.PathEscape("http://127.0.0.1:1"), nil)
-	s.eventually("final settings", func() error {
+	s.Must(s.Ctx, http.MethodDelete, "/onos/kubevirtnode/api-config/"+url.PathEscape("http://127.0.0.1:1"), nil)
+	s.Eventually("final settings", func() error {
 		text, err := os.ReadFile(settings)
 		if strings.Contains(string(text), provisional) {
 			return errors.New("they are provisional")

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,6 +14,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -38,10 +39,7 @@ var timeout = ovs.Patience(harness.Timeout)
 
 // site is a lab of bare hosts with its servers. The first server takes the test's requests.
 type site struct {
-	*harness.Bare
-	t      *testing.T
-	ctx    context.Context
-	agents map[string]*agentProcess
+	*testsite.Site
 	// dualStack gives later tenants IPv6 too.
 	dualStack bool
 	// testPackets lets kvnet check send them.
@@ -56,54 +54,17 @@ func newSite(t *testing.T, c lab.BareConfig, servers int, flags ...string) *site
 
 func newSiteWithBinary(t *testing.T, binary func() (string, error), c lab.BareConfig, servers int, flags ...string) *site {
 	t.Helper()
-	s := &site{t: t, ctx: harness.Context(t, ovs.Patience(10*time.Minute)), agents: map[string]*agentProcess{}}
-	s.Bare = harness.StartBare(t, s.ctx, c, harness.Options{Members: servers, SecurityGroups: server.Default, Args: flags, Binary: binary})
-	s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
+	ctx := harness.Context(t, ovs.Patience(10*time.Minute))
+	s := &site{Site: testsite.NewEmpty(t, ctx, c, harness.Options{Members: servers, SecurityGroups: server.Default, Args: flags, Binary: binary})}
+	s.Must(s.Ctx, http.MethodPost, server.NodePath, s.NodeBody())
 	return s
 }
 
-func (s *site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-func (s *site) eventually(what string, check func() error) {
-	s.t.Helper()
-	harness.Eventually(s.t, timeout, what, check)
-}
-
-func (s *site) nodes() []string { return s.Nodes() }
-
-func (s *site) within(d time.Duration) context.Context { return harness.Context(s.t, d) }
-
-// shell runs a script in a node's namespace, with the tools of Open vSwitch set to that node.
-func (s *site) shell(node, script string) string {
-	s.t.Helper()
-	out, err := s.Node(node).Shell(s.ctx, script)
-	s.must(err)
-	return strings.TrimSpace(out)
-}
-
-// waitOutput waits until a script's output contains a text.
-func (s *site) waitOutput(node, script, want string) {
-	s.t.Helper()
-	s.eventually(script+" on "+node, func() error { return contains(s.shell(node, script), want) })
-}
-
-func contains(text, want string) error {
-	if !strings.Contains(text, want) {
-		return fmt.Errorf("%q is not in %q", want, text)
-	}
-	return nil
-}
-
 func (s *site) waitComplete(nodes ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, node := range nodes {
-		s.eventually(node+" is COMPLETE", func() error {
-			n, err := s.ReadNode(s.ctx, node)
+		s.Eventually(node+" is COMPLETE", func() error {
+			n, err := s.ReadNode(s.Ctx, node)
 			if err == nil && (n.State != "COMPLETE" || strings.Contains(n.Reason, "ovsdb")) {
 				err = fmt.Errorf("it is %s: %s", n.State, n.Reason)
 			}
@@ -113,28 +74,16 @@ func (s *site) waitComplete(nodes ...string) {
 }
 
 func (s *site) waitReason(node, want string) {
-	s.t.Helper()
-	s.eventually("the reason of "+node, func() error {
-		n, err := s.ReadNode(s.ctx, node)
-		return errors.Join(err, contains(n.Reason, want))
-	})
-}
-
-// waitTLSOnly waits until a node has neither a plaintext manager nor a plaintext controller.
-func (s *site) waitTLSOnly(node string) {
-	s.t.Helper()
-	s.eventually(node+" uses only TLS", func() error {
-		targets := s.shell(node, "ovs-vsctl --bare --columns=target list manager; ovs-vsctl --bare --columns=target list controller")
-		if strings.Contains(targets, "tcp:") {
-			return errors.New(targets)
-		}
-		return errors.Join(contains(targets, "pssl:6651:"), contains(targets, ":6654"))
+	s.T.Helper()
+	s.Eventually("the reason of "+node, func() error {
+		n, err := s.ReadNode(s.Ctx, node)
+		return errors.Join(err, testsite.Contains(n.Reason, want))
 	})
 }
 
 func (s *site) waitLog(path, want string) {
-	s.t.Helper()
-	s.eventually(filepath.Base(path), func() error {
+	s.T.Helper()
+	s.Eventually(filepath.Base(path), func() error {
 		text, err := os.ReadFile(path)
 		if err == nil && !strings.Contains(string(text), want) {
 			err = fmt.Errorf("it does not have %q", want)
@@ -174,29 +123,27 @@ func tenantNetwork(id string, segment int) testbed.Network {
 }
 
 func (s *site) addTenant(segment int) tenant {
-	s.t.Helper()
+	s.T.Helper()
 	t, n := tenant{segment: segment}, tenantNetwork(fmt.Sprint("net", segment), segment)
 	body, rules := n.Body(), []testbed.Object{{"direction": "ingress"}, {"direction": "egress"}}
 	if s.dualStack {
 		body["cidr6"] = tenantPrefix6
 		rules = append(rules, []testbed.Object{{"direction": "ingress", "etherType": "IPv6"}, {"direction": "egress", "etherType": "IPv6"}}...)
 	}
-	s.Create(s.ctx, "network", body)
-	s.Create(s.ctx, "security-group", testbed.GroupBody(n.ID, rules...))
+	s.Create(s.Ctx, "network", body)
+	s.Create(s.Ctx, "security-group", testbed.GroupBody(n.ID, rules...))
 	addVM := func(number int, worker string, ip netip.Addr) *lab.Host {
 		c := n.Guest(fmt.Sprintf("vm%d-%d", segment, number), t.mac(number), ip.String())
-		c.InterfaceID = c.Name
-		vm := s.PlugVM(s.ctx, worker, n.Bridge(), c)
-		s.Create(s.ctx, "port", testbed.PortBody(c.Name, n.ID, c.MAC, ip.String(), "", n.ID))
+		vm := s.AddGuest(n, worker, c, n.ID)
 		if s.dualStack {
-			s.must(vm.NS.IP(s.ctx, "address", "add", inFamily(model.IPv6, ip).String()+"/64", "dev", "eth0", "nodad"))
+			s.NoError(vm.NS.IP(s.Ctx, "address", "add", inFamily(model.IPv6, ip).String()+"/64", "dev", "eth0", "nodad"))
 		}
 		return vm
 	}
 	t.vm1, t.vm2 = addVM(1, w1, vm1IP), addVM(2, w2, vm2IP)
-	s.must(probe.Ping(s.within(timeout), t.vm1.NS, vm2IP))
+	s.NoError(probe.Ping(s.Within(timeout), t.vm1.NS, vm2IP))
 	if s.dualStack {
-		s.must(probe.Ping(s.within(timeout), t.vm1.NS, inFamily(model.IPv6, vm2IP)))
+		s.NoError(probe.Ping(s.Within(timeout), t.vm1.NS, inFamily(model.IPv6, vm2IP)))
 	}
 	return t
 }
@@ -205,38 +152,45 @@ var internet = netip.MustParseAddr(lab.InternetIP)
 
 // addRouter connects a tenant to the outside by SNAT.
 func (s *site) addRouter(t tenant) {
-	s.t.Helper()
-	s.Create(s.ctx, "network", testbed.External.Body())
-	s.Create(s.ctx, "router", testbed.RouterBody("router", "fa:16:3e:01:00:01", "external", "172.16.0.10", fmt.Sprint("net", t.segment)))
-	s.must(probe.Ping(s.within(timeout), t.vm1.NS, internet))
-}
-
-func (s *site) startWorkload(c workload.Config, paths ...workload.Path) *workload.Workload {
-	s.t.Helper()
-	traffic, err := workload.Start(s.ctx, c, paths...)
-	s.must(err)
-	s.t.Cleanup(traffic.Stop)
-	return traffic
+	s.T.Helper()
+	s.Create(s.Ctx, "network", testbed.External.Body())
+	s.Create(s.Ctx, "router", testbed.RouterBody("router", "fa:16:3e:01:00:01", "external", "172.16.0.10", fmt.Sprint("net", t.segment)))
+	s.NoError(probe.Ping(s.Within(timeout), t.vm1.NS, internet))
 }
 
 // startTraffic starts a workload across the tunnel and through the router. The result ends it, and checks that nothing was lost.
 func (s *site) startTraffic(t tenant) (requireNoLoss func()) {
-	s.t.Helper()
-	testenv.RequireAlone(s.t)
+	s.T.Helper()
+	testenv.RequireAlone(s.T)
 	path := func(server *lab.Host, ip netip.Addr) workload.Path {
 		return workload.Path{
 			Name: "to " + server.Name, Client: t.vm1.NS, To: netip.AddrPortFrom(ip, 8000), Servers: []*netns.NS{server.NS},
 			Kinds: []workload.Kind{workload.Ping, workload.ClientFirst, workload.ServerFirst}, Interval: 20 * time.Millisecond,
 		}
 	}
-	traffic := s.startWorkload(workload.Config{}, path(t.vm2, vm2IP), path(s.Lab.Host(lab.External), internet))
+	traffic := s.StartWorkload(workload.Config{}, path(t.vm2, vm2IP), path(s.Lab.Host(lab.External), internet))
 	return func() {
-		s.t.Helper()
+		s.T.Helper()
 		defer traffic.Stop()
 		report := traffic.Check(workload.Allowance{})
-		s.t.Log(report)
+		s.T.Log(report)
 		if err := report.Err(); err != nil {
-			s.t.Error(err)
+			s.T.Error(err)
 		}
 	}
 }
+
+// binaryWith is server.Binary with one more environment variable, which parallel tests do not get.
+func binaryWith(t *testing.T, assignment string) func() (string, error) {
+	return func() (string, error) {
+		binary, err := server.Binary()
+		if err != nil {
+			return "", err
+		}
+		wrapper := filepath.Join(t.TempDir(), "kvnet")
+		return wrapper, os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\n%s exec '%s' \"$@\"\n", assignment, binary), 0o755)
+	}
+}
+
+// waitExpired waits until a certificate has expired.
+func waitExpired(cert *x509.Certificate) { time.Sleep(time.Until(cert.NotAfter) + time.Second) }

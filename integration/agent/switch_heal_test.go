@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -27,23 +28,23 @@ func newSupervisedSite(t *testing.T) (s *site, red tenant, stop func()) {
 	s, red = newSwitchSite(t)
 	stop = s.superviseSwitch()
 	s.requireTraffic(red)
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 	return s, red, stop
 }
 
 // superviseSwitch hands the database of w1 over to `kvnet switch`.
 func (s *site) superviseSwitch() (stop func()) {
-	s.t.Helper()
+	s.T.Helper()
 	node := s.Node(w1)
-	s.must(node.Stop())
-	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
+	s.NoError(node.Stop())
+	s.NoError(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
 	return s.startSwitch(switchRunning)
 }
 
 func (s *site) requireTraffic(red tenant) {
-	s.t.Helper()
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
+	s.T.Helper()
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
 }
 
 func TestSwitchKeepsItsRulesWithoutItsDatabase(t *testing.T) {
@@ -51,18 +52,18 @@ func TestSwitchKeepsItsRulesWithoutItsDatabase(t *testing.T) {
 	harness.LongUnless(t, !ovs.VirtualClock())
 	t.Parallel()
 	s, red, _ := newSupervisedSite(t)
-	s.must(s.Kill())
+	s.NoError(s.Kill())
 	const state = switchPID + "; " + lastingRules
-	want := s.shell(w1, state)
+	want := s.Shell(w1, state)
 	for _, damage := range []string{"true", "echo damaged >$file", "printf XXXX | dd of=$file bs=1 seek=$(($(head -n 3 $file | wc -c) + 5)) conv=notrunc"} {
 		if damage != "true" {
-			s.waitOutput(w1, "ls $OVS_RUNDIR", "kvnet-conf.backup")
+			s.WaitOutput(w1, "ls $OVS_RUNDIR", "kvnet-conf.backup")
 		}
-		s.shell(w1, `file=$OVS_RUNDIR/kvnet-conf.db; pid=$(cat $OVS_RUNDIR/ovsdb-server.pid)
+		s.Shell(w1, `file=$OVS_RUNDIR/kvnet-conf.db; pid=$(cat $OVS_RUNDIR/ovsdb-server.pid)
 			kill -STOP $pid; `+damage+`; kill -KILL $pid`)
 		// It returns when the switch has applied the change.
-		s.waitOutput(w1, "ovs-vsctl --timeout 5 set open_vswitch . other_config:test=$$ && echo applied || true", "applied")
-		if got := s.shell(w1, state); got != want {
+		s.WaitOutput(w1, "ovs-vsctl --timeout 5 set open_vswitch . other_config:test=$$ && echo applied || true", "applied")
+		if got := s.Shell(w1, state); got != want {
 			t.Fatalf("after %s the switch has:\n%s\nand before:\n%s", damage, got, want)
 		}
 		s.requireTraffic(red)
@@ -72,13 +73,13 @@ func TestSwitchKeepsItsRulesWithoutItsDatabase(t *testing.T) {
 func TestSwitchRestoresItsRulesBesideANewPort(t *testing.T) {
 	t.Parallel()
 	s, red, stop := newSupervisedSite(t)
-	s.must(s.Kill())
-	want := s.shell(w1, lastingRules)
+	s.NoError(s.Kill())
+	want := s.Shell(w1, lastingRules)
 	stop()
-	s.shell(w1, `cd $OVS_RUNDIR; ovsdb-server kvnet-conf.db --remote=punix:early.sock \
+	s.Shell(w1, `cd $OVS_RUNDIR; ovsdb-server kvnet-conf.db --remote=punix:early.sock \
 		--run 'ovs-vsctl --db=unix:early.sock --no-wait add-port br-int early -- set interface early type=internal'`)
 	s.startSwitch(switchRunning)
-	if got := s.shell(w1, lastingRules); got != want {
+	if got := s.Shell(w1, lastingRules); got != want {
 		t.Fatalf("with a new port the switch has:\n%s\nand before:\n%s", got, want)
 	}
 	s.requireTraffic(red)
@@ -88,29 +89,29 @@ func TestSwitchRestoresItsRulesBesideANewPort(t *testing.T) {
 func TestSwitchReplacesAnUnreadableDatabaseAndShowsItsVersion(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
-	s.must(s.Node(w1).Stop())
-	s.shell(w1, "cd $OVS_RUNDIR; rm conf.db; touch kvnet-conf.db")
-	s.startAgents(s.nodes())
+	s.NoError(s.Node(w1).Stop())
+	s.Shell(w1, "cd $OVS_RUNDIR; rm conf.db; touch kvnet-conf.db")
+	s.StartAgentsOn(s.Nodes())
 	s.startSwitch(switchRunning)
-	s.waitOutput(w1, "ovs-vsctl list-br", "br-int")
+	s.WaitOutput(w1, "ovs-vsctl list-br", "br-int")
 
 	s.waitFindings("kvnet switch runs", 0)
-	s.shell(w1, "rm -f $OVS_RUNDIR/kvnet-version") // as v0.5.0
+	s.Shell(w1, "rm -f $OVS_RUNDIR/kvnet-version") // as v0.5.0
 	s.waitFindings("kvnet switch runs in version v0.5.0", 1)
 }
 
 func TestSwitchReplacesAHungDaemon(t *testing.T) {
 	harness.Long(t)
 	s, red, _ := newSupervisedSite(t)
-	hung := s.shell(w1, switchPID)
-	s.shell(w1, "kill -STOP "+hung)
-	defer s.shell(w1, "[ $("+switchPID+") != "+hung+" ] || kill -CONT "+hung)
-	s.eventually("the agent is not ready", func() error {
-		page, _ := s.agents[w1].get("/readyz")
-		return contains(page, "ovs-vswitchd")
+	hung := s.Shell(w1, switchPID)
+	s.Shell(w1, "kill -STOP "+hung)
+	defer s.Shell(w1, "[ $("+switchPID+") != "+hung+" ] || kill -CONT "+hung)
+	s.Eventually("the agent is not ready", func() error {
+		page, _ := s.Agents[w1].Get("/readyz")
+		return testsite.Contains(page, "ovs-vswitchd")
 	})
 	testenv.Within(t, 3*time.Minute, "the daemon is replaced", func() error {
-		if s.shell(w1, switchPID) == hung {
+		if s.Shell(w1, switchPID) == hung {
 			return errors.New("it still hangs")
 		}
 		return nil

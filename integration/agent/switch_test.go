@@ -2,7 +2,6 @@ package agent
 
 import (
 	"fmt"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 )
 
@@ -31,66 +29,66 @@ done | sort`
 func newSwitchSite(t *testing.T) (*site, tenant) {
 	t.Helper()
 	s := newSite(t, lab.BareConfig{Workers: 2, Combined: 1}, 1, agentListen)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
-	s.waitTLSOnly(w1)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
+	s.WaitTLSOnly(w1)
 	red := s.addTenant(1)
 	s.addRouter(red)
 	port := testbed.PortBody(red.vm1.Name, "net1", red.mac(1), vm1IP.String(), "", "net1")
 	port["bandwidth"] = testbed.Object{"egressKbps": 100000}
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("port", red.mac(1)), port)
-	s.waitOutput(w1, allRules, "type=drop")
+	s.Update("port", red.mac(1), port)
+	s.WaitOutput(w1, allRules, "type=drop")
 	return s, red
 }
 
 // startSwitch runs `kvnet switch` on w1 until the result is called, and waits for a line of its log.
 func (s *site) startSwitch(line string) (stop func()) {
-	s.t.Helper()
+	s.T.Helper()
 	log, err := os.CreateTemp(s.Node(w1).Dir, "switch-*.log")
-	s.must(err)
+	s.NoError(err)
 	defer log.Close()
 	node := s.Node(w1)
-	cmd := node.NS.Command(s.ctx, "setpriv", "--bounding-set=-all,+net_admin,+net_raw,+sys_nice,+dac_override", // as in the chart
-		s.Binary, "switch", "--state-dir", s.agents[w1].path("agent"), "--ovs-run-dir", node.Dir)
+	cmd := node.NS.Command(s.Ctx, "setpriv", "--bounding-set=-all,+net_admin,+net_raw,+sys_nice,+dac_override", // as in the chart
+		s.Binary, "switch", "--state-dir", s.Agents[w1].Path("agent"), "--ovs-run-dir", node.Dir)
 	cmd.Stdout, cmd.Stderr = log, log
-	s.must(netns.Spawn(cmd))
-	s.t.Cleanup(func() {
+	s.NoError(netns.Spawn(cmd))
+	s.T.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have been stopped
 		_ = cmd.Wait()
-		if text, _ := os.ReadFile(log.Name()); s.t.Failed() {
-			s.t.Logf("log of kvnet switch:\n%s", text)
+		if text, _ := os.ReadFile(log.Name()); s.T.Failed() {
+			s.T.Logf("log of kvnet switch:\n%s", text)
 		}
 	})
 	s.waitLog(log.Name(), line)
 	return func() {
-		s.t.Helper()
-		s.must(cmd.Process.Signal(syscall.SIGTERM))
-		s.must(cmd.Wait())
+		s.T.Helper()
+		s.NoError(cmd.Process.Signal(syscall.SIGTERM))
+		s.NoError(cmd.Wait())
 	}
 }
 
 // requireSurvives restarts w1's switch while no server runs. The gap is a measurement, not a condition.
 func (s *site) requireSurvives(red tenant, restart func()) {
-	s.t.Helper()
-	s.WaitInstalled(s.ctx)
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, internet))
-	s.must(s.Kill())
-	before := s.shell(w1, allRules)
-	web := harness.ServeTCP(s.t, s.Lab.Host(lab.External).NS, netip.AddrPortFrom(internet, 80))
+	s.T.Helper()
+	s.WaitInstalled(s.Ctx)
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
+	s.NoError(s.Kill())
+	before := s.Shell(w1, allRules)
+	web := harness.ServeTCP(s.T, s.Lab.Host(lab.External).NS, netip.AddrPortFrom(internet, 80))
 	defer web.Close()
-	held, err := probe.OpenTCP(s.ctx, red.vm1.NS, web.Address)
-	s.must(err)
+	held, err := probe.OpenTCP(s.Ctx, red.vm1.NS, web.Address)
+	s.NoError(err)
 	defer held.Close()
 	streams := map[netip.Addr]*probe.Stream{vm2IP: nil, internet: nil}
 	for to := range streams {
 		streams[to], err = probe.StartPing(red.vm1.NS, to, 20*time.Millisecond)
-		s.must(err)
+		s.NoError(err)
 	}
 	flowing := func() {
 		for to, stream := range streams {
 			enough := stream.Answered() + 50
-			s.eventually("responses of "+to.String(), func() error {
+			s.Eventually("responses of "+to.String(), func() error {
 				if got := stream.Answered(); got < enough {
 					return fmt.Errorf("%d of %d", got, enough)
 				}
@@ -102,17 +100,17 @@ func (s *site) requireSurvives(red tenant, restart func()) {
 	restart()
 	flowing()
 	for to, stream := range streams {
-		s.t.Logf("pings of %s: %s", to, stream.Stop())
+		s.T.Logf("pings of %s: %s", to, stream.Stop())
 	}
 	if ovs.InKernel() { // the userspace datapath loses its connections
-		s.must(held.Echo("still there", timeout))
+		s.NoError(held.Echo("still there", timeout))
 	}
-	_, err = probe.AskTCP(s.within(timeout), red.vm2.NS, 0, web.Address)
-	s.must(err)
-	if after := s.shell(w1, allRules); after != before {
-		s.t.Errorf("rules after the restart:\n%s\nand before:\n%s", after, before)
+	_, err = probe.AskTCP(s.Within(timeout), red.vm2.NS, 0, web.Address)
+	s.NoError(err)
+	if after := s.Shell(w1, allRules); after != before {
+		s.T.Errorf("rules after the restart:\n%s\nand before:\n%s", after, before)
 	}
-	s.must(s.Start(s.ctx))
+	s.NoError(s.Start(s.Ctx))
 	s.waitComplete(w1)
 }
 
@@ -123,15 +121,15 @@ func TestSwitchRestartsWithItsRules(t *testing.T) {
 	requireNoLoss := s.startTraffic(red)
 	s.startSwitch("the host's ovsdb-server is running")()
 	requireNoLoss()
-	s.must(node.Stop())
+	s.NoError(node.Stop())
 	s.startSwitch("the host has the database")()
 
 	// The lab's database has the bridges for tunnels and VMs, so the switch gets it as its own.
-	s.must(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
+	s.NoError(os.Rename(filepath.Join(node.Dir, "conf.db"), filepath.Join(node.Dir, "kvnet-conf.db")))
 	stop := s.startSwitch(switchRunning)
-	s.waitOutput(w1, allRules, "type=drop")
+	s.WaitOutput(w1, allRules, "type=drop")
 	s.startSwitch("another kvnet switch is running")()
-	s.shell(w1, "for c in $(ovs-vsctl --bare --columns=_uuid list controller); do ovs-vsctl clear controller $c type; done") // as on new bridges
+	s.Shell(w1, "for c in $(ovs-vsctl --bare --columns=_uuid list controller); do ovs-vsctl clear controller $c type; done") // as on new bridges
 	s.requireSurvives(red, func() {
 		stop()
 		time.Sleep(3 * time.Second) // about what a kubelet takes to replace a pod
@@ -146,13 +144,13 @@ func TestTheHostsSwitchRestartsEmpty(t *testing.T) {
 	}
 	const ovsCtl = "OVS_SYSCONFDIR=$OVS_RUNDIR /usr/share/openvswitch/scripts/ovs-ctl --no-ovsdb-server --no-monitor --no-mlockall >>$OVS_RUNDIR/ovs-ctl.log 2>&1 "
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1)
-	defer s.shell(w1, ovsCtl+"stop")
+	defer s.Shell(w1, ovsCtl+"stop")
 	red := s.addTenant(1)
-	s.must(s.Kill())
-	s.shell(w1, ovsCtl+"restart")
-	if left := s.shell(w1, allRules); strings.Contains(left, "cookie=0x6b") {
+	s.NoError(s.Kill())
+	s.Shell(w1, ovsCtl+"restart")
+	if left := s.Shell(w1, allRules); strings.Contains(left, "cookie=0x6b") {
 		t.Errorf("after the restart, the switch has:\n%s", left)
 	}
-	s.must(s.Start(s.ctx))
-	s.must(probe.Ping(s.within(timeout), red.vm1.NS, vm2IP))
+	s.NoError(s.Start(s.Ctx))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
 }

@@ -16,9 +16,9 @@ import (
 
 // waitLocalIPs waits until a number of a node's tunnel and BFD ports have a local_ip.
 func (s *site) waitLocalIPs(node string, want int) {
-	s.t.Helper()
-	s.eventually("the tunnels of "+node, func() error {
-		if options := s.shell(node, "ovs-vsctl --bare --columns=options find interface type=vxlan"); strings.Count(options, "local_ip") != want {
+	s.T.Helper()
+	s.Eventually("the tunnels of "+node, func() error {
+		if options := s.Shell(node, "ovs-vsctl --bare --columns=options find interface type=vxlan"); strings.Count(options, "local_ip") != want {
 			return fmt.Errorf("%d should have a local_ip: %s", want, options)
 		}
 		return nil
@@ -32,15 +32,15 @@ func TestTunnelsSendFromADataIPOnTheLoopback(t *testing.T) {
 	testenv.Alone(t)
 	s := newSite(t, lab.BareConfig{Gateways: 2, Workers: 2}, 1, agentListen, tlsOnly)
 	const ports = 3 // the tunnel, and BFD with each gateway
-	s.shell(w1, "ip address flush dev eth0; ip address add 10.0.0.111/24 dev eth0; ip link set lo up; ip address add 10.0.0.11/32 dev lo")
-	s.startAgents([]string{w1}, "--tunnel-filter=false") // one of its routes becomes asymmetric
-	s.startAgents(append([]string{w2}, s.Gateways...))
-	s.waitComplete(s.nodes()...)
+	s.Shell(w1, "ip address flush dev eth0; ip address add 10.0.0.111/24 dev eth0; ip link set lo up; ip address add 10.0.0.11/32 dev lo")
+	s.StartAgentsOn([]string{w1}, "--tunnel-filter=false") // one of its routes becomes asymmetric
+	s.StartAgentsOn(append([]string{w2}, s.Gateways...))
+	s.waitComplete(s.Nodes()...)
 	red := s.addTenant(100)
 	s.addRouter(red)
 	s.waitLocalIPs(w1, ports)
 	for _, gateway := range s.Gateways {
-		s.waitOutput(gateway, "ovs-vsctl --if-exists get interface bfd-0a00000b bfd_status:state", "up")
+		s.WaitOutput(gateway, "ovs-vsctl --if-exists get interface bfd-0a00000b bfd_status:state", "up")
 		s.waitLocalIPs(gateway, 0)
 	}
 	s.waitLocalIPs(w2, 0)
@@ -48,23 +48,23 @@ func TestTunnelsSendFromADataIPOnTheLoopback(t *testing.T) {
 	s.waitFindings("tunnel", 0)
 
 	requireNoLoss := s.startTraffic(red)
-	s.agents[w1].kill()
-	s.agents[w1].start()
-	s.agents[w1].waitPage("/readyz", "")
-	s.shell(w1, "ip route replace 10.0.0.0/24 dev eth0 src 10.0.0.11")
+	s.Agents[w1].Kill()
+	s.Agents[w1].Start()
+	s.Agents[w1].WaitPage("/readyz", "")
+	s.Shell(w1, "ip route replace 10.0.0.0/24 dev eth0 src 10.0.0.11")
 	s.waitLocalIPs(w1, 0)
 	// Other nodes accept the managementIp, and w2's tunnel filter would drop the dataIp on this path.
-	s.shell(w1, "ip route add 10.0.0.12 via 192.0.2.12")
+	s.Shell(w1, "ip route add 10.0.0.12 via 192.0.2.12")
 	time.Sleep(4 * time.Second) // more than a pass of the agent
 	s.waitLocalIPs(w1, 0)
-	s.must(probe.Ping(s.within(timeout), red.vm2.NS, vm1IP))
+	s.NoError(probe.Ping(s.Within(timeout), red.vm2.NS, vm1IP))
 	requireNoLoss()
 
-	s.shell(w1, "ip route replace 10.0.0.12 dev eth0")
+	s.Shell(w1, "ip route replace 10.0.0.12 dev eth0")
 	s.waitLocalIPs(w1, ports)
-	s.must(s.Server.Stop())
+	s.NoError(s.Server.Stop())
 	guide, err := os.ReadFile("../../CHANGELOG.md")
-	s.must(err)
-	s.shell(w1, string(regexp.MustCompile("for [^`]*kvnet-local-ip[^`]*").Find(guide)))
+	s.NoError(err)
+	s.Shell(w1, string(regexp.MustCompile("for [^`]*kvnet-local-ip[^`]*").Find(guide)))
 	s.waitLocalIPs(w1, 0)
 }

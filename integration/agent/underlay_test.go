@@ -46,25 +46,25 @@ func newUnderlay(t *testing.T, c lab.BareConfig, flags ...string) *underlay {
 	s.moveAddress(w1, "br0")
 	s.moveAddress(w2, "br0")
 	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "br0", w2: "br0"}, true)
-	s.startAgents(s.nodes())
-	s.waitComplete(s.nodes()...)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
 	u := &underlay{site: s, flat: s.addPair(flatNetwork)}
 	u.wire = u.capture(s.ServerNS)
 	return u
 }
 
 func (s *site) capture(ns *netns.NS) *probe.Capture {
-	s.t.Helper()
+	s.T.Helper()
 	c, err := probe.StartCapture(ns, "eth0")
-	s.must(err)
-	s.t.Cleanup(func() { _, _ = c.Stop() })
+	s.NoError(err)
+	s.T.Cleanup(func() { _, _ = c.Stop() })
 	return c
 }
 
 func (s *site) macOf(node, intf string) model.MAC {
-	s.t.Helper()
-	mac, err := model.ParseMAC(s.shell(node, "ip -br link show "+intf+" | awk '{print $3}'"))
-	s.must(err)
+	s.T.Helper()
+	mac, err := model.ParseMAC(s.Shell(node, "ip -br link show "+intf+" | awk '{print $3}'"))
+	s.NoError(err)
 	return mac
 }
 
@@ -86,7 +86,7 @@ const textLength = len("<frame 0000>")
 func (u *underlay) datagram(from netip.Addr) []byte {
 	packet, err := probe.Serialize(
 		&layers.IPv4{Version: 4, TTL: 64, Protocol: 253, SrcIP: from.AsSlice(), DstIP: flatNetwork.Address(255).AsSlice()}, make(gopacket.Payload, textLength))
-	u.must(err)
+	u.NoError(err)
 	return packet[:len(packet)-textLength]
 }
 
@@ -96,10 +96,10 @@ func arpRequest(hardwareType byte, mac model.MAC, from netip.Addr) []byte {
 
 // send sends a frame, and returns what finds it in a capture.
 func (u *underlay) send(from *probe.Capture, frame []byte) func(gopacket.Packet) bool {
-	u.t.Helper()
+	u.T.Helper()
 	u.frames++
 	text := fmt.Appendf(nil, "<frame %04d>", u.frames)
-	u.must(from.Send(slices.Concat(frame, text)))
+	u.NoError(from.Send(slices.Concat(frame, text)))
 	return func(p gopacket.Packet) bool { return bytes.Contains(p.Data(), text) }
 }
 
@@ -116,12 +116,12 @@ func (u *underlay) guest(i int) guest {
 
 // reachesWire reports whether a frame from a VM gets there before a later one from the marker on its node.
 func (u *underlay) reachesWire(from *probe.Capture, marker guest, frame []byte) bool {
-	u.t.Helper()
+	u.T.Helper()
 	sent := u.send(from, frame)
 	for range 2 { // the switch reads its ports in any order
 		ovs.WaitForUpcalls()
-		_, err := u.wire.Wait(u.within(timeout), 1, u.send(marker.Capture, ethernet(broadcastMAC, marker.mac, arpRequest(1, marker.mac, marker.ip), 0x0806)))
-		u.must(err)
+		_, err := u.wire.Wait(u.Within(timeout), 1, u.send(marker.Capture, ethernet(broadcastMAC, marker.mac, arpRequest(1, marker.mac, marker.ip), 0x0806)))
+		u.NoError(err)
 	}
 	return len(u.wire.Matching(sent)) > 0
 }
@@ -129,14 +129,14 @@ func (u *underlay) reachesWire(from *probe.Capture, marker guest, frame []byte) 
 // waitMACRules waits until both workers have learned of some MACs. It goes on after a timeout, so that
 // the frames show what is wrong.
 func (u *underlay) waitMACRules(macs map[string]model.MAC) {
-	ctx := u.within(timeout)
+	ctx := u.Within(timeout)
 	for _, worker := range []string{w1, w2} {
 		for _, mac := range macs {
-			for !strings.Contains(u.shell(worker, "ovs-ofctl -O OpenFlow13 dump-flows br-int"), "dl_src="+mac.String()) && pause.For(ctx, 100*time.Millisecond) {
+			for !strings.Contains(u.Shell(worker, "ovs-ofctl -O OpenFlow13 dump-flows br-int"), "dl_src="+mac.String()) && pause.For(ctx, 100*time.Millisecond) {
 			}
 		}
 	}
-	u.WaitInstalled(u.ctx)
+	u.WaitInstalled(u.Ctx)
 }
 
 func TestUnderlayWithoutPortSecurity(t *testing.T) {
@@ -150,12 +150,12 @@ func TestUnderlayWithoutPortSecurity(t *testing.T) {
 	for i, worker := range []string{w1, w2} {
 		vm := u.guest(i)
 		c := flatNetwork.Guest(fmt.Sprint("portless", i), fmt.Sprint("fa:16:3e:03:00:0", i), flatNetwork.Address(111+i).String())
-		for name, sender := range map[string]*probe.Capture{"a port": vm.Capture, "no port": u.capture(u.PlugVM(u.ctx, worker, lab.BrInt, c).NS)} {
+		for name, sender := range map[string]*probe.Capture{"a port": vm.Capture, "no port": u.capture(u.PlugVM(u.Ctx, worker, lab.BrInt, c).NS)} {
 			passes := func(mac model.MAC, payload []byte, words ...uint16) bool {
 				return u.reachesWire(sender, vm, ethernet(broadcastMAC, mac, payload, words...))
 			}
 			for what, words := range map[string][]uint16{"no tag": {0x0800}, "a tag": {0x8100, 7, 0x0800}, "a priority tag": {0x8100, 0xa000, 0x0800}} {
-				u.eventually("a frame with "+what+" from any MAC and address", func() error {
+				u.Eventually("a frame with "+what+" from any MAC and address", func() error {
 					if !passes(stranger, u.datagram(flatNetwork.Address(150)), words...) {
 						return errors.New("it is dropped")
 					}
@@ -185,7 +185,7 @@ func TestUnderlayWithoutPortSecurity(t *testing.T) {
 func TestUnderlayPortWithANodesMAC(t *testing.T) {
 	t.Parallel()
 	u := newUnderlay(t, lab.BareConfig{Workers: 2})
-	u.Create(u.ctx, "network", vlanNetwork.Body())
+	u.Create(u.Ctx, "network", vlanNetwork.Body())
 	// A Linux bridge learns MACs for all VLANs at once.
 	for i, c := range []struct {
 		node    string
@@ -194,24 +194,21 @@ func TestUnderlayPortWithANodesMAC(t *testing.T) {
 		mac, ip := u.macOf(c.node, "br0"), c.network.Address(120)
 		config := c.network.Guest(fmt.Sprint("twin", i), mac.String(), ip.String())
 		config.InterfaceID = config.Name
-		vm := u.capture(u.PlugVM(u.ctx, w1, lab.BrInt, config).NS)
-		u.Create(u.ctx, "port", testbed.PortBody(config.Name, c.network.ID, config.MAC, ip.String(), "", flatNetwork.ID))
+		vm := u.capture(u.PlugVM(u.Ctx, w1, lab.BrInt, config).NS)
+		u.Create(u.Ctx, "port", testbed.PortBody(config.Name, c.network.ID, config.MAC, ip.String(), "", flatNetwork.ID))
 		// A later port works only after the leader has dealt with this one.
 		later := flatNetwork.Guest(fmt.Sprint("later", i), fmt.Sprint("fa:16:3e:03:00:0", i), flatNetwork.Address(111+i).String())
-		u.must(probe.Ping(u.within(timeout), u.addVM(w1, later).NS, u.flat.addresses[0]))
+		u.NoError(probe.Ping(u.Within(timeout), u.addVM(w1, later).NS, u.flat.addresses[0]))
 		if u.reachesWire(vm, u.guest(0), ethernet(broadcastMAC, mac, arpRequest(1, mac, ip), 0x0806)) {
 			t.Fatalf("a VM of network %s sends from the MAC of %s", c.network.ID, c.node)
 		}
-		u.must(probe.Ping(u.within(timeout), u.flat.vms[0].NS, management[c.node]))
+		u.NoError(probe.Ping(u.Within(timeout), u.flat.vms[0].NS, management[c.node]))
 	}
 }
 
 // addVM adds a VM with a port to flatNetwork.
 func (u *underlay) addVM(worker string, c lab.HostConfig) *lab.Host {
-	c.InterfaceID = c.Name
-	vm := u.PlugVM(u.ctx, worker, lab.BrInt, c)
-	u.Create(u.ctx, "port", testbed.PortBody(c.Name, flatNetwork.ID, c.MAC, netip.MustParsePrefix(c.Address).Addr().String(), "", flatNetwork.ID))
-	return vm
+	return u.AddGuest(flatNetwork, worker, c, flatNetwork.ID)
 }
 
 func TestUnderlayStaysUntrackedAfterAVMHasUsedManyMACs(t *testing.T) {
@@ -223,12 +220,12 @@ func TestUnderlayStaysUntrackedAfterAVMHasUsedManyMACs(t *testing.T) {
 	u := newUnderlay(t, lab.BareConfig{Workers: 2}, "--guard=false", "--security-groups=false")
 	vm, host := u.guest(0), u.macOf(w1, "br0")
 	for i := range 70000 {
-		u.must(vm.Send(ethernet(host, model.MAC{2, 0xaa, 0, byte(i >> 16), byte(i >> 8), byte(i)}, make([]byte, 46), 0x88b5)))
+		u.NoError(vm.Send(ethernet(host, model.MAC{2, 0xaa, 0, byte(i >> 16), byte(i >> 8), byte(i)}, make([]byte, 46), 0x88b5)))
 		if i%100 == 0 { // so that no queue overflows
-			u.must(probe.Ping(u.within(timeout), u.flat.vms[0].NS, management[w1]))
+			u.NoError(probe.Ping(u.Within(timeout), u.flat.vms[0].NS, management[w1]))
 		}
 	}
-	if n, err := strconv.Atoi(u.shell(w1, "cat /sys/class/net/kvv1-br0/statistics/rx_packets")); err != nil || n < 69000 {
+	if n, err := strconv.Atoi(u.Shell(w1, "cat /sys/class/net/kvv1-br0/statistics/rx_packets")); err != nil || n < 69000 {
 		t.Fatalf("the host's bridge has got %d frames: %v", n, err)
 	}
 	p := u.flat
@@ -243,8 +240,8 @@ func TestUnderlayProtectsTheIPv6AddressesOfNodes(t *testing.T) {
 	u := newUnderlay(t, lab.BareConfig{Workers: 2}, "--guard=false", "--security-groups=false")
 	node, free := netip.MustParseAddr("2001:db8::13"), netip.MustParseAddr("2001:db8::14")
 	third := testbed.Object{"hostname": "third", "type": "OTHER", "managementIp": node}
-	u.Must(u.ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{third}})
-	u.WaitInstalled(u.ctx)
+	u.Must(u.Ctx, http.MethodPost, server.NodePath, testbed.Object{"nodes": []testbed.Object{third}})
+	u.WaitInstalled(u.Ctx)
 	for i := range 2 {
 		vm := u.guest(i)
 		passes := func(from netip.Addr, next layers.IPProtocol, payload []byte) bool {
@@ -252,7 +249,7 @@ func TestUnderlayProtectsTheIPv6AddressesOfNodes(t *testing.T) {
 			packet, err := probe.Serialize(
 				&layers.IPv6{Version: 6, HopLimit: 255, NextHeader: next, SrcIP: from.AsSlice(), DstIP: net.IPv6linklocalallnodes},
 				gopacket.Payload(slices.Concat(payload, []byte{253, 2, 0, 0}, make([]byte, textLength))))
-			u.must(err)
+			u.NoError(err)
 			packet = packet[:len(packet)-textLength]
 			return u.reachesWire(vm.Capture, vm, ethernet(model.MAC{0x33, 0x33, 0, 0, 0, 1}, vm.mac, packet, 0x86dd))
 		}
@@ -260,7 +257,7 @@ func TestUnderlayProtectsTheIPv6AddressesOfNodes(t *testing.T) {
 			header, option := []byte{layers.ICMPv6TypeNeighborAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, append([]byte{2, 1}, vm.mac[:]...)
 			return passes(free, layers.IPProtocolICMPv6, slices.Concat(header, target.AsSlice(), slices.Repeat(option, options)))
 		}
-		u.eventually("packets from and about other addresses", func() error {
+		u.Eventually("packets from and about other addresses", func() error {
 			if !passes(free, 253, []byte("data")) || !passes(netip.IPv6Unspecified(), 253, []byte("data")) || !advertises(free, 1) {
 				return errors.New("they are dropped")
 			}

@@ -23,15 +23,15 @@ func TestReleasedAndNewAgentsAndServersWorkTogether(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSiteWithBinary(t, func() (string, error) { return ofServer, nil }, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
-			s.startAgents(s.nodes())
-			s.waitComplete(s.nodes()...)
-			a := s.agents[w1]
-			s.must(os.Remove(a.path("token"))) // each agent must use the state of the one before
+			s.StartAgentsOn(s.Nodes())
+			s.waitComplete(s.Nodes()...)
+			a := s.Agents[w1]
+			s.NoError(os.Remove(a.Path("token"))) // each agent must use the state of the one before
 			for i, ofAgent := range []string{earlier, current, earlier} {
-				a.kill()
+				a.Kill()
 				s.Binary = ofAgent // the server keeps running
-				a.start()
-				a.waitPage("/readyz", "")
+				a.Start()
+				a.WaitPage("/readyz", "")
 				added := s.addTenant(i + 1)
 				s.addNames(added, internet)
 				s.waitAgentAnswers(added)
@@ -39,7 +39,7 @@ func TestReleasedAndNewAgentsAndServersWorkTogether(t *testing.T) {
 				logged := &loggedSite{site: s, red: added, sourcePort: 10000 * added.segment}
 				logged.waitLogging()
 				logged.waitDenialShown(s.Server, 161)
-				s.must(probe.Ping(s.within(timeout), added.vm1.NS, vm2IP))
+				s.NoError(probe.Ping(s.Within(timeout), added.vm1.NS, vm2IP))
 			}
 		})
 	}

@@ -26,7 +26,7 @@ type vpnConnection struct {
 }
 
 func (s *outageSite) connectVPN(g *leasedGuest) *vpnConnection {
-	s.t.Helper()
+	s.T.Helper()
 	number := int(g.ip.As4()[3])
 	port := 51800 + number
 	addEnd := func(ns *netns.NS, host int) (publicKey string) {
@@ -43,18 +43,18 @@ func (s *outageSite) connectVPN(g *leasedGuest) *vpnConnection {
 	s.runIn(g.NS, fmt.Sprintf("wg set wg%d peer %s allowed-ips 0.0.0.0/0 endpoint %s:%d persistent-keepalive 25", number, remoteKey, internet, port))
 
 	var listener net.Listener
-	s.must(s.upstream.Do(func() (err error) {
+	s.NoError(s.upstream.Do(func() (err error) {
 		listener, err = net.Listen("tcp4", fmt.Sprintf("10.200.%d.1:0", number))
 		return err
 	}))
 	defer listener.Close()
-	guest, err := g.Dial(s.within(timeout), "tcp4", listener.Addr().String())
-	s.must(err)
+	guest, err := g.Dial(s.Within(timeout), "tcp4", listener.Addr().String())
+	s.NoError(err)
 	remote, err := listener.Accept()
-	s.must(err)
+	s.NoError(err)
 	for _, c := range []net.Conn{guest, remote} {
-		s.t.Cleanup(func() { _ = c.Close() })
-		s.must(c.(*net.TCPConn).SetKeepAlive(false)) // so that it is idle between transfers
+		s.T.Cleanup(func() { _ = c.Close() })
+		s.NoError(c.(*net.TCPConn).SetKeepAlive(false)) // so that it is idle between transfers
 	}
 	return &vpnConnection{s, g.Name, guest, remote}
 }
@@ -86,13 +86,13 @@ func pacedTransfer(from, to net.Conn, duration, limit time.Duration) (mbps float
 
 // expectTransfers has the remote end send first, and then the guest.
 func (c *vpnConnection) expectTransfers() {
-	c.s.t.Helper()
+	c.s.T.Helper()
 	const duration = 50 * time.Millisecond
 	if _, err := pacedTransfer(c.remote, c.guest, duration, 5*time.Second); err != nil {
-		c.s.t.Errorf("a download through the VPN of %s: %v", c.name, err)
+		c.s.T.Errorf("a download through the VPN of %s: %v", c.name, err)
 	}
 	if _, err := pacedTransfer(c.guest, c.remote, duration, 5*time.Second); err != nil {
-		c.s.t.Errorf("an upload through the VPN of %s: %v", c.name, err)
+		c.s.T.Errorf("an upload through the VPN of %s: %v", c.name, err)
 	}
 }
 
@@ -124,9 +124,9 @@ func measureDownloads(t *testing.T, binary func() (string, error), leader bool, 
 		time.Sleep(2 * time.Second) // the router's meter refills
 		mbps, err := pacedTransfer(c.remote, c.guest, *vpnDownload, *vpnDownload)
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			s.must(err)
+			s.NoError(err)
 		}
-		s.must(c.guest.Close())
+		s.NoError(c.guest.Close())
 		t.Logf("%s: %.1f of %d Mbit/s", g.Name, mbps, vpnRate)
 		if mbps < goal {
 			t.Errorf("%s misses the goal of %.1f Mbit/s", g.Name, goal)

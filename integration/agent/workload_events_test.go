@@ -37,8 +37,8 @@ func (s *workloadSite) migrate(vms ...*workloadVM) {
 
 func (s *workloadSite) plugTargets(vms ...*workloadVM) {
 	for _, vm := range vms {
-		_, err := vm.Plug(s.ctx, s.Node(vm.otherWorker()), lab.BrInt)
-		s.must(err)
+		_, err := vm.Plug(s.Ctx, s.Node(vm.otherWorker()), lab.BrInt)
+		s.NoError(err)
 	}
 	time.Sleep(copyTime)
 }
@@ -47,12 +47,12 @@ func (s *workloadSite) plugTargets(vms ...*workloadVM) {
 func (s *workloadSite) handOver(vms ...*workloadVM) {
 	for _, vm := range vms {
 		vm.worker = vm.otherWorker()
-		s.must(vm.Run(s.ctx, s.Node(vm.worker)))
+		s.NoError(vm.Run(s.Ctx, s.Node(vm.worker)))
 	}
 	for _, pause := range []time.Duration{50, 150, 250, 350} {
 		time.Sleep(pause * time.Millisecond)
 		for _, vm := range vms {
-			s.must(nic.Announce(vm.NS, "to-"+vm.worker, vm.mac))
+			s.NoError(nic.Announce(vm.NS, "to-"+vm.worker, vm.mac))
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (s *workloadSite) handOver(vms ...*workloadVM) {
 // unplugUnused ends a migration, or aborts one before its handover.
 func (s *workloadSite) unplugUnused(vms ...*workloadVM) {
 	for _, vm := range vms {
-		s.must(vm.Unplug(s.ctx, s.Node(vm.otherWorker())))
+		s.NoError(vm.Unplug(s.Ctx, s.Node(vm.otherWorker())))
 	}
 	time.Sleep(500 * time.Millisecond)
 }
@@ -102,16 +102,16 @@ func abortMigrations(s *workloadSite) { s.unplugUnused(s.mobileVMs()...) }
 
 func migrateWhileTheLeaderDies(s *workloadSite) {
 	s.plugTargets(s.mobileVMs()...)
-	s.must(s.waitLeader().Kill())
+	s.NoError(s.waitLeader().Kill())
 	s.handOver(s.mobileVMs()...)
 	s.unplugUnused(s.mobileVMs()...)
 	s.waitLeader()
 }
 
 func (s *workloadSite) waitLeader() (leader *server.Server) {
-	s.eventually("a leader", func() error {
+	s.Eventually("a leader", func() error {
 		i := slices.IndexFunc(s.Servers, func(m *server.Server) bool {
-			leading, _, err := m.Metric(s.ctx, "kvnet_leading")
+			leading, _, err := m.Metric(s.Ctx, "kvnet_leading")
 			return err == nil && leading == 1
 		})
 		if i < 0 {
@@ -124,13 +124,13 @@ func (s *workloadSite) waitLeader() (leader *server.Server) {
 }
 
 func (s *workloadSite) gateway() string {
-	router, err := s.Router(s.ctx, "router")
-	s.must(err)
+	router, err := s.Router(s.Ctx, "router")
+	s.NoError(err)
 	return router.Gateway
 }
 
 func (s *workloadSite) waitRouterLeaves(gateway string) {
-	s.eventually("the router leaves "+gateway, func() error {
+	s.Eventually("the router leaves "+gateway, func() error {
 		if s.gateway() == gateway {
 			return errors.New("it is still there")
 		}
@@ -140,12 +140,12 @@ func (s *workloadSite) waitRouterLeaves(gateway string) {
 
 func unplugGateway(s *workloadSite) {
 	s.failedGateway = s.gateway()
-	s.must(s.Node(s.failedGateway).Unplug(s.ctx))
+	s.NoError(s.Node(s.failedGateway).Unplug(s.Ctx))
 	s.waitRouterLeaves(s.failedGateway)
 }
 
 func plugGateway(s *workloadSite) {
-	s.must(s.Node(s.failedGateway).Plug(s.ctx))
+	s.NoError(s.Node(s.failedGateway).Plug(s.Ctx))
 	s.waitManaged()
 }
 
@@ -168,15 +168,15 @@ func drainGatewayUnnoticed(s *workloadSite) {
 
 func drainGateway(s *workloadSite) {
 	gateway := s.gateway()
-	s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
+	s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
 	s.waitRouterLeaves(gateway)
 	s.settle()
 }
 
 // waitManaged waits until a leader has compared all switches with its rules.
 func (s *workloadSite) waitManaged() {
-	s.waitComplete(s.nodes()...)
-	s.eventually("all switches connect", func() error {
+	s.waitComplete(s.Nodes()...)
+	s.Eventually("all switches connect", func() error {
 		time.Sleep(time.Second) // each attempt starts many processes
 		return s.allSwitchesConnected(s.Server)
 	})
@@ -185,34 +185,34 @@ func (s *workloadSite) waitManaged() {
 
 func killServers(s *workloadSite) {
 	for _, m := range s.Servers {
-		s.must(m.Kill())
+		s.NoError(m.Kill())
 	}
 }
 
 func startServers(s *workloadSite) {
 	var starts errgroup.Group // none is ready without a quorum
 	for _, m := range s.Servers {
-		starts.Go(func() error { return m.Start(s.ctx) })
+		starts.Go(func() error { return m.Start(s.Ctx) })
 	}
-	s.must(starts.Wait())
+	s.NoError(starts.Wait())
 	s.waitManaged()
 }
 
 func restartServers(s *workloadSite) {
 	for _, m := range s.Servers {
-		s.must(m.Stop())
-		s.must(m.Start(s.ctx))
+		s.NoError(m.Stop())
+		s.NoError(m.Start(s.Ctx))
 	}
 	s.waitManaged()
 }
 
 func restartAgents(s *workloadSite) {
-	for _, node := range s.nodes() {
-		a := s.agents[node]
-		s.must(a.cmd.Process.Signal(syscall.SIGTERM))
-		s.must(a.cmd.Wait())
-		a.start()
-		a.waitPage("/readyz", "")
+	for _, node := range s.Nodes() {
+		a := s.Agents[node]
+		s.NoError(a.Cmd.Process.Signal(syscall.SIGTERM))
+		s.NoError(a.Cmd.Wait())
+		a.Start()
+		a.WaitPage("/readyz", "")
 	}
 	s.settle()
 }
@@ -226,9 +226,9 @@ func restartSwitch(s *workloadSite) {
 }
 
 func restartDatabases(s *workloadSite) {
-	for _, node := range s.nodes() {
-		s.must(s.Node(node).KillDatabase())
-		s.must(s.Node(node).StartDatabase(s.ctx))
+	for _, node := range s.Nodes() {
+		s.NoError(s.Node(node).KillDatabase())
+		s.NoError(s.Node(node).StartDatabase(s.Ctx))
 	}
 	s.waitManaged()
 }
@@ -236,7 +236,7 @@ func restartDatabases(s *workloadSite) {
 // upgrade replaces the servers, and then the agents.
 func upgrade(s *workloadSite) {
 	binary, err := server.Binary()
-	s.must(err)
+	s.NoError(err)
 	for _, m := range s.Servers {
 		m.Binary = binary
 	}

@@ -74,12 +74,12 @@ type workloadVM struct {
 func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	t.Helper()
 	s := &workloadSite{site: newSiteWithBinary(t, d.binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
-	s.ctx = harness.Context(t, time.Hour)
-	s.startAgents(s.nodes())
+	s.Ctx = harness.Context(t, time.Hour)
+	s.StartAgentsOn(s.Nodes())
 	if d.prepare != nil {
 		d.prepare(s)
 	}
-	s.waitComplete(s.nodes()...)
+	s.waitComplete(s.Nodes()...)
 	s.addOutside(len(d.steps))
 	s.addNetworks()
 	s.consumer = s.addVM("consumer", appNetwork, 11, w1)
@@ -88,7 +88,7 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.appliance = s.addVM("appliance", providerNetwork, 14, w1)
 	s.addServices()
 	s.settle()
-	s.traffic = s.startWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
+	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
 	return s
 }
 
@@ -103,34 +103,34 @@ func twinPrefix(n testbed.Network) netip.Prefix {
 }
 
 func (s *workloadSite) ip(ns *netns.NS, format string, args ...any) {
-	s.t.Helper()
-	s.must(ns.Batch(s.ctx, fmt.Sprintf(format+"\n", args...)))
+	s.T.Helper()
+	s.NoError(ns.Batch(s.Ctx, fmt.Sprintf(format+"\n", args...)))
 }
 
 func (s *workloadSite) sysctl(ns *netns.NS, name string, value int64) {
-	s.t.Helper()
-	s.must(ns.Do(func() error { return os.WriteFile("/proc/sys/net/"+name, fmt.Append(nil, value), 0o600) }))
+	s.T.Helper()
+	s.NoError(ns.Do(func() error { return os.WriteFile("/proc/sys/net/"+name, fmt.Append(nil, value), 0o600) }))
 }
 
 func (s *workloadSite) addIPv6(ns *netns.NS, mac string, ip netip.Addr) {
-	s.t.Helper()
+	s.T.Helper()
 	parsed, err := model.ParseMAC(mac)
-	s.must(err)
+	s.NoError(err)
 	s.sysctl(ns, "ipv6/conf/eth0/accept_ra", 0)
 	s.ip(ns, "address add %s/64 dev eth0 nodad\naddress add %s/64 dev eth0 nodad", model.WithMAC(model.LinkLocal, parsed), twin(ip))
 }
 
 func (s *workloadSite) addHost(name, segment string, ip netip.Addr) *netns.NS {
-	s.t.Helper()
+	s.T.Helper()
 	mac := fmt.Sprintf("02:00:00:00:01:%02x", ip.As4()[3])
-	host, err := s.AddSegmentHost(s.ctx, segment, lab.HostConfig{Name: name, MAC: mac, Address: ip.String() + "/24"})
-	s.must(err)
+	host, err := s.AddSegmentHost(s.Ctx, segment, lab.HostConfig{Name: name, MAC: mac, Address: ip.String() + "/24"})
+	s.NoError(err)
 	s.addIPv6(host.NS, mac, ip)
 	return host.NS
 }
 
 func (s *workloadSite) addOutside(checks int) {
-	s.t.Helper()
+	s.T.Helper()
 	s.setUpUpstreamRouter()
 	s.addNarrowClient()
 	s.providerHost = s.addHost("host", lab.SegmentProvider, providerHostIP)
@@ -144,12 +144,12 @@ func (s *workloadSite) addOutside(checks int) {
 		silent = silent.Next()
 		fmt.Fprintf(&commands, "address add %s/24 dev eth0\naddress add %s/64 dev eth0 nodad preferred_lft 0\n", silent, twin(silent))
 	}
-	s.must(s.lanHost.Batch(s.ctx, commands.String()))
+	s.NoError(s.lanHost.Batch(s.Ctx, commands.String()))
 }
 
 // setUpUpstreamRouter makes it behave as many firewalls do. It keeps ARP entries for hours, and forwards nothing back into the external network.
 func (s *workloadSite) setUpUpstreamRouter() {
-	s.t.Helper()
+	s.T.Helper()
 	s.upstream = s.Lab.Host(lab.External).NS
 	s.addIPv6(s.upstream, lab.PeerMAC, upstreamIP)
 	s.sysctl(s.upstream, "ipv4/conf/all/forwarding", 1)
@@ -158,16 +158,16 @@ func (s *workloadSite) setUpUpstreamRouter() {
 	s.sysctl(s.upstream, "ipv4/neigh/eth0/base_reachable_time_ms", arpTimeout.Milliseconds())
 	s.sysctl(s.upstream, "ipv4/neigh/eth0/delay_first_probe_time", int64(arpTimeout.Seconds()))
 	s.ip(s.upstream, "address add %s dev lo\nrule add iif eth0 to %s blackhole", twin(internet), testbed.External.CIDR)
-	s.must(s.upstream.IP(s.ctx, "-6", "rule", "add", "iif", "eth0", "to", twinPrefix(testbed.External).String(), "blackhole"))
+	s.NoError(s.upstream.IP(s.Ctx, "-6", "rule", "add", "iif", "eth0", "to", twinPrefix(testbed.External).String(), "blackhole"))
 }
 
 // addNarrowClient adds a host behind the upstream router. Only that router knows of the small MTU, so the host announces a large MSS.
 func (s *workloadSite) addNarrowClient() {
-	s.t.Helper()
+	s.T.Helper()
 	var err error
-	s.narrowClient, err = s.AddNamespace(s.ctx, "narrow")
-	s.must(err)
-	s.must(lab.Veth(s.ctx, s.upstream, "narrow", s.narrowClient, "eth0"))
+	s.narrowClient, err = s.AddNamespace(s.Ctx, "narrow")
+	s.NoError(err)
+	s.NoError(lab.Veth(s.Ctx, s.upstream, "narrow", s.narrowClient, "eth0"))
 	gateway := narrowClientIP.Prev()
 	s.ip(s.upstream, `address add %s/24 dev narrow
 		address add fe80::1/64 dev narrow nodad
@@ -180,7 +180,7 @@ func (s *workloadSite) addNarrowClient() {
 }
 
 func (s *workloadSite) addNetworks() {
-	s.t.Helper()
+	s.T.Helper()
 	for _, n := range []testbed.Network{testbed.External, appNetwork, backNetwork, providerNetwork} {
 		body := n.Body()
 		body["cidr6"] = twinPrefix(n)
@@ -191,11 +191,11 @@ func (s *workloadSite) addNetworks() {
 		if n == testbed.External {
 			body["ipv6Mode"] = model.ModeExternal
 		}
-		s.Create(s.ctx, "network", body)
+		s.Create(s.Ctx, "network", body)
 	}
 	router := testbed.RouterBody("router", "fa:16:3e:01:00:01", testbed.External.ID, routerIP.String(), appNetwork.ID, backNetwork.ID)
 	router["routeExternal6"] = true
-	s.Create(s.ctx, "router", router)
+	s.Create(s.Ctx, "router", router)
 
 	rules := []testbed.Object{{"direction": "egress"}}
 	for _, port := range []int{portAllowed, portRevoked, portBalanced, portOpening} {
@@ -203,26 +203,26 @@ func (s *workloadSite) addNetworks() {
 	}
 	group := testbed.GroupBody("team", inBothFamilies(rules...)...)
 	group["log"] = "Denied"
-	s.Create(s.ctx, "security-group", group)
+	s.Create(s.Ctx, "security-group", group)
 }
 
 func (s *workloadSite) addVM(name string, n testbed.Network, host int, worker string) *workloadVM {
-	s.t.Helper()
+	s.T.Helper()
 	vm := &workloadVM{mac: fmt.Sprintf("fa:16:3e:00:00:%02x", host), ip: n.Address(host), worker: worker}
 	var err error
-	vm.Mobile, err = s.AddMobile(s.ctx, n.Guest(name, vm.mac, vm.ip.String()))
-	s.must(err)
+	vm.Mobile, err = s.AddMobile(s.Ctx, n.Guest(name, vm.mac, vm.ip.String()))
+	s.NoError(err)
 	s.addIPv6(vm.NS, vm.mac, vm.ip)
 	s.ip(vm.NS, "link set eth0 mtu %d\nroute add default via %s", testbed.TunnelMTU, twin(n.Address(1)))
-	_, err = vm.Plug(s.ctx, s.Node(worker), lab.BrInt)
-	s.must(err)
-	s.Create(s.ctx, "port", testbed.PortBody(name, n.ID, vm.mac, vm.ip.String(), "", "team"))
-	s.must(vm.Run(s.ctx, s.Node(worker)))
+	_, err = vm.Plug(s.Ctx, s.Node(worker), lab.BrInt)
+	s.NoError(err)
+	s.Create(s.Ctx, "port", testbed.PortBody(name, n.ID, vm.mac, vm.ip.String(), "", "team"))
+	s.NoError(vm.Run(s.Ctx, s.Node(worker)))
 	return vm
 }
 
 func (s *workloadSite) addServices() {
-	s.t.Helper()
+	s.T.Helper()
 	floatingIP := func(floating, fixed netip.Addr) testbed.Object {
 		return testbed.Object{"id": floating, "routerName": "router", "networkName": testbed.External.ID, "floatingIp": floating, "fixedIp": fixed}
 	}
@@ -231,23 +231,23 @@ func (s *workloadSite) addServices() {
 		for _, protocol := range []string{"TCP", "UDP"} {
 			rules = append(rules, testbed.Object{"protocol": protocol, "portRangeMin": portBalanced, "portRangeMax": portBalanced})
 		}
-		s.Create(s.ctx, "loadbalancer", testbed.Object{
+		s.Create(s.Ctx, "loadbalancer", testbed.Object{
 			"name": name, "networkId": n.ID, "vip": vip, "vip6": "auto", "members": []netip.Addr{member.ip}, "rules": rules,
 		})
 	}
 	addBalancer("web", appNetwork, webVIP, s.web)
 	addBalancer("idle", appNetwork, idleVIP, s.consumer)
 	addBalancer("database", backNetwork, databaseVIP, s.database)
-	s.Create(s.ctx, "floating-ip", floatingIP(balancerFloatingIP, webVIP))
-	s.Create(s.ctx, "floating-ip", floatingIP(idleFloatingIP, idleVIP))
+	s.Create(s.Ctx, "floating-ip", floatingIP(balancerFloatingIP, webVIP))
+	s.Create(s.Ctx, "floating-ip", floatingIP(idleFloatingIP, idleVIP))
 	ofWeb := floatingIP(webFloatingIP, s.web.ip)
 	ofWeb["vmName"] = s.web.Name
-	s.Create(s.ctx, "floating-ip", ofWeb)
+	s.Create(s.Ctx, "floating-ip", ofWeb)
 }
 
 func (s *workloadSite) revoke() {
-	s.t.Helper()
-	s.Create(s.ctx, "firewall-policy", testbed.Object{
+	s.T.Helper()
+	s.Create(s.Ctx, "firewall-policy", testbed.Object{
 		"name": "revoke", "priority": 100, "action": "Deny", "ports": []string{s.web.mac, s.appliance.mac},
 		"rules": []testbed.Object{portRule("ingress", "tcp", portRevoked), portRule("ingress", "udp", portRevoked)},
 	})
@@ -256,7 +256,7 @@ func (s *workloadSite) revoke() {
 
 // settle waits until packets follow the last change. By the virtual clock, a pause lasts until all processes have done their work.
 func (s *workloadSite) settle() {
-	s.t.Helper()
+	s.T.Helper()
 	time.Sleep(time.Second)
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 }

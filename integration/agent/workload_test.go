@@ -161,8 +161,8 @@ func (s *workloadSite) checkLog() error {
 	var wrong []string
 	logged := map[uint16]bool{}
 	for _, node := range s.Workers {
-		text, err := os.ReadFile(s.agents[node].path("agent.log"))
-		s.must(err)
+		text, err := os.ReadFile(s.Agents[node].Path("agent.log"))
+		s.NoError(err)
 		for line := range bytes.Lines(text) {
 			var l logLine
 			if json.Unmarshal(line, &l) != nil || l.Lost > 0 {

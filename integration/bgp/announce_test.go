@@ -31,13 +31,13 @@ func grantAndRevoke(s *site) {
 	s.expectRoutes("at first", red.routes(), blue.routes(), red.routeTo(floating))
 	s.expectAlive("from outside", s.connect(s.upstream, routed.ip, routed.ip6, floating))
 
-	s.remove("router", blue.name())
+	s.Delete("router", blue.name())
 	s.expectRoutes("without the deleted router", red.routes(), red.routeTo(floating))
 
-	s.update("network", "external", externalNetwork(testbed.Object{"routedPrefixes": []string{"10.65.0.0/16"}}))
+	s.Update("network", "external", externalNetwork(testbed.Object{"routedPrefixes": []string{"10.65.0.0/16"}}))
 	s.expectRoutes("without the prefixes' grant", red.routeTo(floating))
 
-	s.update("network", "external", externalNetwork(testbed.Object{"floatingPool": floatingPool(201, 210)}))
+	s.Update("network", "external", externalNetwork(testbed.Object{"floatingPool": floatingPool(201, 210)}))
 	s.expectRoutes("without the floating IP's grant", red.routes())
 	s.expectOutput(s.Server, "is outside the cidr and the floatingPool of network external", "describe", "floating-ip", public.Name)
 }
@@ -45,12 +45,12 @@ func grantAndRevoke(s *site) {
 func TestFloatingIPsOfAPoolWorkFromEverywhere(t *testing.T) {
 	t.Parallel()
 	forEachSuite(t, options{gateways: 2, hops: 2}, func(s *site) {
-		s.must(s.upstream.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600) }))
+		s.NoError(s.upstream.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600) }))
 		s.addTenants(red, blue)
 		public := s.addVM(red, 11)
 		member := s.addVM(blue, 11)
 		vip := blue.network().Address(200)
-		s.Create(s.ctx, "loadbalancer", testbed.Object{"name": "web", "networkId": blue.name(), "vip": vip, "members": []netip.Addr{member.ip},
+		s.Create(s.Ctx, "loadbalancer", testbed.Object{"name": "web", "networkId": blue.name(), "vip": vip, "members": []netip.Addr{member.ip},
 			"rules": []testbed.Object{{"protocol": "TCP", "portRangeMin": servicePort, "portRangeMax": servicePort}}})
 		ofVM := s.addFloatingIPOf(public)
 		ofVIP := s.addFloatingIP("web", blue, "", vip)
@@ -80,25 +80,25 @@ func TestOperatorsSeeEachPeeringButNoPassword(t *testing.T) {
 		t.Errorf("check finds fault with a peering that works:\n%s", out)
 	}
 
-	s.must(s.upstream.IP(s.ctx, "route", "add", "blackhole", floating.String(), "metric", "1")) // as an import filter would
+	s.NoError(s.upstream.IP(s.Ctx, "route", "add", "blackhole", floating.String(), "metric", "1")) // as an import filter would
 	s.expectOutput(s.Server, "import policy accepts the route "+floating.String()+"/32 via "+red.externalIP().String(), "check")
 
 	const wrong = "wrong-battery"
-	s.must(os.WriteFile(s.passwordFile, []byte(wrong), 0o600))
+	s.NoError(os.WriteFile(s.passwordFile, []byte(wrong), 0o600))
 	s.restartPeer()
 	s.expectOutput(s.Server, "BGP peer "+peerAddress+" is down: the peer does not respond", "check")
 	s.expectOutput(s.Server, peering+"down: the peer does not respond", "describe", "router", red.name())
 	s.expectOutput(s.Server, "cannot announce that route to BGP peer "+peerAddress, trace...)
 	s.expectMetric(sessionUp, 0, s.Server)
 
-	s.must(os.WriteFile(s.passwordFile, []byte(password), 0o600))
+	s.NoError(os.WriteFile(s.passwordFile, []byte(password), 0o600))
 	s.expectMetric(sessionUp, 1, s.Server)
 
 	// A support bundle has the settings, the log and the metrics of this response.
-	_, internals, err := s.Do(s.ctx, http.MethodPost, "/kvnet/v1/internals", nil)
-	s.must(err)
+	_, internals, err := s.Do(s.Ctx, http.MethodPost, "/kvnet/v1/internals", nil)
+	s.NoError(err)
 	log, err := os.ReadFile(s.LogFile())
-	s.must(err)
+	s.NoError(err)
 	for what, text := range map[string]string{"the internals": string(internals), "the log": string(log)} {
 		if !strings.Contains(text, s.passwordFile) || strings.Contains(text, password) || strings.Contains(text, wrong) {
 			t.Errorf("%s must name the password's file, and no password:\n%s", what, text)

@@ -15,7 +15,7 @@ import (
 
 // openConnections creates the tenant red, and connects to its routed VM in both families and to a floating IP.
 func (s *site) openConnections() []*probe.Connection {
-	s.t.Helper()
+	s.T.Helper()
 	s.addTenants(red)
 	routed := s.addVM(red, 11)
 	floating := s.addFloatingIPOf(s.addVM(red, 12))
@@ -26,12 +26,12 @@ func (s *site) openConnections() []*probe.Connection {
 
 // startServers starts stopped servers together, and waits for their sessions.
 func (s *site) startServers(servers ...*server.Server) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, srv := range servers {
-		s.must(srv.Launch())
+		s.NoError(srv.Launch())
 	}
 	for _, srv := range servers {
-		s.must(srv.WaitReady(s.ctx))
+		s.NoError(srv.WaitReady(s.Ctx))
 	}
 	s.expectMetric(sessionUp, 1, s.Servers...)
 }
@@ -40,12 +40,12 @@ func TestTrafficSurvivesTheDeathOfItsGateway(t *testing.T) {
 	t.Parallel()
 	forEachSuite(t, options{gateways: 2}, func(s *site) {
 		connections := s.openConnections()
-		before, err := s.Router(s.ctx, red.name())
-		s.must(err)
+		before, err := s.Router(s.Ctx, red.name())
+		s.NoError(err)
 		s.withoutLosingRoutes("the death of a gateway", func() {
-			s.must(s.Node(before.Gateway).Unplug(s.ctx))
+			s.NoError(s.Node(before.Gateway).Unplug(s.Ctx))
 			s.Eventually("the router has moved", func() error {
-				now, err := s.Router(s.ctx, red.name())
+				now, err := s.Router(s.Ctx, red.name())
 				if err == nil && now.Gateway == before.Gateway {
 					err = fmt.Errorf("it is on %s", now.Gateway)
 				}
@@ -69,7 +69,7 @@ func TestTrafficSurvivesRestarts(t *testing.T) {
 		for name, end := range map[string]func(*server.Server) error{"stop": (*server.Server).Stop, "crash": (*server.Server).Kill} {
 			s.withoutLosingRoutes("a "+name+" of all servers", func() {
 				for _, srv := range s.Servers {
-					s.must(end(srv))
+					s.NoError(end(srv))
 				}
 				s.expectAlive("without servers", connections)
 				s.startServers(s.Servers...)
@@ -77,7 +77,7 @@ func TestTrafficSurvivesRestarts(t *testing.T) {
 		}
 		s.withoutLosingRoutes("a loss of the quorum", func() {
 			for _, srv := range s.Servers[1:] {
-				s.must(srv.Kill())
+				s.NoError(srv.Kill())
 			}
 			s.expectMetric(sessionUp, 0, s.Server)
 			s.expectAlive("without a quorum", connections)
@@ -93,7 +93,7 @@ func TestASingleServerRestartsGracefully(t *testing.T) {
 	forEachSuite(t, options{}, func(s *site) {
 		connections := s.openConnections()
 		s.withoutLosingRoutes("a restart of the server", func() {
-			s.must(s.Server.Stop())
+			s.NoError(s.Server.Stop())
 			s.expectAlive("without the server", connections)
 			s.startServers(s.Server)
 		})
@@ -107,10 +107,10 @@ func TestRoutesOutlastASilentServer(t *testing.T) {
 	s := newSite(t, frr, options{shortHoldTime: true})
 	connections := s.openConnections()
 	s.withoutLosingRoutes("the silence of the server", func() {
-		s.must(s.Signal(syscall.SIGSTOP))
-		defer func() { s.must(s.Signal(syscall.SIGCONT)) }()
+		s.NoError(s.Signal(syscall.SIGSTOP))
+		defer func() { s.NoError(s.Signal(syscall.SIGCONT)) }()
 		s.Eventually("the peer's hold timer expires", func() error {
-			sockets, err := s.upstream.Command(s.ctx, "ss", "-Htn", "state", "established", "sport", "=", ":179").Output()
+			sockets, err := s.upstream.Command(s.Ctx, "ss", "-Htn", "state", "established", "sport", "=", ":179").Output()
 			if err == nil && len(sockets) > 0 {
 				err = fmt.Errorf("it has the connection %s", sockets)
 			}
@@ -125,7 +125,7 @@ func (s *site) isolate(srv *server.Server) (heal func()) {
 	change := func(verb string) {
 		for _, other := range s.Servers {
 			if other != srv {
-				s.must(srv.NS.IP(s.ctx, "route", verb, "blackhole", other.Host))
+				s.NoError(srv.NS.IP(s.Ctx, "route", verb, "blackhole", other.Host))
 			}
 		}
 	}
@@ -145,9 +145,9 @@ func TestAChangedRouteWinsOverThatOfAServerWithoutQuorum(t *testing.T) {
 			heal := s.isolate(isolated)
 			s.expectMetric(sessionUp, 0, isolated)
 			majority := s.Servers[(i+1)%len(s.Servers)]
-			s.must(majority.Write(s.ctx, http.MethodDelete, server.ObjectPath("router", router.name()), nil))
+			s.NoError(majority.Write(s.Ctx, http.MethodDelete, server.ObjectPath("router", router.name()), nil))
 			router++
-			s.must(majority.Write(s.ctx, http.MethodPost, server.NetworkingPath+"/router", router.routerFor(red)))
+			s.NoError(majority.Write(s.Ctx, http.MethodPost, server.NetworkingPath+"/router", router.routerFor(red)))
 			s.expectRoutes("without "+isolated.Name, red.routesVia(router))
 			heal()
 		}
@@ -164,7 +164,7 @@ func TestTheRoutesOfAServerWithoutQuorumExpire(t *testing.T) {
 		heal := s.isolate(isolated)
 		s.expectMetric(sessionUp, 0, isolated)
 		s.expectOutput(isolated, "it announces no routes", "check")
-		s.remove("router", blue.name())
+		s.Delete("router", blue.name())
 		s.expectRoutes("without the deleted router", red.routes())
 		s.withoutLosingRoutes("the server's return", func() {
 			heal()
@@ -181,20 +181,20 @@ func TestAnEmptyStoreLeavesTheRoutesAloneUntilItAdoptsTheSwitches(t *testing.T) 
 		s.expectRoutes("at first", red.routes(), blue.routes())
 		connections := s.connect(s.upstream, v.ip, v.ip6)
 
-		s.must(s.Server.Stop())
-		s.must(os.RemoveAll(s.DataDir()))
-		s.must(s.Launch())
+		s.NoError(s.Server.Stop())
+		s.NoError(os.RemoveAll(s.DataDir()))
+		s.NoError(s.Launch())
 		s.expectOutput(s.Server, "no gateway of this store has connected yet", "check")
-		s.Must(s.ctx, http.MethodPost, server.NodePath, s.NodeBody())
-		s.Create(s.ctx, "network", externalNetwork(nil))
+		s.Must(s.Ctx, http.MethodPost, server.NodePath, s.NodeBody())
+		s.Create(s.Ctx, "network", externalNetwork(nil))
 		s.addTenants(red)
-		s.Create(s.ctx, "port", v.port)
+		s.Create(s.Ctx, "port", v.port)
 		s.expectOutput(s.Server, "the gateways belong to another store", "check")
 		s.expectMetric(sessionsTotal, 0, s.Server)
 		s.expectRoutes("before the adoption", red.routes(), blue.routes())
 		s.expectAlive("before the adoption", connections)
 
-		s.Must(s.ctx, http.MethodPost, "/kvnet/v1/adopt", map[string]bool{"dryRun": false})
+		s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/adopt", map[string]bool{"dryRun": false})
 		s.expectRoutes("after the adoption", red.routes())
 		s.connect(s.upstream, v.ip, v.ip6)
 	})

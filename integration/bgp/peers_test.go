@@ -30,7 +30,7 @@ func startFRR(s *site) (restart func()) {
 	if s.shortHoldTime {
 		config += " neighbor kvnet timers 1 3\n"
 	}
-	return routing.StartFRR(s.t, s.upstream.NS, config)
+	return routing.StartFRR(s.T, s.upstream.NS, config)
 }
 
 func startBIRD(s *site) (restart func()) {
@@ -38,14 +38,14 @@ func startBIRD(s *site) (restart func()) {
 	if s.hops > 1 { // next hops are then looked up in BIRD's own table
 		config = "protocol direct { ipv4; ipv6; }\n" + strings.Replace(config, "passive;", fmt.Sprintf("passive; multihop %d;", s.hops), 1)
 	}
-	return routing.StartBIRD(s.t, s.upstream.NS, config)
+	return routing.StartBIRD(s.T, s.upstream.NS, config)
 }
 
 // configOfTheManual returns a page's block in a language, with the lab's servers as the neighbours.
 func (s *site) configOfTheManual(page, language string) string {
-	s.t.Helper()
+	s.T.Helper()
 	text, err := os.ReadFile("../../docs/" + page)
-	s.must(err)
+	s.NoError(err)
 	_, config, _ := strings.Cut(string(text), "```"+language+"\n")
 	config, _, _ = strings.Cut(config, "```")
 	const first = "203.0.113.11"

@@ -41,7 +41,7 @@ func (s *site) learnedRoutes() (routes, error) {
 
 // expectRoutes waits until the upstream router has exactly these routes.
 func (s *site) expectRoutes(when string, list ...routes) {
-	s.t.Helper()
+	s.T.Helper()
 	want := union(list...)
 	s.Eventually("the learned routes "+when, func() error {
 		got, err := s.learnedRoutes()
@@ -54,19 +54,19 @@ func (s *site) expectRoutes(when string, list ...routes) {
 
 // withoutLosingRoutes fails the test if the upstream router's kernel loses a route during an event, however briefly.
 func (s *site) withoutLosingRoutes(event string, run func()) {
-	s.t.Helper()
+	s.T.Helper()
 	before, err := s.learnedRoutes()
-	s.must(err)
+	s.NoError(err)
 	updates := make(chan netlink.RouteUpdate, 1024)
 	done := make(chan struct{})
 	defer close(done)
-	s.must(s.upstream.Do(func() error { return netlink.RouteSubscribe(updates, done) }))
+	s.NoError(s.upstream.Do(func() error { return netlink.RouteSubscribe(updates, done) }))
 	run()
 	// The routes of a new tenant show that the peer has processed all that came before.
 	s.addTenants(green)
 	s.expectRoutes("after "+event, before, green.routes())
-	s.remove("router", green.name())
-	s.remove("network", green.name())
+	s.Delete("router", green.name())
+	s.Delete("network", green.name())
 	s.expectRoutes("after "+event, before)
 	for u := range updates {
 		if u.Type != unix.RTM_DELROUTE || !isLearned(u.Route) {
@@ -76,7 +76,7 @@ func (s *site) withoutLosingRoutes(event string, run func()) {
 		if _, isMarker := green.routes()[prefix]; isMarker {
 			return
 		}
-		s.t.Errorf("the route to %s was removed during %s", prefix, event)
+		s.T.Errorf("the route to %s was removed during %s", prefix, event)
 	}
-	s.t.Fatal("the kernel's route updates have ended")
+	s.T.Fatal("the kernel's route updates have ended")
 }

@@ -2,10 +2,8 @@ package bgp
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,6 +13,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -45,10 +44,8 @@ type options struct {
 
 // site is a lab whose upstream router is a BGP peer of all servers.
 type site struct {
-	*harness.Bare
+	*testsite.Site
 	options
-	t            *testing.T
-	ctx          context.Context
 	upstream     *lab.Host
 	restartPeer  func()
 	passwordFile string
@@ -65,8 +62,10 @@ func forEachSuite(t *testing.T, o options, test func(*site)) {
 func newSite(t *testing.T, suite routingSuite, o options) *site {
 	t.Helper()
 	harness.NeedRoot(t)
-	s := &site{options: o, t: t, ctx: harness.Context(t, 10*time.Minute), passwordFile: filepath.Join(t.TempDir(), "password")}
-	s.must(os.WriteFile(s.passwordFile, []byte(password+"\n"), 0o600))
+	s := &site{options: o, passwordFile: filepath.Join(t.TempDir(), "password")}
+	if err := os.WriteFile(s.passwordFile, []byte(password+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	peer := fmt.Sprintf("address: %s, hops: 1", peerAddress)
 	if o.hops > 1 {
 		peer = fmt.Sprintf("address: %s, hops: %d", distantAddress, o.hops)
@@ -74,43 +73,36 @@ func newSite(t *testing.T, suite routingSuite, o options) *site {
 	flag := fmt.Sprintf("--bgp={asn: %d, restartTime: %q, peers: [{%s, asn: %d, network: external, passwordFile: %q}]}",
 		kvnetASN, o.restartTime, peer, siteASN, s.passwordFile)
 	hosts := lab.BareConfig{Gateways: cmp.Or(o.gateways, 1), Workers: 1}
-	s.Bare = harness.StartBare(t, s.ctx, hosts, harness.Options{Members: o.servers, Args: []string{flag}})
+	s.Site = testsite.NewEmpty(t, harness.Context(t, 10*time.Minute), hosts, harness.Options{Members: o.servers, Args: []string{flag}})
 	s.upstream = s.Lab.Host(lab.External)
 	s.connectUpstream()
 	s.restartPeer = suite.start(s)
-	s.WriteNodes(s.ctx)
-	s.Create(s.ctx, "network", externalNetwork(nil))
+	s.WriteNodes(s.Ctx)
+	s.Create(s.Ctx, "network", externalNetwork(nil))
 	return s
-}
-
-func (s *site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // connectUpstream gives the upstream router IPv6, and a path to the servers.
 func (s *site) connectUpstream() {
-	s.t.Helper()
-	s.must(s.upstream.Batch(s.ctx, "addr add fe80::1/64 dev eth0 nodad\naddr add 2001:db8::1/64 dev eth0 nodad\n"))
+	s.T.Helper()
+	s.NoError(s.upstream.Batch(s.Ctx, "addr add fe80::1/64 dev eth0 nodad\naddr add 2001:db8::1/64 dev eth0 nodad\n"))
 	neighbour := s.upstream.NS
 	if s.hops > 1 {
 		var err error
-		neighbour, err = s.AddNamespace(s.ctx, "hop")
-		s.must(err)
-		s.must(lab.Veth(s.ctx, neighbour, "far", s.upstream.NS, "far"))
-		s.must(neighbour.IP(s.ctx, "addr", "add", "10.99.0.1/24", "dev", "far"))
-		s.must(neighbour.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600) }))
-		s.must(s.upstream.Batch(s.ctx, "addr add "+distantAddress+"/24 dev far\nroute add 192.0.2.0/24 via 10.99.0.1\n"))
+		neighbour, err = s.AddNamespace(s.Ctx, "hop")
+		s.NoError(err)
+		s.NoError(lab.Veth(s.Ctx, neighbour, "far", s.upstream.NS, "far"))
+		s.NoError(neighbour.IP(s.Ctx, "addr", "add", "10.99.0.1/24", "dev", "far"))
+		s.NoError(neighbour.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600) }))
+		s.NoError(s.upstream.Batch(s.Ctx, "addr add "+distantAddress+"/24 dev far\nroute add 192.0.2.0/24 via 10.99.0.1\n"))
 		for _, srv := range s.Servers {
-			s.must(srv.NS.IP(s.ctx, "route", "add", distantAddress, "via", peerAddress))
+			s.NoError(srv.NS.IP(s.Ctx, "route", "add", distantAddress, "via", peerAddress))
 		}
 	}
 	fabric, port := s.SegmentPort("peer", lab.SegmentManagement)
-	s.must(lab.Veth(s.ctx, neighbour, "management", fabric, port))
-	s.must(fabric.IP(s.ctx, "link", "set", port, "master", lab.SegmentManagement))
-	s.must(neighbour.IP(s.ctx, "addr", "add", peerAddress+"/24", "dev", "management"))
+	s.NoError(lab.Veth(s.Ctx, neighbour, "management", fabric, port))
+	s.NoError(fabric.IP(s.Ctx, "link", "set", port, "master", lab.SegmentManagement))
+	s.NoError(neighbour.IP(s.Ctx, "addr", "add", peerAddress+"/24", "dev", "management"))
 }
 
 func (s *site) serverAddresses() (out []string) {
@@ -136,16 +128,6 @@ func externalNetwork(fields testbed.Object) testbed.Object {
 
 func floatingPool(first, last int) testbed.Object {
 	return testbed.Object{"start": fmt.Sprint("198.18.0.", first), "end": fmt.Sprint("198.18.0.", last)}
-}
-
-func (s *site) update(kind, key string, body testbed.Object) {
-	s.t.Helper()
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath(kind, key), body)
-}
-
-func (s *site) remove(kind, key string) {
-	s.t.Helper()
-	s.Must(s.ctx, http.MethodDelete, server.ObjectPath(kind, key), nil)
 }
 
 // tenant is the number of a router with one routed, dual-stack network. All its names and addresses follow from that.
@@ -187,12 +169,12 @@ func (n tenant) routeTo(floating netip.Addr) routes {
 }
 
 func (s *site) addTenants(tenants ...tenant) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, n := range tenants {
 		network := n.network().Body()
 		network["cidr6"] = n.prefix6()
-		s.Create(s.ctx, "network", network)
-		s.Create(s.ctx, "router", n.routerFor(n))
+		s.Create(s.Ctx, "network", network)
+		s.Create(s.Ctx, "router", n.routerFor(n))
 	}
 }
 
@@ -205,71 +187,62 @@ type vm struct {
 }
 
 func (s *site) addVM(n tenant, host int) *vm {
-	s.t.Helper()
+	s.T.Helper()
 	v := &vm{tenant: n, ip: n.network().Address(host)}
 	v.ip6 = model.WithIPv4(n.prefix6(), v.ip)
 	name := fmt.Sprintf("%s-%d", n.name(), host)
 	mac := fmt.Sprintf("02:00:00:00:%02d:%02d", n, host)
 	v.port = testbed.PortBody(name, n.name(), mac, v.ip.String(), "w1")
-	s.Create(s.ctx, "port", v.port)
-	v.Host = s.PlugVM(s.ctx, "w1", n.network().Bridge(), n.network().Guest(name, mac, v.ip.String()))
-	s.must(v.Batch(s.ctx, fmt.Sprintf("addr add %s/64 dev eth0 nodad\nroute replace default via %s\n", v.ip6, n.prefix6().Addr().Next())))
-	harness.ServeTCP(s.t, v.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), servicePort))
-	harness.ServeTCP(s.t, v.NS, netip.AddrPortFrom(netip.IPv6Unspecified(), servicePort))
+	s.Create(s.Ctx, "port", v.port)
+	v.Host = s.PlugVM(s.Ctx, "w1", n.network().Bridge(), n.network().Guest(name, mac, v.ip.String()))
+	s.NoError(v.Batch(s.Ctx, fmt.Sprintf("addr add %s/64 dev eth0 nodad\nroute replace default via %s\n", v.ip6, n.prefix6().Addr().Next())))
+	harness.ServeTCP(s.T, v.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), servicePort))
+	harness.ServeTCP(s.T, v.NS, netip.AddrPortFrom(netip.IPv6Unspecified(), servicePort))
 	return v
 }
 
 // addFloatingIP has kvnet allocate the address. vmName is empty for a VIP.
 func (s *site) addFloatingIP(id string, n tenant, vmName string, fixed netip.Addr) netip.Addr {
-	s.t.Helper()
-	s.Create(s.ctx, "floating-ip?allocate=true", testbed.Object{"id": id, "routerName": n.name(), "networkName": "external", "fixedIp": fixed, "vmName": vmName})
+	s.T.Helper()
+	s.Create(s.Ctx, "floating-ip?allocate=true", testbed.Object{"id": id, "routerName": n.name(), "networkName": "external", "fixedIp": fixed, "vmName": vmName})
 	var stored struct{ FloatingIP netip.Addr }
-	s.must(s.Read(s.ctx, server.ObjectPath("floating-ip", id), &stored))
+	s.NoError(s.Read(s.Ctx, server.ObjectPath("floating-ip", id), &stored))
 	return stored.FloatingIP
 }
 
 func (s *site) addFloatingIPOf(v *vm) netip.Addr {
-	s.t.Helper()
+	s.T.Helper()
 	return s.addFloatingIP(v.Name, v.tenant, v.Name, v.ip)
 }
 
 // connect opens a connection from a host to each address.
 func (s *site) connect(from *lab.Host, addresses ...netip.Addr) (out []*probe.Connection) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, ip := range addresses {
-		s.Eventually(fmt.Sprintf("%s reaches %s", from.Name, ip), func() error {
-			ctx, cancel := context.WithTimeout(s.ctx, 2*time.Second)
-			defer cancel()
-			c, err := probe.OpenTCP(ctx, from.NS, netip.AddrPortFrom(ip, servicePort))
-			if err == nil {
-				s.t.Cleanup(func() { _ = c.Reset() }) // its path may be gone
-				out = append(out, c)
-			}
-			return err
-		})
+		out = append(out, s.Dial(from, netip.AddrPortFrom(ip, servicePort)))
 	}
 	return out
 }
 
 func (s *site) expectAlive(when string, connections []*probe.Connection) {
-	s.t.Helper()
+	s.T.Helper()
 	for i, c := range connections {
 		if err := c.Echo("ping", harness.Timeout); err != nil {
-			s.t.Fatalf("connection %d, %s: %v", i, when, err)
+			s.T.Fatalf("connection %d, %s: %v", i, when, err)
 		}
 	}
 }
 
 // expectMetric waits until a metric of the peering has a value on each server.
 func (s *site) expectMetric(name string, want float64, servers ...*server.Server) {
-	s.t.Helper()
+	s.T.Helper()
 	address := peerAddress
 	if s.hops > 1 {
 		address = distantAddress
 	}
 	for _, srv := range servers {
 		s.Eventually(fmt.Sprintf("%s of %s is %v", name, srv.Name, want), func() error {
-			got, ok, err := srv.Metric(s.ctx, fmt.Sprintf("%s{peer=%q}", name, address))
+			got, ok, err := srv.Metric(s.Ctx, fmt.Sprintf("%s{peer=%q}", name, address))
 			if err == nil && (!ok || got != want) {
 				err = fmt.Errorf("it is %v, exists: %t", got, ok)
 			}
@@ -285,15 +258,13 @@ const (
 
 // kvnet runs a client command against a server, and returns its output, also if it fails.
 func (s *site) kvnet(srv *server.Server, args ...string) string {
-	cmd := srv.NS.Command(s.ctx, srv.Binary, append(args, "--url", "http://"+srv.REST)...)
-	cmd.Env = append(os.Environ(), "KVNET_PASSWORD=rocks")
-	out, _ := cmd.CombinedOutput() // check and trace fail for what they find
+	out, _ := s.Client(srv, args...).CombinedOutput() // check and trace fail for what they find
 	return string(out)
 }
 
 // expectOutput waits until a command prints a text, with any white space.
 func (s *site) expectOutput(srv *server.Server, want string, args ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	var out string
 	s.Eventually(fmt.Sprintf("kvnet %s prints %q", args, want), func() error {
 		if out = s.kvnet(srv, args...); !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
@@ -301,5 +272,5 @@ func (s *site) expectOutput(srv *server.Server, want string, args ...string) {
 		}
 		return nil
 	})
-	s.t.Logf("$ kvnet %s\n%s", strings.Join(args, " "), out)
+	s.T.Logf("$ kvnet %s\n%s", strings.Join(args, " "), out)
 }

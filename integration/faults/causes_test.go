@@ -50,8 +50,8 @@ var plantedFaults = []plantedFault{
 		s.addObject("router", "lost", body)
 	}},
 	{name: "a wrong VLAN tag", want: `VM provider.: the port has VLAN tag 141, but network provider is VLAN 140`, plant: func(s linkSite, _ string) {
-		s.must(s.Node("w1").Vsctl(s.ctx, "set", "port", "tap-provider", "tag=141"))
-		s.t.Cleanup(func() { s.must(s.Node("w1").Vsctl(s.ctx, "set", "port", "tap-provider", "tag=140")) })
+		s.NoError(s.Node("w1").Vsctl(s.Ctx, "set", "port", "tap-provider", "tag=141"))
+		s.T.Cleanup(func() { s.NoError(s.Node("w1").Vsctl(s.Ctx, "set", "port", "tap-provider", "tag=140")) })
 	}},
 	{name: "a VM's link down", want: `VM overlay.: its link is down \| member 192.168.30.11 of load balancer web`, plant: func(s linkSite, _ string) {
 		s.change(s.Node("w1").NS, "ip link set tap-overlay down", "ip link set tap-overlay up")
@@ -67,7 +67,7 @@ var plantedFaults = []plantedFault{
 		plant: func(s linkSite, active string) { s.breakLink(active, lab.SegmentExternal, "down") }},
 	{name: "a wrong MTU of a link", live: true, want: `node w2: the underlay MTU is too small.*1350 bytes pass \| network overlay.*mtu 1450`, plant: func(s linkSite, _ string) {
 		s.setLink("w2", lab.SegmentTunnels, "mtu", "1420")
-		s.t.Cleanup(func() { s.setLink("w2", lab.SegmentTunnels, "mtu", "1500") })
+		s.T.Cleanup(func() { s.setLink("w2", lab.SegmentTunnels, "mtu", "1500") })
 	}},
 	{name: "an uplink that passes nothing", want: `node ACTIVE: upstream router \S+ does not respond to it.*r-overlay moved to STANDBY.*eth2`,
 		plant: func(s linkSite, active string) { s.breakLink(active, lab.SegmentExternal, "nomaster") }},
@@ -85,8 +85,8 @@ var plantedFaults = []plantedFault{
 		plant: func(s linkSite, _ string) { s.killSwitch("w1") }},
 	{name: "a dead host", live: true, want: `node w2: the host or its Open vSwitch is down or unreachable`, plant: func(s linkSite, _ string) {
 		s.killSwitch("w2")
-		s.must(s.Node("w2").KillDatabase())
-		s.t.Cleanup(func() { s.must(s.Node("w2").StartDatabase(s.ctx)) })
+		s.NoError(s.Node("w2").KillDatabase())
+		s.T.Cleanup(func() { s.NoError(s.Node("w2").StartDatabase(s.Ctx)) })
 	}},
 	{name: "two independent faults", want: "node w1: interface eth1 .* is down\nnode w2: ovs-vswitchd is down", plant: func(s linkSite, _ string) {
 		s.breakLink("w1", lab.SegmentProvider, "down")
@@ -94,9 +94,9 @@ var plantedFaults = []plantedFault{
 	}},
 	{name: "a missing gateway", want: `no gateway node is available \| .*load balancer web, router new.*enableGateway`, plant: func(s linkSite, _ string) {
 		for _, gateway := range s.GatewayNodes() {
-			s.Must(s.ctx, http.MethodDelete, server.NodePath+"/"+gateway, nil)
+			s.Must(s.Ctx, http.MethodDelete, server.NodePath+"/"+gateway, nil)
 		}
-		s.t.Cleanup(func() { s.WriteNodes(s.ctx) })
+		s.T.Cleanup(func() { s.WriteNodes(s.Ctx) })
 		s.addObject("router", "new", testbed.RouterBody("new", "fa:00:00:00:02:01", testbed.External.ID, "172.16.0.120"))
 	}},
 	{name: "a dead upstream router", want: `network external: upstream router \S+ does not respond to ARP \| router r-overlay, router r-provider`, plant: func(s linkSite, _ string) {
@@ -108,13 +108,13 @@ func TestEachFaultIsOneProblemThatNamesItsCause(t *testing.T) {
 	testenv.Alone(t)
 	site := newLinkSite(t, 2, 0, overlayVM, providerVM)
 	for _, v := range []routedVM{overlayVM, providerVM} {
-		site.must(site.Node("w1").Vsctl(site.ctx, "set", "interface", "tap-"+v.network.ID, fmt.Sprintf("external_ids:attached-mac=fa:16:3e:00:01:%02x", v.number)))
+		site.NoError(site.Node("w1").Vsctl(site.Ctx, "set", "interface", "tap-"+v.network.ID, fmt.Sprintf("external_ids:attached-mac=fa:16:3e:00:01:%02x", v.number)))
 	}
 	// These fail with the router, its gateway and the VM, and must not become problems of their own.
 	member := overlayNetwork.Address(11).String()
-	site.Create(site.ctx, "loadbalancer", testbed.Object{"name": "web", "networkId": overlayNetwork.ID, "vip": "192.168.30.100", "members": []string{member},
+	site.Create(site.Ctx, "loadbalancer", testbed.Object{"name": "web", "networkId": overlayNetwork.ID, "vip": "192.168.30.100", "members": []string{member},
 		"rules": []testbed.Object{{"protocol": "ICMP"}}, "healthCheck": testbed.Object{"type": "PING", "interval": 1, "unhealthyAfter": 2, "healthyAfter": 1}})
-	site.Create(site.ctx, "floating-ip", testbed.Object{"id": "public", "routerName": overlayVM.router, "networkName": testbed.External.ID,
+	site.Create(site.Ctx, "floating-ip", testbed.Object{"id": "public", "routerName": overlayVM.router, "networkName": testbed.External.ID,
 		"floatingIp": "172.16.0.150", "fixedIp": member, "vmName": overlayNetwork.ID})
 	for _, f := range plantedFaults {
 		t.Run(f.name, func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestEachFaultIsOneProblemThatNamesItsCause(t *testing.T) {
 
 // waitProblems waits until kvnet check reports exactly one problem for each pattern, none with a datapath id.
 func (s linkSite) waitProblems(live bool, patterns ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	method := http.MethodGet
 	if live {
 		method = http.MethodPost
@@ -139,7 +139,7 @@ func (s linkSite) waitProblems(live bool, patterns ...string) {
 	var report api.Checkup
 	lastMismatch := time.Now()
 	s.Eventually(fmt.Sprintf("the problems %q", patterns), func() error {
-		_, body, err := s.Server.Do(s.ctx, method, "/kvnet/v1/check", nil)
+		_, body, err := s.Server.Do(s.Ctx, method, "/kvnet/v1/check", nil)
 		if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (s linkSite) waitProblems(live bool, patterns ...string) {
 	})
 	for _, f := range report.Findings {
 		if len(patterns) > 0 && f.Severity != api.SeveritySkipped {
-			s.t.Log(f.Severity, findingText(f))
+			s.T.Log(f.Severity, findingText(f))
 		}
 	}
 }
@@ -171,29 +171,29 @@ func findingText(f api.Finding) string {
 }
 
 func (s linkSite) addObject(kind, key string, body testbed.Object) {
-	s.Create(s.ctx, kind, body)
-	s.t.Cleanup(func() { s.Must(s.ctx, http.MethodDelete, server.NetworkingPath+"/"+kind+"/"+key, nil) })
+	s.Create(s.Ctx, kind, body)
+	s.T.Cleanup(func() { s.Must(s.Ctx, http.MethodDelete, server.NetworkingPath+"/"+kind+"/"+key, nil) })
 }
 
 func (s linkSite) breakLink(node, segment, how string) {
 	s.setLink(node, segment, how)
-	s.t.Cleanup(func() { s.repair(node, segment) })
+	s.T.Cleanup(func() { s.repair(node, segment) })
 }
 
 func (s linkSite) killSwitch(node string) {
-	s.must(s.Node(node).KillSwitch())
-	s.t.Cleanup(func() { s.must(s.Node(node).StartSwitch(s.ctx)) })
+	s.NoError(s.Node(node).KillSwitch())
+	s.T.Cleanup(func() { s.NoError(s.Node(node).StartSwitch(s.Ctx)) })
 }
 
 // change runs a script in a network namespace, and another when the test ends.
 func (s linkSite) change(ns *netns.NS, do, undo string) {
 	run := func(script string) {
-		if out, err := ns.Command(s.ctx, "sh", "-ec", script).CombinedOutput(); err != nil {
-			s.t.Fatalf("%s: %v: %s", script, err, out)
+		if out, err := ns.Command(s.Ctx, "sh", "-ec", script).CombinedOutput(); err != nil {
+			s.T.Fatalf("%s: %v: %s", script, err, out)
 		}
 	}
 	run(do)
-	s.t.Cleanup(func() { run(undo) })
+	s.T.Cleanup(func() { run(undo) })
 }
 
 // block makes the physical switch drop the packets from a node that match an nftables expression.

@@ -39,18 +39,18 @@ func newDualStackSite(t *testing.T) dualStackSite {
 		external: model.WithIPv4(outside, testbed.External.Address(100+v.number)), vm: model.WithIPv4(inside, v.network.Address(11)),
 	}
 	var err error
-	s.upstream, err = s.AddSegmentHost(s.ctx, lab.SegmentExternal, lab.HostConfig{Name: "up6", MAC: upstream6MAC, Address: "172.16.0.6/24"})
-	s.must(err)
-	s.must(s.upstream.Batch(s.ctx, fmt.Sprintf("addr add %s/64 dev eth0 nodad\nroute add %s via %s\n", upstream6, inside, s.external)))
-	s.must(s.Lab.Host(v.network.ID).Batch(s.ctx, fmt.Sprintf("addr add %s/64 dev eth0 nodad\nroute add 2000::/3 via %s\n", s.vm, inside.Addr().Next())))
+	s.upstream, err = s.AddSegmentHost(s.Ctx, lab.SegmentExternal, lab.HostConfig{Name: "up6", MAC: upstream6MAC, Address: "172.16.0.6/24"})
+	s.NoError(err)
+	s.NoError(s.upstream.Batch(s.Ctx, fmt.Sprintf("addr add %s/64 dev eth0 nodad\nroute add %s via %s\n", upstream6, inside, s.external)))
+	s.NoError(s.Lab.Host(v.network.ID).Batch(s.Ctx, fmt.Sprintf("addr add %s/64 dev eth0 nodad\nroute add 2000::/3 via %s\n", s.vm, inside.Addr().Next())))
 
 	external, internal, router := testbed.External.Body(), v.network.Body(), v.routerBody()
 	external["cidr6"], external["ipv6Mode"], internal["cidr6"], router["routeExternal6"] = outside, model.ModeExternal, inside, true
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("security-group", "open"),
+	s.Must(s.Ctx, http.MethodPut, server.ObjectPath("security-group", "open"),
 		testbed.GroupBody("open", testbed.Object{"direction": "egress"}, testbed.Object{"direction": "ingress", "etherType": "IPv6"}))
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", testbed.External.ID), external)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("network", v.network.ID), internal)
-	s.Must(s.ctx, http.MethodPut, server.ObjectPath("router", v.router), router)
+	s.Update("network", testbed.External.ID, external)
+	s.Update("network", v.network.ID, internal)
+	s.Update("router", v.router, router)
 	s.waitInbound()
 	s.waitRepaired()
 	return s
@@ -58,10 +58,10 @@ func newDualStackSite(t *testing.T) dualStackSite {
 
 // waitInbound waits until the upstream router reaches the VM, starting from an empty neighbour cache.
 func (s dualStackSite) waitInbound() {
-	s.t.Helper()
+	s.T.Helper()
 	s.Eventually("IPv6 from the outside", func() error {
-		s.must(s.upstream.IP(s.ctx, "-6", "neigh", "flush", "dev", "eth0"))
-		ctx, cancel := context.WithTimeout(s.ctx, ovs.Patience(2*time.Second))
+		s.NoError(s.upstream.IP(s.Ctx, "-6", "neigh", "flush", "dev", "eth0"))
+		ctx, cancel := context.WithTimeout(s.Ctx, ovs.Patience(2*time.Second))
 		defer cancel()
 		return probe.Ping(ctx, s.upstream.NS, s.vm)
 	})
@@ -69,19 +69,19 @@ func (s dualStackSite) waitInbound() {
 
 // onSwitch runs a command on the physical switch.
 func (s dualStackSite) onSwitch(command string, args ...any) string {
-	s.t.Helper()
+	s.T.Helper()
 	ns, _ := s.SegmentPort(lab.Gateway, lab.SegmentExternal)
 	words := strings.Fields(fmt.Sprintf(command, args...))
-	out, err := ns.Command(s.ctx, words[0], words[1:]...).CombinedOutput()
+	out, err := ns.Command(s.Ctx, words[0], words[1:]...).CombinedOutput()
 	if err != nil {
-		s.t.Fatalf("%v: %v: %s", words, err, out)
+		s.T.Fatalf("%v: %v: %s", words, err, out)
 	}
 	return string(out)
 }
 
 // isolate keeps gateways and the IPv6 upstream router from reaching each other, or lets them.
 func (s dualStackSite) isolate(state string, gateways ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, gateway := range gateways {
 		_, port := s.SegmentPort(gateway, lab.SegmentExternal)
 		s.onSwitch("bridge link set dev %s isolated %s", port, state)
@@ -94,7 +94,7 @@ func (s dualStackSite) listenerEntry(gateway string) string {
 }
 
 func (s dualStackSite) waitListener(gateway string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.Eventually("the switch knows the group of "+gateway, func() error {
 		if groups := s.onSwitch("bridge mdb show"); !strings.Contains(groups, s.listenerEntry(gateway)) {
 			return errors.New(groups)
@@ -119,7 +119,7 @@ func TestChangedRouterFollowsItsIPv6NextHop(t *testing.T) {
 
 		// An upstream router that ignores link-local solicitations of one gateway still serves its router.
 		mac := s.externalMAC(active)
-		s.must(s.upstream.IP(s.ctx, "neigh", "replace", model.WithMAC(model.LinkLocal, mac).String(), "lladdr", "02:00:00:00:06:02", "dev", "eth0"))
+		s.NoError(s.upstream.IP(s.Ctx, "neigh", "replace", model.WithMAC(model.LinkLocal, mac).String(), "lladdr", "02:00:00:00:06:02", "dev", "eth0"))
 		time.Sleep(2 * longerThanAnyReaction)
 		s.waitInbound()
 	})
@@ -136,14 +136,14 @@ func TestChangedRouterFollowsItsIPv6NextHop(t *testing.T) {
 
 // externalMAC returns the MAC that the IPv6 upstream router has for the router.
 func (s dualStackSite) externalMAC(gateway string) model.MAC {
-	s.t.Helper()
-	out, err := s.upstream.Command(s.ctx, "ip", "neigh", "show", s.external.String()).Output()
-	s.must(err)
+	s.T.Helper()
+	out, err := s.upstream.Command(s.Ctx, "ip", "neigh", "show", s.external.String()).Output()
+	s.NoError(err)
 	_, rest, _ := strings.Cut(string(out), "lladdr ")
 	text, _, _ := strings.Cut(rest, " ")
 	mac, err := model.ParseMAC(text)
 	if err != nil {
-		s.t.Fatalf("the MAC of %s in %q: %v", gateway, out, err)
+		s.T.Fatalf("the MAC of %s in %q: %v", gateway, out, err)
 	}
 	return mac
 }
@@ -165,7 +165,7 @@ func TestChangedGatewayAndLeaderReportGroups(t *testing.T) {
 
 	time.Sleep(time.Second) // for the repeated reports
 	s.onSwitch("bridge mdb del %s", s.listenerEntry(standby))
-	s.must(s.Servers[0].Kill())
-	s.must(s.Servers[0].Start(s.ctx))
+	s.NoError(s.Servers[0].Kill())
+	s.NoError(s.Servers[0].Start(s.Ctx))
 	s.waitListener(standby)
 }

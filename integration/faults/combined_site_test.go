@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -42,8 +41,8 @@ func newCombinedSite(t *testing.T, c lab.BareConfig, members int, routers ...rou
 			if i > 0 { // w1 has its VM already
 				g.name += "-" + worker
 				mac, ip := fmt.Sprintf("fa:16:3e:00:%02x:%02x", 1+i, v.number), g.service.Addr().String()
-				s.Create(s.ctx, "port", testbed.PortBody(g.name, v.network.ID, mac, ip, worker, "open"))
-				s.PlugVM(s.ctx, worker, v.network.Bridge(), v.network.Guest(g.name, mac, ip))
+				s.Create(s.Ctx, "port", testbed.PortBody(g.name, v.network.ID, mac, ip, worker, "open"))
+				s.PlugVM(s.Ctx, worker, v.network.Bridge(), v.network.Guest(g.name, mac, ip))
 			}
 			harness.ServeTCP(t, s.Lab.Host(g.name).NS, g.service)
 			s.guests = append(s.guests, g)
@@ -57,33 +56,20 @@ func (s combinedSite) in(t *testing.T) combinedSite {
 	return s
 }
 
-// connect opens a TCP connection that lasts until the test ends.
-func (s combinedSite) connect(from guest, to netip.AddrPort) (c *probe.Connection) {
-	s.t.Helper()
-	s.Eventually(fmt.Sprintf("a connection from %s to %s", from.name, to), func() (err error) {
-		ctx, cancel := context.WithTimeout(s.ctx, ovs.Patience(2*time.Second))
-		defer cancel()
-		c, err = probe.OpenTCP(ctx, s.Lab.Host(from.name).NS, to)
-		return err
-	})
-	s.t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
 // hold connects the VMs of all workers but one to the outside. It returns a function that checks the connections.
 func (s combinedSite) hold(except string) (expectAlive func()) {
-	s.t.Helper()
+	s.T.Helper()
 	held := map[string]*probe.Connection{}
 	for _, g := range s.guests {
 		if g.worker != except {
-			held[g.name] = s.connect(g, internetService)
+			held[g.name] = s.Dial(s.Lab.Host(g.name), internetService)
 		}
 	}
 	return func() {
-		s.t.Helper()
+		s.T.Helper()
 		for name, c := range held {
 			if err := c.Echo("still there", ovs.Patience(soon)); err != nil {
-				s.t.Fatalf("the connection of %s: %v", name, err)
+				s.T.Fatalf("the connection of %s: %v", name, err)
 			}
 		}
 	}
@@ -91,7 +77,7 @@ func (s combinedSite) hold(except string) (expectAlive func()) {
 
 // expectUndisturbed fails the test if f costs a ping between a worker's VMs and their neighbours on another worker.
 func (s combinedSite) expectUndisturbed(worker string, f func()) {
-	s.t.Helper()
+	s.T.Helper()
 	s.expectLossUpTo(0, worker, f)
 }
 
@@ -106,27 +92,27 @@ func lostToBridges() int {
 
 // expectUndisturbedByBridges is for an f that adds or deletes a bridge.
 func (s combinedSite) expectUndisturbedByBridges(worker string, f func()) {
-	s.t.Helper()
+	s.T.Helper()
 	s.expectLossUpTo(lostToBridges(), worker, f)
 }
 
 func (s combinedSite) expectLossUpTo(tolerated int, worker string, f func()) {
-	s.t.Helper()
+	s.T.Helper()
 	pings := map[string]*probe.Stream{}
 	for _, g := range s.guests {
 		if g.worker != worker {
 			continue
 		}
 		to := s.guests[slices.IndexFunc(s.guests, func(o guest) bool { return o.router == g.router && o.worker != worker })]
-		s.connect(g, to.service)
+		s.Dial(s.Lab.Host(g.name), to.service)
 		ping, err := probe.StartPing(s.Lab.Host(g.name).NS, to.service.Addr(), ovs.Patience(20*time.Millisecond))
-		s.must(err)
+		s.NoError(err)
 		pings[g.name] = ping
 	}
 	defer func() {
 		for name, ping := range pings {
 			if r := ping.Stop(); r.Answered == 0 || len(r.Lost) > tolerated {
-				s.t.Errorf("pings of %s: %s", name, r)
+				s.T.Errorf("pings of %s: %s", name, r)
 			}
 		}
 	}()
@@ -135,24 +121,24 @@ func (s combinedSite) expectLossUpTo(tolerated int, worker string, f func()) {
 
 // moveTo puts all routers on a gateway. One that was just repaired is refused for a while.
 func (s combinedSite) moveTo(gateway string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, v := range s.routers {
 		body := v.routerBody()
 		body["gateway"] = gateway
 		s.Eventually(v.router+" on "+gateway, func() error {
-			if err := s.Write(s.ctx, http.MethodPut, server.ObjectPath("router", v.router), body); err != nil {
+			if err := s.Write(s.Ctx, http.MethodPut, server.ObjectPath("router", v.router), body); err != nil {
 				return err
 			}
 			return s.hasRouter(gateway, v)
 		})
 	}
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 }
 
 // hasRouter checks the leader's decision, where the router itself would show what a client wrote.
 func (s combinedSite) hasRouter(gateway string, v routedVM) error {
 	var list struct{ Gateways []api.GatewayView }
-	if err := s.Read(s.ctx, "/kvnet/v1/gateways", &list); err != nil {
+	if err := s.Read(s.Ctx, "/kvnet/v1/gateways", &list); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(list.Gateways, func(g api.GatewayView) bool { return g.Hostname == gateway && slices.Contains(g.Routers, v.router) }) {
@@ -163,7 +149,7 @@ func (s combinedSite) hasRouter(gateway string, v routedVM) error {
 
 // waitLeft waits until another gateway has a router.
 func (s combinedSite) waitLeft(gateway string, routers ...routedVM) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, v := range routers {
 		s.Eventually(v.router+" leaves "+gateway, func() error {
 			var err error
@@ -179,10 +165,10 @@ func (s combinedSite) waitLeft(gateway string, routers ...routedVM) {
 
 // leader returns the index of the leader among the servers.
 func (s combinedSite) leader() (index int) {
-	s.t.Helper()
+	s.T.Helper()
 	s.Eventually("a leader", func() error {
 		index = slices.IndexFunc(s.Servers, func(x *server.Server) bool {
-			leading, _, err := x.Metric(s.ctx, "kvnet_leading")
+			leading, _, err := x.Metric(s.Ctx, "kvnet_leading")
 			return err == nil && leading == 1
 		})
 		if index < 0 {

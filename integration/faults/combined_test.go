@@ -30,12 +30,12 @@ var combinedCases = []struct {
 	{"role off and on", func(s combinedSite, node string) {
 		expectAlive := s.hold("")
 		s.expectUndisturbedByBridges(node, func() {
-			s.SetCombined(s.ctx, node, false)
+			s.SetCombined(s.Ctx, node, false)
 			s.waitLeft(node, s.routers...)
 			expectAlive()
 			s.expectNoGatewayRules(node)
 			s.expectNoMove(overlayVM, func() {
-				s.SetCombined(s.ctx, node, true)
+				s.SetCombined(s.Ctx, node, true)
 				s.waitRepaired()
 			})
 			expectAlive()
@@ -55,8 +55,8 @@ var combinedCases = []struct {
 	{"drain", func(s combinedSite, node string) {
 		expectAlive := s.hold("")
 		s.expectUndisturbed(node, func() {
-			s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+node+"/drain", nil)
-			defer s.Must(s.ctx, http.MethodPost, "/kvnet/v1/gateways/"+node+"/undrain", nil)
+			s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/gateways/"+node+"/drain", nil)
+			defer s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/gateways/"+node+"/undrain", nil)
 			s.waitLeft(node, s.routers...)
 			expectAlive()
 		})
@@ -64,8 +64,8 @@ var combinedCases = []struct {
 	{"br-gw is deleted", func(s combinedSite, node string) {
 		expectAlive := s.hold("")
 		s.expectUndisturbedByBridges(node, func() {
-			s.must(s.Node(node).Vsctl(s.ctx, "del-br", lab.BrGw))
-			s.WaitBridge(s.ctx, node, lab.BrGw, true)
+			s.NoError(s.Node(node).Vsctl(s.Ctx, "del-br", lab.BrGw))
+			s.WaitBridge(s.Ctx, node, lab.BrGw, true)
 			s.waitRepaired()
 			expectAlive()
 		})
@@ -73,16 +73,16 @@ var combinedCases = []struct {
 	// The node returns with its old rules, which still respond for the routers.
 	{"all links down", func(s combinedSite, node string) {
 		expectAlive := s.hold(node)
-		s.must(s.Node(node).Unplug(s.ctx))
+		s.NoError(s.Node(node).Unplug(s.Ctx))
 		s.waitLeft(node, s.routers...)
 		expectAlive()
-		s.expectRejoin(expectAlive, func() { s.must(s.Node(node).Plug(s.ctx)) })
+		s.expectRejoin(expectAlive, func() { s.NoError(s.Node(node).Plug(s.Ctx)) })
 	}},
 }
 
 // failLink fails a link of a node until a router has left. Connections of VMs must survive, except those of one worker.
 func (s combinedSite) failLink(node, segment, how string, v routedVM, except string) {
-	s.t.Helper()
+	s.T.Helper()
 	expectAlive := s.hold(except)
 	s.setLink(node, segment, how)
 	defer s.repair(node, segment)
@@ -96,7 +96,7 @@ func (s combinedSite) failLink(node, segment, how string, v routedVM, except str
 
 // expectRejoin checks that a node that returns takes no router and breaks no connection, and that its VMs work.
 func (s combinedSite) expectRejoin(expectAlive, repair func()) {
-	s.t.Helper()
+	s.T.Helper()
 	s.expectNoMove(overlayVM, func() {
 		s.expectNoMove(providerVM, func() {
 			repair()
@@ -109,10 +109,10 @@ func (s combinedSite) expectRejoin(expectAlive, repair func()) {
 
 // expectNoGatewayRules waits until br-tun has neither a port towards br-gw, nor a rule that needs one.
 func (s combinedSite) expectNoGatewayRules(node string) {
-	s.t.Helper()
-	s.WaitInstalled(s.ctx)
+	s.T.Helper()
+	s.WaitInstalled(s.Ctx)
 	s.Eventually("br-tun without the gateway's rules", func() error {
-		ports, err := s.Node(node).Ofctl(s.ctx, nil, "dump-ports-desc", lab.BrTun)
+		ports, err := s.Node(node).Ofctl(s.Ctx, nil, "dump-ports-desc", lab.BrTun)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (s combinedSite) expectNoGatewayRules(node string) {
 			return fmt.Errorf("its ports: %s", ports)
 		}
 		// A port that is gone has no name.
-		rules, err := s.Node(node).Ofctl(s.ctx, []string{"--names", "--no-stats"}, "dump-flows", lab.BrTun)
+		rules, err := s.Node(node).Ofctl(s.Ctx, []string{"--names", "--no-stats"}, "dump-flows", lab.BrTun)
 		if rule := numberedPort.FindString(rules); rule != "" {
 			return fmt.Errorf("it has %q", rule)
 		}
@@ -162,23 +162,23 @@ func TestTheLeadersCombinedNodeLosesPower(t *testing.T) {
 	expectAlive := s.hold(node.Name)
 	survivor := s.guests[(i+1)%len(s.Workers)]
 	ping, err := probe.StartPing(s.Lab.Host(survivor.name).NS, internetService.Addr(), 20*time.Millisecond)
-	s.must(err)
+	s.NoError(err)
 	defer func() {
 		t.Logf("pings from %s to the outside: longest gap %s", survivor.worker, ping.Stop().LongestGap)
 	}()
 
 	s.setLink(leader.Name, lab.SegmentManagement, "down")
-	s.must(node.Unplug(s.ctx))
-	s.must(errors.Join(leader.Kill(), node.KillSwitch(), node.KillDatabase()))
+	s.NoError(node.Unplug(s.Ctx))
+	s.NoError(errors.Join(leader.Kill(), node.KillSwitch(), node.KillDatabase()))
 	s.waitLeft(node.Name, s.routers...)
 	expectAlive()
 
 	s.expectRejoin(expectAlive, func() {
 		s.repair(leader.Name, lab.SegmentManagement)
-		s.must(node.Plug(s.ctx))
-		s.must(node.StartDatabase(s.ctx))
-		s.must(node.StartSwitch(s.ctx))
-		s.must(leader.Start(s.ctx))
+		s.NoError(node.Plug(s.Ctx))
+		s.NoError(node.StartDatabase(s.Ctx))
+		s.NoError(node.StartSwitch(s.Ctx))
+		s.NoError(leader.Start(s.Ctx))
 	})
 	s.moveTo(node.Name)
 	expectAlive()
@@ -191,10 +191,10 @@ func TestRoutersMoveBetweenDedicatedGatewaysAndCombinedNodes(t *testing.T) {
 	s.waitBFD(lab.Gateway)
 	s.moveTo(lab.Gateway)
 	expectAlive := s.hold("")
-	s.must(s.Node(lab.Gateway).Unplug(s.ctx))
+	s.NoError(s.Node(lab.Gateway).Unplug(s.Ctx))
 	s.waitLeft(lab.Gateway, s.routers...)
 	expectAlive()
-	s.expectRejoin(expectAlive, func() { s.must(s.Node(lab.Gateway).Plug(s.ctx)) })
+	s.expectRejoin(expectAlive, func() { s.NoError(s.Node(lab.Gateway).Plug(s.Ctx)) })
 	s.failLink("w1", lab.SegmentTunnels, "down", overlayVM, "w1")
 }
 
@@ -208,7 +208,7 @@ func TestTwoCombinedNodesMoveNothingForAFaultBetweenThem(t *testing.T) {
 	captures := map[string]*probe.Capture{}
 	for _, g := range s.guests {
 		c, err := probe.StartCapture(s.Lab.Host(g.name).NS, "eth0")
-		s.must(err)
+		s.NoError(err)
 		captures[g.name] = c
 	}
 	for _, node := range s.Workers {
@@ -223,7 +223,7 @@ func TestTwoCombinedNodesMoveNothingForAFaultBetweenThem(t *testing.T) {
 	}
 	for name, c := range captures {
 		frames, err := c.Stop()
-		s.must(err)
+		s.NoError(err)
 		if slices.ContainsFunc(frames, isProbe) {
 			t.Errorf("%s has received a probe", name)
 		}

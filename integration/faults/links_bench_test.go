@@ -66,7 +66,7 @@ func (s linkSite) gap(f linkFault) time.Duration {
 	time.Sleep(holdDown)
 	active, standby := s.gateways(f.vm)
 	ping, err := probe.StartPing(s.Lab.Host(f.vm.network.ID).NS, internetService.Addr(), 10*time.Millisecond)
-	s.must(err)
+	s.NoError(err)
 	stop := sync.OnceValue(ping.Stop)
 	defer stop()
 	waitReplies := func() {
@@ -96,7 +96,7 @@ func TestChurn(t *testing.T) {
 	s.waitRepaired()
 	for range *busyLoops {
 		loop := exec.Command("sh", "-c", "while :; do :; done")
-		s.must(netns.Spawn(loop))
+		s.NoError(netns.Spawn(loop))
 		t.Cleanup(func() { _, _ = loop.Process.Kill(), loop.Wait() })
 	}
 	writes := 0
@@ -107,25 +107,25 @@ func TestChurn(t *testing.T) {
 			}
 		})
 	})
-	flaps, err := s.Node(lab.Gateway).Get(s.ctx, "interface", "bfd-0a00000b", "bfd_status:flap_count")
-	s.must(err)
+	flaps, err := s.Node(lab.Gateway).Get(s.Ctx, "interface", "bfd-0a00000b", "bfd_status:flap_count")
+	s.NoError(err)
 	t.Logf("%d writes in %s; one BFD session has changed its state %s times", writes, *churn, flaps)
 }
 
 // churnOnce returns the number of its writes.
 func (s linkSite) churnOnce() int {
 	n := testbed.Network{ID: "churn", CIDR: "192.168.50.0/24", Type: model.NetworkVXLAN, Segment: 5050, MTU: testbed.TunnelMTU}
-	s.Create(s.ctx, "network", n.Body())
-	s.Create(s.ctx, "router", testbed.RouterBody("churn", "fa:00:00:00:02:01", testbed.External.ID, testbed.External.Address(150).String(), n.ID))
+	s.Create(s.Ctx, "network", n.Body())
+	s.Create(s.Ctx, "router", testbed.RouterBody("churn", "fa:00:00:00:02:01", testbed.External.ID, testbed.External.Address(150).String(), n.ID))
 	var paths []string
 	for i := range 50 {
 		mac := fmt.Sprintf("fa:16:3e:00:02:%02x", i)
-		s.Create(s.ctx, "port", testbed.PortBody(fmt.Sprint("churn", i), n.ID, mac, n.Address(20+i).String(), s.Workers[i%len(s.Workers)], "open"))
+		s.Create(s.Ctx, "port", testbed.PortBody(fmt.Sprint("churn", i), n.ID, mac, n.Address(20+i).String(), s.Workers[i%len(s.Workers)], "open"))
 		paths = append(paths, server.ObjectPath("port", mac))
 	}
 	paths = append(paths, server.ObjectPath("router", "churn"), server.ObjectPath("network", n.ID))
 	for _, path := range paths {
-		s.Must(s.ctx, http.MethodDelete, path, nil)
+		s.Must(s.Ctx, http.MethodDelete, path, nil)
 	}
 	return 2 * len(paths)
 }

@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -44,9 +45,7 @@ func (v routedVM) routerBody() testbed.Object {
 // linkSite is a lab with several gateways whose links can fail one by one. Unlike in a field, switches connect
 // to the servers over a real network.
 type linkSite struct {
-	*harness.Bare
-	t   *testing.T
-	ctx context.Context
+	*testsite.Site
 }
 
 func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
@@ -57,11 +56,11 @@ func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
 func newLinkSiteOf(t *testing.T, c lab.BareConfig, members int, vms ...routedVM) linkSite {
 	t.Helper()
 	ctx := harness.Context(t, time.Hour)
-	s := linkSite{harness.StartBare(t, ctx, c, harness.Options{Members: members, Args: []string{"--gossip-preset", *preset}}), t, ctx}
+	s := linkSite{testsite.NewEmpty(t, ctx, c, harness.Options{Members: members, Args: []string{"--gossip-preset", *preset}})}
 	s.WriteNodes(ctx)
 	harness.ServeTCP(t, s.Lab.Host(lab.External).NS, internetService)
 	// Linux would ignore an announcement for a second after the last one.
-	s.must(s.Lab.Host(lab.External).NS.Command(ctx, "sysctl", "-q", "net.ipv4.neigh.eth0.locktime=0").Run())
+	s.NoError(s.Lab.Host(lab.External).NS.Command(ctx, "sysctl", "-q", "net.ipv4.neigh.eth0.locktime=0").Run())
 	s.Create(ctx, "network", testbed.External.Body())
 	s.Create(ctx, "security-group", testbed.GroupBody("open", testbed.Object{"direction": "egress"}))
 	for _, v := range vms {
@@ -77,25 +76,18 @@ func newLinkSiteOf(t *testing.T, c lab.BareConfig, members int, vms ...routedVM)
 	return s
 }
 
-func (s linkSite) in(t *testing.T) linkSite { return linkSite{s.In(t), t, s.ctx} }
-
-func (s linkSite) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
+func (s linkSite) in(t *testing.T) linkSite { return linkSite{s.In(t)} }
 
 // setLink changes the physical switch's end of a node's link: "down" takes the carrier away, and
 // "nomaster" keeps it but passes nothing.
 func (s linkSite) setLink(node, segment string, args ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	ns, intf := s.SegmentPort(node, segment)
-	s.must(ns.IP(s.ctx, append([]string{"link", "set", intf}, args...)...))
+	s.NoError(ns.IP(s.Ctx, append([]string{"link", "set", intf}, args...)...))
 }
 
 func (s linkSite) repair(node string, segments ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, segment := range segments {
 		s.setLink(node, segment, "master", segment, "up")
 	}
@@ -103,9 +95,9 @@ func (s linkSite) repair(node string, segments ...string) {
 
 // gateways returns the gateway of a router, and another one.
 func (s linkSite) gateways(v routedVM) (active, standby string) {
-	s.t.Helper()
-	r, err := s.Router(s.ctx, v.router)
-	s.must(err)
+	s.T.Helper()
+	r, err := s.Router(s.Ctx, v.router)
+	s.NoError(err)
 	all := s.GatewayNodes()
 	if r.Gateway == all[0] {
 		return all[0], all[1]
@@ -114,7 +106,7 @@ func (s linkSite) gateways(v routedVM) (active, standby string) {
 }
 
 func (s linkSite) waitGateway(v routedVM, want string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.Eventually(v.router+" on "+want, func() error {
 		if active, _ := s.gateways(v); active != want {
 			return fmt.Errorf("it is on %q", active)
@@ -124,9 +116,9 @@ func (s linkSite) waitGateway(v routedVM, want string) {
 }
 
 func (s linkSite) waitOutside(v routedVM) {
-	s.t.Helper()
+	s.T.Helper()
 	s.Eventually("a connection through "+v.router, func() error {
-		ctx, cancel := context.WithTimeout(s.ctx, ovs.Patience(2*time.Second))
+		ctx, cancel := context.WithTimeout(s.Ctx, ovs.Patience(2*time.Second))
 		defer cancel()
 		_, err := probe.AskTCP(ctx, s.Lab.Host(v.network.ID).NS, 0, internetService)
 		return err
@@ -135,13 +127,13 @@ func (s linkSite) waitOutside(v routedVM) {
 
 // waitBFD waits until a gateway's session with w1 is up, or that of w1 with w2.
 func (s linkSite) waitBFD(gateway string) {
-	s.t.Helper()
+	s.T.Helper()
 	port := "bfd-0a00000b"
 	if gateway == "w1" {
 		port = "bfd-0a00000c"
 	}
 	s.Eventually("BFD of "+gateway, func() error {
-		state, err := s.Node(gateway).Get(s.ctx, "interface", port, "bfd_status:state")
+		state, err := s.Node(gateway).Get(s.Ctx, "interface", port, "bfd_status:state")
 		if err == nil && state != "up" {
 			err = fmt.Errorf("it is %s", state)
 		}
@@ -151,10 +143,10 @@ func (s linkSite) waitBFD(gateway string) {
 
 // waitFinding waits until kvnet check says something about a node.
 func (s linkSite) waitFinding(node, text string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.Eventually("the finding "+text, func() error {
 		var report struct{ Findings []api.Finding }
-		err := s.Read(s.ctx, "/kvnet/v1/check", &report)
+		err := s.Read(s.Ctx, "/kvnet/v1/check", &report)
 		if err == nil && !slices.ContainsFunc(report.Findings, func(f api.Finding) bool { return f.Subject == "node "+node && strings.Contains(f.Found, text) }) {
 			err = fmt.Errorf("it finds %v", report.Findings)
 		}
@@ -164,10 +156,10 @@ func (s linkSite) waitFinding(node, text string) {
 
 // moves counts how often a leader has given a router a gateway.
 func (s linkSite) moves(v routedVM) (count int) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, server := range s.Servers {
 		log, err := os.ReadFile(server.LogFile())
-		s.must(err)
+		s.NoError(err)
 		for line := range strings.Lines(string(log)) {
 			if strings.Contains(line, "router changed its gateway") && strings.Contains(line, v.router) {
 				count++
@@ -179,10 +171,10 @@ func (s linkSite) moves(v routedVM) (count int) {
 
 // expectNoMove fails the test if the router moves while f runs.
 func (s linkSite) expectNoMove(v routedVM, f func()) {
-	s.t.Helper()
+	s.T.Helper()
 	before := s.moves(v)
 	f()
 	if moved := s.moves(v) - before; moved > 0 {
-		s.t.Errorf("%s has moved %d times", v.router, moved)
+		s.T.Errorf("%s has moved %d times", v.router, moved)
 	}
 }

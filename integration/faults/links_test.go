@@ -44,27 +44,27 @@ var linkFaults = []linkFault{
 
 // inject fails all links with one command.
 func (f linkFault) inject(s linkSite, gateway string) {
-	s.t.Helper()
+	s.T.Helper()
 	var commands strings.Builder
 	ns, _ := s.SegmentPort(gateway, f.segments[0])
 	for _, segment := range f.segments {
 		_, intf := s.SegmentPort(gateway, segment)
 		fmt.Fprintln(&commands, "link set", intf, f.how)
 	}
-	s.must(ns.Batch(s.ctx, commands.String()))
+	s.NoError(ns.Batch(s.Ctx, commands.String()))
 }
 
 // waitRepaired waits until all gateways work.
 func (s linkSite) waitRepaired() {
-	s.t.Helper()
-	s.WaitHealthy(s.ctx)
+	s.T.Helper()
+	s.WaitHealthy(s.Ctx)
 	for _, gateway := range s.GatewayNodes() {
 		s.waitBFD(gateway)
 	}
 	// TCP backs off, so a control connection recovers seconds after its link, and each direction at its own time.
 	for _, server := range s.Servers {
 		s.Eventually("no control connection retransmits", func() error {
-			out, err := server.NS.Command(s.ctx, "ss", "-Hti", "state", "established", "sport", "6653").Output()
+			out, err := server.NS.Command(s.Ctx, "ss", "-Hti", "state", "established", "sport", "6653").Output()
 			if strings.Contains(string(out), "backoff:") {
 				err = fmt.Errorf("server %s has:\n%s", server.Name, out)
 			}
@@ -75,7 +75,7 @@ func (s linkSite) waitRepaired() {
 		var report struct {
 			Switches []struct{ ID, LastError string }
 		}
-		err := s.Read(s.ctx, "/kvnet/v1/switches?leader=true", &report)
+		err := s.Read(s.Ctx, "/kvnet/v1/switches?leader=true", &report)
 		for _, sw := range report.Switches {
 			if strings.Contains(sw.LastError, "unresponsive") {
 				err = fmt.Errorf("%s: %s", sw.ID, sw.LastError)
@@ -83,7 +83,7 @@ func (s linkSite) waitRepaired() {
 		}
 		return err
 	})
-	s.WaitInstalled(s.ctx)
+	s.WaitInstalled(s.Ctx)
 }
 
 // The router moves with its connections, and does not move back.
@@ -102,15 +102,15 @@ func TestRouterLeavesAGatewayWhoseLinkFails(t *testing.T) {
 			s.waitRepaired()
 			s.waitOutside(f.vm)
 			active, standby := s.gateways(f.vm)
-			connection, err := probe.OpenTCP(s.ctx, s.Lab.Host(f.vm.network.ID).NS, internetService)
-			s.must(err)
+			connection, err := probe.OpenTCP(s.Ctx, s.Lab.Host(f.vm.network.ID).NS, internetService)
+			s.NoError(err)
 			defer connection.Close()
 
 			f.inject(s, active)
 			defer s.repair(active, f.segments...)
 			s.waitGateway(f.vm, standby)
 			s.waitOutside(f.vm)
-			s.must(connection.Echo("still there", ovs.Patience(soon)))
+			s.NoError(connection.Echo("still there", ovs.Patience(soon)))
 			if f.finding != "" {
 				s.waitFinding(active, f.finding)
 			}
@@ -125,11 +125,11 @@ func TestRouterLeavesAGatewayWhoseLinkFails(t *testing.T) {
 
 // What looks like BFD is ordinary traffic if a VM sends or gets it, so it never reaches a session.
 func (s linkSite) expectBFDPortIsForwarded(v routedVM) {
-	s.t.Helper()
+	s.T.Helper()
 	service := netip.AddrPortFrom(internetService.Addr(), bfdPort)
-	harness.ServeUDP(s.t, s.Lab.Host(lab.External).NS, service)
+	harness.ServeUDP(s.T, s.Lab.Host(lab.External).NS, service)
 	s.Eventually("a reply from and to the port of BFD", func() error {
-		ctx, cancel := context.WithTimeout(s.ctx, ovs.Patience(2*time.Second))
+		ctx, cancel := context.WithTimeout(s.Ctx, ovs.Patience(2*time.Second))
 		defer cancel()
 		return probe.AskUDP(ctx, s.Lab.Host(v.network.ID).NS, bfdPort, service)
 	})
@@ -169,7 +169,7 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 	}
 	run("a network that it does not use", func(s linkSite, active, _ string) {
 		s.setLink(active, lab.SegmentProvider, "down")
-		s.WaitNode(s.ctx, active, "INCOMPLETE", "interface eth1 to physical network flt is down")
+		s.WaitNode(s.Ctx, active, "INCOMPLETE", "interface eth1 to physical network flt is down")
 		time.Sleep(longerThanAnyReaction)
 		s.waitOutside(v)
 		s.repair(active, lab.SegmentProvider)
@@ -181,14 +181,14 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 	})
 	run("a worker's uplink", func(s linkSite, _, _ string) {
 		s.setLink("w2", lab.SegmentProvider, "down")
-		s.WaitNode(s.ctx, "w2", "COMPLETE", "interface eth1 to physical network flt is down")
+		s.WaitNode(s.Ctx, "w2", "COMPLETE", "interface eth1 to physical network flt is down")
 		s.waitFinding("w2", "eth1 to physical network flt is down")
 		s.repair("w2", lab.SegmentProvider)
 	})
 	run("BFD alone", func(s linkSite, active, _ string) {
 		for _, state := range []string{"false", "normal"} {
-			_, err := s.Node(active).Appctl(s.ctx, "bfd/set-forwarding", state)
-			s.must(err)
+			_, err := s.Node(active).Appctl(s.Ctx, "bfd/set-forwarding", state)
+			s.NoError(err)
 			time.Sleep(longerThanAnyReaction / 2)
 		}
 	})
@@ -201,7 +201,7 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 	run("the control link, until its connections time out", func(s linkSite, active, _ string) {
 		s.setLink(active, lab.SegmentManagement, "down")
 		s.Eventually(active+" INCOMPLETE", func() error {
-			n, err := s.Servers[0].ReadNode(s.ctx, active)
+			n, err := s.Servers[0].ReadNode(s.Ctx, active)
 			if err == nil && n.State != "INCOMPLETE" {
 				err = fmt.Errorf("it is %s", n.State)
 			}
@@ -213,21 +213,21 @@ func TestFaultsThatMoveNoRouter(t *testing.T) {
 	})
 	run("a stalled switch", func(s linkSite, active, _ string) {
 		began := time.Now()
-		s.must(s.Node(active).PauseSwitch())
+		s.NoError(s.Node(active).PauseSwitch())
 		time.Sleep(800 * time.Millisecond)
-		s.must(s.Node(active).ResumeSwitch())
+		s.NoError(s.Node(active).ResumeSwitch())
 		if took := time.Since(began); took > 1500*time.Millisecond {
-			s.t.Skipf("the pause took %s, and after 2 s a switch counts as dead", took)
+			s.T.Skipf("the pause took %s, and after 2 s a switch counts as dead", took)
 		}
 	})
 	run("a stalled server", func(s linkSite, _, _ string) {
-		s.must(s.Signal(syscall.SIGSTOP))
+		s.NoError(s.Signal(syscall.SIGSTOP))
 		time.Sleep(time.Second)
-		s.must(s.Signal(syscall.SIGCONT))
+		s.NoError(s.Signal(syscall.SIGCONT))
 	})
 	run("a restart of the server", func(s linkSite, _, _ string) {
-		s.must(s.Stop())
-		s.must(s.Start(s.ctx))
+		s.NoError(s.Stop())
+		s.NoError(s.Start(s.Ctx))
 		time.Sleep(longerThanAnyReaction)
 	})
 }
@@ -240,9 +240,9 @@ func TestASharedFaultDoesNotBlockFailover(t *testing.T) {
 	active, standby := s.gateways(overlayVM)
 	for _, gateway := range s.Gateways {
 		s.setLink(gateway, lab.SegmentProvider, "down")
-		s.WaitNode(s.ctx, gateway, "INCOMPLETE", "interface eth1 to physical network flt is down")
+		s.WaitNode(s.Ctx, gateway, "INCOMPLETE", "interface eth1 to physical network flt is down")
 	}
-	s.must(s.Node(active).Unplug(s.ctx))
+	s.NoError(s.Node(active).Unplug(s.Ctx))
 	s.waitGateway(overlayVM, standby)
 	s.waitOutside(overlayVM)
 }

@@ -29,14 +29,14 @@ func TestOverloadFigures(t *testing.T) {
 	}
 	t.Run("disk", func(t *testing.T) {
 		s := newLinkSite(t, 2, servers, overlayVM)
-		repair, err := slowDisks(s.ctx, s.Servers...)
-		s.must(err)
+		repair, err := slowDisks(s.Ctx, s.Servers...)
+		s.NoError(err)
 		defer repair()
 		s.measureNewVMs(time.Minute)
 	})
 	t.Run("cpu", func(t *testing.T) {
 		s := newLinkSite(t, 2, servers, overlayVM)
-		defer starve(s.ctx, testseed.Get(t), s.Servers...)()
+		defer starve(s.Ctx, testseed.Get(t), s.Servers...)()
 		s.measureNewVMs(*starveFor)
 	})
 }
@@ -53,7 +53,7 @@ func (s linkSite) measureNewVMs(total time.Duration) {
 			time.Sleep(time.Until(began.Add(time.Duration(i+1) * total / count)))
 		}
 	})
-	s.t.Logf("%d elections in %s; first packet of %d VMs: median %s, worst %s", logged(electedMessage, s.Servers...)-elections,
+	s.T.Logf("%d elections in %s; first packet of %d VMs: median %s, worst %s", logged(electedMessage, s.Servers...)-elections,
 		time.Since(began).Round(time.Second), len(waits), median(waits), slices.Max(waits).Round(time.Millisecond))
 }
 
@@ -62,15 +62,15 @@ func (s linkSite) firstPacket(number int) time.Duration {
 	ip := n.Address(100 + number).String()
 	guest := n.Guest(fmt.Sprint("new", number), fmt.Sprintf("fa:16:3e:00:09:%02x", number), ip)
 	guest.InterfaceID = guest.Name
-	vm := s.PlugVM(s.ctx, "w2", n.Bridge(), guest)
+	vm := s.PlugVM(s.Ctx, "w2", n.Bridge(), guest)
 	began := time.Now()
-	testenv.Within(s.t, slowly, "a new port", func() error {
-		status, body, err := s.Do(s.ctx, http.MethodPost, server.NetworkingPath+"/port", testbed.PortBody(guest.Name, n.ID, guest.MAC, ip, "", "open"))
+	testenv.Within(s.T, slowly, "a new port", func() error {
+		status, body, err := s.Do(s.Ctx, http.MethodPost, server.NetworkingPath+"/port", testbed.PortBody(guest.Name, n.ID, guest.MAC, ip, "", "open"))
 		if err == nil && status != http.StatusCreated && status != http.StatusConflict { // the latter follows a timeout
 			err = fmt.Errorf("%d %s", status, body)
 		}
 		return err
 	})
-	s.must(probe.Ping(harness.Context(s.t, slowly), vm.NS, internetService.Addr()))
+	s.NoError(probe.Ping(harness.Context(s.T, slowly), vm.NS, internetService.Addr()))
 	return time.Since(began)
 }

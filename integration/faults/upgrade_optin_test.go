@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"regexp"
 	"strings"
@@ -45,7 +44,7 @@ func upgradeWithoutNewFields(t *testing.T, earlier string) {
 	wantInactive("after the upgrade")
 	for _, kind := range []string{"network", "port", "router", "floating-ip"} {
 		var list json.RawMessage
-		l.must(l.Read(l.ctx, server.NetworkingPath+"/"+kind, &list))
+		l.NoError(l.Read(l.Ctx, server.NetworkingPath+"/"+kind, &list))
 		if field := regexp.MustCompile(`"(dhcpOptions|shareAddress|bandwidth|routeExternal)"`).Find(list); field != nil {
 			t.Errorf("the upgrade has set %s of a %s", field, kind)
 		}
@@ -69,7 +68,7 @@ func (l *tenantLab) addOptInFeatures() []feature {
 	set := func(kind, key string, body object, field string, value any) func() {
 		return func() {
 			body[field] = value
-			l.Must(l.ctx, http.MethodPut, server.ObjectPath(kind, key), body)
+			l.Update(kind, key, body)
 		}
 	}
 
@@ -79,28 +78,28 @@ func (l *tenantLab) addOptInFeatures() []feature {
 	network, guest := n.Body(), n.Guest("plain", "fa:16:3e:00:04:11", ip.String())
 	router := testbed.RouterBody("r2", "fa:00:00:00:00:0b", "external", plainRouter, n.ID)
 	router["enableSnat"] = false
-	l.Create(l.ctx, "network", network)
-	l.Create(l.ctx, "router", router)
-	vm := l.PlugVM(l.ctx, lab.Worker(1), n.Bridge(), guest)
-	l.Create(l.ctx, "port", testbed.PortBody(guest.Name, n.ID, guest.MAC, ip.String(), lab.Worker(1), "web"))
-	l.must(outside.IP(l.ctx, "route", "replace", n.CIDR, "via", plainRouter))
-	l.must(outside.IP(l.ctx, "route", "replace", "10.1.0.0/24", "via", snat))
+	l.Create(l.Ctx, "network", network)
+	l.Create(l.Ctx, "router", router)
+	vm := l.PlugVM(l.Ctx, lab.Worker(1), n.Bridge(), guest)
+	l.Create(l.Ctx, "port", testbed.PortBody(guest.Name, n.ID, guest.MAC, ip.String(), lab.Worker(1), "web"))
+	l.NoError(outside.IP(l.Ctx, "route", "replace", n.CIDR, "via", plainRouter))
+	l.NoError(outside.IP(l.Ctx, "route", "replace", "10.1.0.0/24", "via", snat))
 	for _, h := range []*lab.Host{vm, member.Host, outside} {
 		service, err := probe.ServeTCP(h.NS, netip.AddrPortFrom(netip.IPv4Unspecified(), servicePort))
-		l.must(err)
-		l.t.Cleanup(func() { _ = service.Close() })
+		l.NoError(err)
+		l.T.Cleanup(func() { _ = service.Close() })
 	}
 
 	// Load balancers on different ports: two with one floating address, and one with the SNAT address.
 	var floating []object
 	for i, address := range []string{shared, shared, snat} {
 		id, vip, port := fmt.Sprint("forward", i), fmt.Sprint("10.1.0.", 240+i), 2000+i
-		l.Create(l.ctx, "loadbalancer", object{
+		l.Create(l.Ctx, "loadbalancer", object{
 			"name": id, "vip": vip, "networkId": "VXLAN", "members": []netip.Addr{member.ip},
 			"rules": []object{{"protocol": "TCP", "portRangeMin": port, "portRangeMax": port, "targetPort": servicePort}},
 		})
 		floating = append(floating, object{"id": id, "routerName": "r1", "networkName": "external", "floatingIp": address, "fixedIp": vip})
-		l.Create(l.ctx, "floating-ip", floating[i])
+		l.Create(l.Ctx, "floating-ip", floating[i])
 	}
 	l.ineffective = []string{"forward1", "forward2"}
 	share := func(i int) { set("floating-ip", fmt.Sprint("forward", i), floating[i], "shareAddress", true)() }
@@ -109,14 +108,14 @@ func (l *tenantLab) addOptInFeatures() []feature {
 	connects := func(from *lab.Host, address string, port uint16) func() bool {
 		return func() bool {
 			connected, err := probe.ConnectsBefore(from.NS, netip.AddrPortFrom(netip.MustParseAddr(address), port), func() {
-				ctx, cancel := context.WithTimeout(l.ctx, ovs.Patience(harness.Timeout))
+				ctx, cancel := context.WithTimeout(l.Ctx, ovs.Patience(harness.Timeout))
 				defer cancel()
 				for range 2 {
 					_, err := probe.AskTCP(ctx, outside.NS, 0, netip.AddrPortFrom(netip.MustParseAddr(shared), 2000))
-					l.must(err)
+					l.NoError(err)
 				}
 			})
-			l.must(err)
+			l.NoError(err)
 			return connected
 		}
 	}
@@ -133,10 +132,10 @@ func (l *tenantLab) addOptInFeatures() []feature {
 }
 
 func (l *tenantLab) leaseHasOptions(vm *lab.Host) bool {
-	l.must(vm.IP(l.ctx, "address", "flush", "dev", "eth0"))
+	l.NoError(vm.IP(l.Ctx, "address", "flush", "dev", "eth0"))
 	var lease map[string]string
 	l.Eventually("a lease", func() (err error) {
-		lease, err = probe.Lease(l.ctx, vm.NS, "eth0")
+		lease, err = probe.Lease(l.Ctx, vm.NS, "eth0")
 		return err
 	})
 	for _, name := range []string{"hostname", "domain", "search", "ntpsrv", "tftp", "bootfile", "boot_file"} {
@@ -150,8 +149,8 @@ func (l *tenantLab) leaseHasOptions(vm *lab.Host) bool {
 // limitsBandwidth reports whether any bridge has a meter that counts bits. Those that protect the servers count packets.
 func (l *tenantLab) limitsBandwidth() bool {
 	for _, node := range l.Nodes() {
-		meters, err := l.Node(node).Shell(l.ctx, "set -e; for bridge in $(ovs-vsctl list-br); do ovs-ofctl -O OpenFlow13 dump-meters $bridge; done")
-		l.must(err)
+		meters, err := l.Node(node).Shell(l.Ctx, "set -e; for bridge in $(ovs-vsctl list-br); do ovs-ofctl -O OpenFlow13 dump-meters $bridge; done")
+		l.NoError(err)
 		if strings.Contains(meters, "kbps") {
 			return true
 		}

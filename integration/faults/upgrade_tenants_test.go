@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
@@ -25,9 +25,7 @@ type object = map[string]any
 
 // tenantLab is a gateway and two workers with managed bridges. A VXLAN and a VLAN network share a router.
 type tenantLab struct {
-	*harness.Bare
-	t      *testing.T
-	ctx    context.Context
+	*testsite.Site
 	vms    []*tenantVM
 	paths  []path
 	router object
@@ -52,7 +50,7 @@ func newTenantLab(t *testing.T, earlier string) *tenantLab {
 		t.Skip("this release has no tunnel networks")
 	}
 	ctx := harness.Context(t, ovs.Patience(10*time.Minute))
-	l := &tenantLab{t: t, ctx: ctx, Bare: harness.StartBare(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{
+	l := &tenantLab{Site: testsite.NewEmpty(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{
 		Binary: func() (string, error) { return earlier, nil }, SecurityGroups: server.Default,
 	})}
 	l.fromSecond = isSecondRelease(earlier)
@@ -67,22 +65,15 @@ func upgradeTenants(t *testing.T, earlier string, upgrade func(*tenantLab)) (los
 	began := time.Now()
 	lost, broken := l.underWorkload(func() { upgrade(l) })
 	if took := time.Since(began); lost != nil && broken == nil {
-		calm, _ := l.underWorkload(func() { l.must(pass(l.ctx, took)) })
+		calm, _ := l.underWorkload(func() { l.NoError(pass(l.Ctx, took)) })
 		lossy = calm != nil
 	}
 	return lossy, errors.Join(lost, broken)
 }
 
-func (l *tenantLab) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
-}
-
 func (l *tenantLab) setUp() {
-	l.WriteNodes(l.ctx)
-	l.Create(l.ctx, "network", testbed.Network{ID: "external", CIDR: testbed.External.CIDR, MTU: 1400}.Body())
+	l.WriteNodes(l.Ctx)
+	l.Create(l.Ctx, "network", testbed.Network{ID: "external", CIDR: testbed.External.CIDR, MTU: 1400}.Body())
 	l.addGroup()
 	tunnel := l.addNetwork(1, "VXLAN")
 	tagged := l.addNetwork(2, "VLAN")
@@ -91,7 +82,7 @@ func (l *tenantLab) setUp() {
 		internal = append(internal, l.addNetworkOnBrInt(tunnel.bound2))
 	}
 	l.router = testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", internal...)
-	l.Create(l.ctx, "router", l.router)
+	l.Create(l.Ctx, "router", l.router)
 	l.addPaths(1, "VXLAN", tunnel, tagged)
 	l.addPaths(2, "VLAN", tagged, tunnel)
 }
@@ -111,7 +102,7 @@ func (l *tenantLab) addGroup() {
 			rules = append(rules, rule)
 		}
 	}
-	l.Create(l.ctx, "security-group", testbed.GroupBody("web", rules...))
+	l.Create(l.Ctx, "security-group", testbed.GroupBody("web", rules...))
 }
 
 // tcpPorts is a range, so that an upgrade meets rules with port masks.
@@ -126,7 +117,7 @@ type networkVMs struct{ bound1, other1, unbound1, bound2, unbound2 *tenantVM }
 func (l *tenantLab) addNetwork(number int, kind string) networkVMs {
 	cidr := fmt.Sprintf("10.%d.0.0/24", number)
 	n := testbed.Network{ID: kind, CIDR: cidr, Type: model.NetworkType(kind), Segment: uint32(100 + number), MTU: 1400}
-	l.Create(l.ctx, "network", n.Body())
+	l.Create(l.Ctx, "network", n.Body())
 	add := func(role, worker string, bound bool) *tenantVM {
 		last := 11 + len(l.vms)
 		vm := &tenantVM{ip: n.Address(last), worker: worker, bridge: n.Bridge(), bound: bound}
@@ -135,8 +126,8 @@ func (l *tenantLab) addNetwork(number int, kind string) networkVMs {
 		if bound {
 			c.InterfaceID, device = "default/"+c.Name+"/eth0", ""
 		}
-		vm.Host = l.PlugVM(l.ctx, worker, vm.bridge, c)
-		l.Create(l.ctx, "port", testbed.PortBody(c.Name, kind, c.MAC, vm.ip.String(), device, "web"))
+		vm.Host = l.PlugVM(l.Ctx, worker, vm.bridge, c)
+		l.Create(l.Ctx, "port", testbed.PortBody(c.Name, kind, c.MAC, vm.ip.String(), device, "web"))
 		l.vms = append(l.vms, vm)
 		return vm
 	}
@@ -149,14 +140,14 @@ func (l *tenantLab) addNetworkOnBrInt(routed *tenantVM) string {
 	n := testbed.Network{ID: "GENEVE", CIDR: "10.3.0.0/24", Type: "GENEVE", Segment: 103, MTU: 1400}
 	body := n.Body()
 	body["dedicatedBridge"] = false
-	l.Create(l.ctx, "network", body)
+	l.Create(l.Ctx, "network", body)
 	add := func(name, worker string) *tenantVM {
 		last := 11 + len(l.vms)
 		vm := &tenantVM{ip: n.Address(last), worker: worker, bridge: lab.BrInt, bound: true}
 		c := n.Guest(name, fmt.Sprintf("fa:16:3e:00:00:%02d", last), vm.ip.String())
 		c.InterfaceID = "default/" + name + "/eth0"
-		vm.Host = l.PlugVM(l.ctx, worker, vm.bridge, c)
-		l.Create(l.ctx, "port", testbed.PortBody(name, n.ID, c.MAC, vm.ip.String(), "", "web"))
+		vm.Host = l.PlugVM(l.Ctx, worker, vm.bridge, c)
+		l.Create(l.Ctx, "port", testbed.PortBody(name, n.ID, c.MAC, vm.ip.String(), "", "web"))
 		l.vms = append(l.vms, vm)
 		return vm
 	}
@@ -176,11 +167,11 @@ func (l *tenantLab) addPaths(number int, network string, n, routed networkVMs) {
 		if vmName != "" {
 			body["vmName"] = vmName
 		}
-		l.Create(l.ctx, "floating-ip", body)
+		l.Create(l.Ctx, "floating-ip", body)
 		return ip
 	}
 	vip := netip.AddrFrom4([4]byte{10, byte(number), 0, 250})
-	l.Create(l.ctx, "loadbalancer", object{
+	l.Create(l.Ctx, "loadbalancer", object{
 		"name": network, "vip": vip, "networkId": network, "members": []netip.Addr{n.other1.ip, n.unbound2.ip},
 		"rules": []object{tcpPorts(), {"protocol": "ICMP"}},
 	})
@@ -202,7 +193,7 @@ func (l *tenantLab) addPaths(number int, network string, n, routed networkVMs) {
 
 // upgrade replaces the server, and waits until the switches hold its final rules.
 func (l *tenantLab) upgrade() {
-	l.must(l.Stop())
+	l.NoError(l.Stop())
 	l.startCurrent()
 	l.waitUpgraded()
 }
@@ -212,7 +203,7 @@ func (l *tenantLab) upgradeAndCombine() {
 	l.upgrade()
 	l.tolerated = lostToBridges()
 	for _, on := range []bool{true, false} {
-		l.SetCombined(l.ctx, lab.Worker(1), on)
+		l.SetCombined(l.Ctx, lab.Worker(1), on)
 		l.waitInstalled()
 	}
 }
@@ -221,13 +212,13 @@ func (l *tenantLab) upgradeAndCombine() {
 // rules. After v0.2.0 the bridges are then learning bridges first; later releases have stored their
 // bindings, which must suffice. In upgrade that order depends on timing.
 func (l *tenantLab) upgradeWithLateBindings() {
-	l.must(l.Stop())
+	l.NoError(l.Stop())
 	listeners := map[string]string{}
 	for _, worker := range l.Workers {
-		target, err := l.Node(worker).Shell(l.ctx, "ovs-vsctl get-manager")
-		l.must(err)
+		target, err := l.Node(worker).Shell(l.Ctx, "ovs-vsctl get-manager")
+		l.NoError(err)
 		listeners[worker] = strings.TrimSpace(target)
-		l.must(l.Node(worker).Vsctl(l.ctx, "--no-wait", "del-manager"))
+		l.NoError(l.Node(worker).Vsctl(l.Ctx, "--no-wait", "del-manager"))
 	}
 	l.startCurrent()
 	for _, worker := range l.Workers {
@@ -235,7 +226,7 @@ func (l *tenantLab) upgradeWithLateBindings() {
 			if !l.fromSecond {
 				return l.checkInstalled(lab.BridgeDPID(worker, lab.BrInt).String())
 			}
-			rules, err := l.Node(worker).Flows(l.ctx, lab.BrInt)
+			rules, err := l.Node(worker).Flows(l.Ctx, lab.BrInt)
 			if err == nil && slices.ContainsFunc(rules, func(r ovs.Flow) bool { return r.Table == int(flow.TableACLIngress) }) {
 				err = errors.New("br-int has rules of the earlier one")
 			}
@@ -243,14 +234,14 @@ func (l *tenantLab) upgradeWithLateBindings() {
 		})
 	}
 	for _, worker := range l.Workers {
-		l.must(l.Node(worker).Vsctl(l.ctx, "--no-wait", "set-manager", listeners[worker]))
+		l.NoError(l.Node(worker).Vsctl(l.Ctx, "--no-wait", "set-manager", listeners[worker]))
 	}
 	l.waitUpgraded()
 }
 
 // checkInstalled checks that the server has rules for a switch, and has installed all of them.
 func (l *tenantLab) checkInstalled(switchID string) error {
-	flows, _, err := l.Flows(l.ctx, switchID, "")
+	flows, _, err := l.Flows(l.Ctx, switchID, "")
 	if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State != "installed" }); i >= 0 {
 		return fmt.Errorf("%+v", flows[i])
 	}
@@ -263,8 +254,8 @@ func (l *tenantLab) checkInstalled(switchID string) error {
 func (l *tenantLab) startCurrent() {
 	var err error
 	l.Binary, err = server.Binary()
-	l.must(err)
-	l.must(l.Start(l.ctx))
+	l.NoError(err)
+	l.NoError(l.Start(l.Ctx))
 }
 
 func (l *tenantLab) waitUpgraded() {
@@ -279,7 +270,7 @@ func (l *tenantLab) checkBindings() error {
 	for _, vm := range l.vms {
 		key := [2]string{vm.worker, vm.bridge}
 		if _, ok := dumps[key]; !ok {
-			dump, err := l.Node(vm.worker).Ofctl(l.ctx, []string{"--names"}, "dump-flows", vm.bridge)
+			dump, err := l.Node(vm.worker).Ofctl(l.Ctx, []string{"--names"}, "dump-flows", vm.bridge)
 			if err != nil {
 				return err
 			}
@@ -301,9 +292,9 @@ func (l *tenantLab) checkBindings() error {
 
 // waitInstalled waits until the nodes are COMPLETE, and packets follow all rules that the server wants.
 func (l *tenantLab) waitInstalled() {
-	l.WaitHealthy(l.ctx)
+	l.WaitHealthy(l.Ctx)
 	l.Eventually("all rules are installed", func() error {
-		flows, waiting, err := l.Flows(l.ctx, "", "")
+		flows, waiting, err := l.Flows(l.Ctx, "", "")
 		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State != "installed" }); i >= 0 {
 			return fmt.Errorf("%+v", flows[i])
 		}
@@ -315,5 +306,5 @@ func (l *tenantLab) waitInstalled() {
 		}
 		return err
 	})
-	l.FlushFlowCaches(l.ctx)
+	l.FlushFlowCaches(l.Ctx)
 }

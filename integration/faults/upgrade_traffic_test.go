@@ -42,15 +42,15 @@ func (l *tenantLab) underWorkload(do func()) (lost, broken error) {
 			workload.Path{Name: p.String(), Client: p.from.NS, To: to, Kinds: tcp, Servers: servers})
 	}
 	l.waitInstalled()
-	traffic, err := workload.Start(l.ctx, workload.Config{}, paths...)
-	l.must(err)
+	traffic, err := workload.Start(l.Ctx, workload.Config{}, paths...)
+	l.NoError(err)
 	defer traffic.Stop()
-	l.must(pass(l.ctx, 100*interval))
+	l.NoError(pass(l.Ctx, 100*interval))
 	do()
-	l.must(pass(l.ctx, 100*interval))
+	l.NoError(pass(l.Ctx, 100*interval))
 
 	report := traffic.Check(workload.Allowance{Gap: time.Duration(l.tolerated) * interval})
-	l.t.Log(report)
+	l.T.Log(report)
 	var losses, others workload.Report
 	for _, r := range report {
 		if errors.Is(r.Err, workload.ErrLoss) {

@@ -16,12 +16,12 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/pause"
 	"kvnet/internal/testenv"
-	"kvnet/southbound/flow"
 )
 
 var gatewayAndWorkers = lab.BareConfig{Gateways: 1, Workers: 2}
@@ -30,49 +30,28 @@ var gatewayAndWorkers = lab.BareConfig{Gateways: 1, Workers: 2}
 func newAgentSite(t *testing.T, hosts lab.BareConfig) *site {
 	t.Helper()
 	s := newSiteWith(t, hosts, harness.Options{Members: 1, Args: []string{harness.AgentListen}})
-	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
-	s.setIPv4Option(s.ext.NS, "icmp_ratemask", "0")
-	s.agents = s.StartAgents(s.ctx)
-	s.afterSettle = (*site).waitForAgents
-	return s
-}
-
-func (s *site) dumpTable(node, bridge string, table uint8) string {
-	s.t.Helper()
-	out, err := s.Node(node).Shell(s.ctx, fmt.Sprintf("ovs-ofctl -O OpenFlow13 --no-stats dump-flows %s table=%d || true", bridge, table)) // the bridge may be going
-	s.must(err)
-	return out
-}
-
-// waitForAgents waits until each bridge with rules for an agent has its lease.
-func (s *site) waitForAgents() {
-	s.t.Helper()
+	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
+	s.setIPv4Option(s.Upstream.NS, "icmp_ratemask", "0")
+	s.StartAgentsOn(s.Nodes())
 	for _, node := range s.Nodes() {
-		bridges, err := s.Node(node).Bridges(s.ctx)
-		s.must(err)
-		for _, bridge := range bridges {
-			s.eventually("the agent's lease on "+bridge+" of "+node, func() error {
-				if !strings.Contains(s.dumpTable(node, bridge, flow.TableMetered), "userdata") {
-					return nil
-				}
-				return containsAll(s.dumpTable(node, bridge, flow.TableAgentLease), "hard_timeout")
-			})
-		}
+		s.WaitTLSOnly(node)
 	}
-	s.FlushFlowCaches(s.ctx)
+	s.WaitHealthy(s.Ctx)
+	s.AfterSettle = (*testsite.Site).WaitForAgents
+	return s
 }
 
 // withoutLeader pauses the server once a case has settled, which it must do only once.
 func withoutLeader(test func(*site, layoutPair)) func(*site, layoutPair) {
 	return func(s *site, l layoutPair) {
-		s.afterSettle = func(s *site) {
-			s.waitForAgents()
-			s.must(s.Signal(syscall.SIGSTOP))
+		s.AfterSettle = func(s *testsite.Site) {
+			s.WaitForAgents()
+			s.NoError(s.Signal(syscall.SIGSTOP))
 		}
 		defer func() {
-			s.afterSettle = (*site).waitForAgents
-			s.must(s.Signal(syscall.SIGCONT))
-			s.WaitHealthy(s.ctx)
+			s.AfterSettle = (*testsite.Site).WaitForAgents
+			s.NoError(s.Signal(syscall.SIGCONT))
+			s.WaitHealthy(s.Ctx)
 		}()
 		test(s, l)
 	}
@@ -94,14 +73,14 @@ func runAgentCases(s *site) {
 	const short, long = true, false
 	run := func(name string, short bool, test func(*site, layoutPair)) {
 		s.run(name, short, func(s *site) {
-			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+			for i, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
 				s.run(l.String(), i == 0, func(s *site) { test(s, l) })
 			}
 		})
 	}
 	run("guests get leases", short, withoutLeader(leasesOfTwoTenants))
 	run("a lease follows its port", long, func(s *site, l layoutPair) { renewalOfFormerAddress(s, l.first) })
-	s.run("the leader learns of a declined lease", long, func(s *site) { declinedLease(s, flat) })
+	s.run("the leader learns of a declined lease", long, func(s *site) { declinedLease(s, testsite.Flat) })
 	run("large datagrams arrive", long, withoutLeader(largeDatagrams))
 	run("the largest datagrams do no harm", short, withoutLeader(largestDatagrams))
 	run("path MTU discovery works", short, withoutLeader(pathMTUDiscovery))
@@ -118,40 +97,40 @@ func runAgentCases(s *site) {
 
 // leasesOfTwoTenants also has one VM flood the agent.
 func leasesOfTwoTenants(s *site, l layoutPair) {
-	add := func(name string, l layout) *network {
-		return s.addNetwork(name, l, firstSubnet, object{"dhcpOptions": object{"domainName": name + ".test"}})
+	add := func(name string, l testsite.Layout) *testsite.Network {
+		return s.AddNetwork(name, l, testsite.FirstSubnet, object{"dhcpOptions": object{"domainName": name + ".test"}})
 	}
 	red := add("red", l.first)
-	vm := s.addVM("red", red, w1, 11, unconfigured)
-	flooder := s.addVM("flooder", red, w1, 12)
-	twin := s.addVM("blue", add("blue", l.second), w1, 11, unconfigured)
-	s.settle()
+	vm := s.AddVM("red", red, w1, 11, testsite.Unconfigured)
+	flooder := s.AddVM("flooder", red, w1, 12)
+	twin := s.AddVM("blue", add("blue", l.second), w1, 11, testsite.Unconfigured)
+	s.Settle()
 	s.expectLease(vm, "red.test")
 	s.expectLease(twin, "blue.test")
 
 	forged := s.discover(vm)
-	s.must(flooder.sendDHCP(forged, broadcast))
+	s.NoError(sendDHCP(flooder, forged, testsite.Broadcast))
 	var requests []*dhcpv4.DHCPv4
 	for range 10 {
 		for range 100 { // they fit the switch's receive queue
-			s.must(flooder.sendDHCP(s.discover(flooder), broadcast))
+			s.NoError(sendDHCP(flooder, s.discover(flooder), testsite.Broadcast))
 		}
 		requests = append(requests, s.discover(vm))
-		s.must(vm.sendDHCP(requests[len(requests)-1], broadcast))
-		s.sendMarkers()
+		s.NoError(sendDHCP(vm, requests[len(requests)-1], testsite.Broadcast))
+		s.SendMarkers()
 	}
 	s.expectOneResponseEach(vm, requests)
-	if len(flooder.dhcpResponses(forged))+len(vm.dhcpResponses(forged))+len(twin.dhcpResponses(requests[0])) > 0 {
-		s.t.Error("a VM has got a response for another one")
+	if len(dhcpResponses(flooder, forged))+len(dhcpResponses(vm, forged))+len(dhcpResponses(twin, requests[0])) > 0 {
+		s.T.Error("a VM has got a response for another one")
 	}
 }
 
 func (s *site) expectOneResponseEach(vm *host, requests []*dhcpv4.DHCPv4) {
-	s.t.Helper()
+	s.T.Helper()
 	s.expectOffer(vm) // it follows the others
 	for i, request := range requests {
-		if n := len(vm.dhcpResponses(request)); n != 1 {
-			s.t.Errorf("request %d of %d has got %d responses", i+1, len(requests), n)
+		if n := len(dhcpResponses(vm, request)); n != 1 {
+			s.T.Errorf("request %d of %d has got %d responses", i+1, len(requests), n)
 		}
 	}
 }
@@ -160,24 +139,24 @@ func TestEachDHCPRequestGetsOneResponseWhileAnAgentStopsAndStarts(t *testing.T) 
 	harness.Long(t)
 	testenv.Alone(t)
 	s := newAgentSite(t, gatewayAndWorkers)
-	vm := s.addVM("vm", s.addNetwork("red", vxlanOnBrInt, firstSubnet), w1, 11)
-	s.settle()
+	vm := s.AddVM("vm", s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet), w1, 11)
+	s.Settle()
 	var requests []*dhcpv4.DHCPv4
 	var sender sync.WaitGroup
-	sending, stop := context.WithCancel(s.ctx)
+	sending, stop := context.WithCancel(s.Ctx)
 	defer stop()
 	sender.Go(func() {
 		for pause.For(sending, 200*time.Millisecond) { // the rate that a port may have
-			request, err := dhcpv4.NewDiscovery(vm.mac)
-			if err == nil && vm.sendDHCP(request, broadcast) == nil {
+			request, err := dhcpv4.NewDiscovery(vm.MAC)
+			if err == nil && sendDHCP(vm, request, testsite.Broadcast) == nil {
 				requests = append(requests, request)
 			}
 		}
 	})
-	s.agents[w1].Stop(syscall.SIGTERM)
+	s.Agents[w1].Stop(syscall.SIGTERM)
 	time.Sleep(time.Second)
-	s.agents[w1].Start(t)
-	s.waitForAgents()
+	s.Agents[w1].Start()
+	s.WaitForAgents()
 	time.Sleep(time.Second)
 	stop()
 	sender.Wait()
@@ -185,21 +164,21 @@ func TestEachDHCPRequestGetsOneResponseWhileAnAgentStopsAndStarts(t *testing.T) 
 		t.Errorf("only %d requests were sent", len(requests))
 	}
 
-	s.agents[w1].Stop(syscall.SIGKILL)
+	s.Agents[w1].Stop(syscall.SIGKILL)
 	s.expectOffer(vm) // from the leader
-	s.must(s.Signal(syscall.SIGSTOP))
-	defer func() { s.must(s.Signal(syscall.SIGCONT)) }()
-	s.agents[w1].Start(t)
+	s.NoError(s.Signal(syscall.SIGSTOP))
+	defer func() { s.NoError(s.Signal(syscall.SIGCONT)) }()
+	s.Agents[w1].Start()
 	s.expectOffer(vm) // by the stored settings
 }
 
 // largestDatagrams ends with some that do not fit an OpenFlow message. They may be lost, but must not cost the connection to the switch.
 func largestDatagrams(s *site, l layoutPair) {
 	red := s.publish(s.addMixedTenant("red", l))
-	s.settle()
-	client := s.openUDP(s.ext, 0)
-	service := s.openUDP(red.public, udpPort)
-	to := netip.AddrPortFrom(red.floating, udpPort)
+	s.Settle()
+	client := s.openUDP(s.Upstream, 0)
+	service := s.openUDP(red.public, testsite.UDPPort)
+	to := netip.AddrPortFrom(red.floating, testsite.UDPPort)
 	for _, length := range []int{1472, 4000} {
 		s.expectDatagram(fmt.Sprint(length, " bytes"), client, to, service, make([]byte, length))
 	}
@@ -208,11 +187,11 @@ func largestDatagrams(s *site, l layoutPair) {
 	}
 	s.expectDatagram("65000 bytes", client, to, service, make([]byte, 65000))
 	for length := 65300; length <= 65507; length += 23 {
-		token := s.newToken()
+		token := s.NewToken()
 		for _, data := range [][]byte{make([]byte, length), append(token, make([]byte, 1400)...)} {
 			_, err := client.WriteToUDPAddrPort(data, to)
-			s.must(err)
-			s.sendMarkers()
+			s.NoError(err)
+			s.SendMarkers()
 		}
 		s.waitReceived(fmt.Sprint("the datagram after one of ", length, " bytes"), red.public, token)
 	}
@@ -221,16 +200,16 @@ func largestDatagrams(s *site, l layoutPair) {
 func pathMTUDiscovery(s *site, l layoutPair) {
 	red := s.publish(s.addMixedTenant("red", l))
 	blue := s.publish(s.addMixedTenant("blue", l))
-	member := s.addVM("member", red.second, w1, 21)
-	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", s.balancerOf(red.second, member))
+	member := s.AddVM("member", red.Second, w1, 21)
+	floatingVIP, _ := s.AddFloatingIP("fip", red.Router, "", s.balancerOf(red.Second, member))
 	remote, _ := s.addRemoteHost()
-	s.discardUDP(red.public, member, s.ext)
-	s.settle()
-	for _, d := range []datagram{s.fromOutside(red.floating), s.fromOutside(blue.floating), s.fromOutside(floatingVIP), s.responseThroughSNAT(red.tenant, red.private)} {
-		s.expectICMPError("too large for "+d.to.ip.String(), d.withDF(1401), tooLargeAt(d.to.ip, 1400), red.public, red.private, blue.public, member)
+	s.discardUDP(red.public, member, s.Upstream)
+	s.Settle()
+	for _, d := range []testsite.Datagram{s.fromOutside(red.floating), s.fromOutside(blue.floating), s.fromOutside(floatingVIP), s.responseThroughSNAT(red.Tenant, red.private)} {
+		s.expectICMPError("too large for "+d.To.IP.String(), d.WithDF(1401), tooLargeAt(d.To.IP, 1400), red.public, red.private, blue.public, member)
 	}
 	if err := s.openFrom(remote, 0, red.floating).Echo(strings.Repeat("0123456789", 6000), timeout); err != nil {
-		s.t.Errorf("download from the floating IP through an MTU of 1200: %v", err)
+		s.T.Errorf("download from the floating IP through an MTU of 1200: %v", err)
 	}
 	s.expectICMPError("to a closed port", s.fromOutside(blue.floating), portUnreachableAt(blue.floating))
 }
@@ -240,17 +219,17 @@ func narrowExternalNetwork(s *site, l layoutPair) {
 	path := server.ObjectPath("network", "external")
 	narrow := testbed.External
 	narrow.MTU = mtu
-	s.write(http.MethodPut, path, narrow.Body())
-	defer s.write(http.MethodPut, path, testbed.External.Body())
+	s.Send(http.MethodPut, path, narrow.Body())
+	defer s.Send(http.MethodPut, path, testbed.External.Body())
 	red := s.publish(s.addMixedTenant("red", l))
-	s.settle()
-	service := s.openUDP(s.ext, udpPort)
-	for vm, external := range map[*host]netip.Addr{red.public: red.floating, red.private: red.snat} {
-		s.expectICMPError("from "+vm.name, s.newDatagram(vm, endpoint{red.mac, s.ext.ip}).withDF(mtu+1), tooLargeAt(s.ext.ip, mtu), s.ext)
-		token := s.newToken()
-		s.expectDatagram("from "+vm.name, s.openUDP(vm, 0), netip.AddrPortFrom(s.ext.ip, udpPort), service, append(token, make([]byte, mtu)...))
-		if got, want := s.ext.received(token)[0].Data[6:12], s.fromOutside(external).to.mac; !bytes.Equal(got, want) {
-			s.t.Errorf("the fragments of %s come from %x, want %s", vm.name, got, want)
+	s.Settle()
+	service := s.openUDP(s.Upstream, testsite.UDPPort)
+	for vm, external := range map[*host]netip.Addr{red.public: red.floating, red.private: red.SNAT} {
+		s.expectICMPError("from "+vm.Name, s.NewDatagram(vm, endpoint{MAC: red.MAC, IP: s.Upstream.Addr}).WithDF(mtu+1), tooLargeAt(s.Upstream.Addr, mtu), s.Upstream)
+		token := s.NewToken()
+		s.expectDatagram("from "+vm.Name, s.openUDP(vm, 0), netip.AddrPortFrom(s.Upstream.Addr, testsite.UDPPort), service, append(token, make([]byte, mtu)...))
+		if got, want := s.Upstream.Received(token)[0].Data[6:12], s.fromOutside(external).To.MAC; !bytes.Equal(got, want) {
+			s.T.Errorf("the fragments of %s come from %x, want %s", vm.Name, got, want)
 		}
 	}
 }
@@ -261,35 +240,35 @@ func TestAgentsFragmentUpToTheirLimits(t *testing.T) {
 		t.Skip("only with the virtual clock does the machine keep these rates")
 	}
 	s := newAgentSite(t, gatewayAndWorkers)
-	l := layoutPair{vxlanOnBrInt, vxlanOnBrInt}
+	l := layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}
 	red := s.publish(s.addMixedTenant("red", l))
 	blue := s.publish(s.addMixedTenant("blue", l))
 	s.discardUDP(red.public, blue.public)
-	s.settle()
-	client := s.openUDP(s.ext, 0)
+	s.Settle()
+	client := s.openUDP(s.Upstream, 0)
 	// expect sends full-size datagrams to each tenant for two seconds.
 	expect := func(perSecond, least, most int, tenants ...publicTenant) {
 		t.Helper()
-		token := s.newToken()
+		token := s.NewToken()
 		data := make([]byte, 1472)
 		copy(data, token)
 		start := time.Now()
 		for i := range 2 * perSecond {
 			for _, to := range tenants {
-				_, err := client.WriteToUDPAddrPort(data, netip.AddrPortFrom(to.floating, udpPort))
-				s.must(err)
+				_, err := client.WriteToUDPAddrPort(data, netip.AddrPortFrom(to.floating, testsite.UDPPort))
+				s.NoError(err)
 			}
 			time.Sleep(time.Until(start.Add(time.Duration(i/10*10) * time.Second / time.Duration(perSecond))))
 		}
 		time.Sleep(time.Second) // refills the meters
-		if n := len(red.public.received(token)) + len(blue.public.received(token)); n < least || n > most {
+		if n := len(red.public.Received(token)) + len(blue.public.Received(token)); n < least || n > most {
 			t.Errorf("of %d datagrams a second to %d routers, %d have arrived in 2 s; want %d to %d", perSecond, len(tenants), n, least, most)
 		}
 	}
 	expect(3000, 6000, 6000, red)
 	s.expectFindings([]string{"mtu"})
 	expect(5000, 8000, 9200, red)
-	ofRouter := []string{"router " + red.name, "4000 a second", "VPN"}
+	ofRouter := []string{"router " + red.Name, "4000 a second", "VPN"}
 	s.expectFindings([]string{"mtu"}, ofRouter)
 	expect(3800, 12000, 13300, red, blue)
 	s.expectFindings([]string{"mtu"}, ofRouter, []string{"6000 a second", "VPN"})
@@ -299,15 +278,15 @@ func TestAForgottenNeighbourIsFoundWithoutAServer(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newAgentSite(t, gatewayAndWorkers)
-	red := s.publish(s.addTenant("red", vxlanOnBrInt))
+	red := s.publish(s.AddTenant("red", testsite.VXLANOnBrInt))
 	machine := s.addExternalMachine()
-	s.settle()
-	s.expectExternalReach(red, machine.ip, machine)
-	s.must(s.Server.Kill())
-	defer func() { s.must(s.Server.Start(s.ctx)) }()
+	s.Settle()
+	s.expectExternalReach(red, machine.Addr, machine)
+	s.NoError(s.Server.Kill())
+	defer func() { s.NoError(s.Server.Start(s.Ctx)) }()
 	time.Sleep(6 * time.Minute)
-	if s.hasLearned(machine.mac) {
+	if s.hasLearned(machine.MAC) {
 		t.Fatal("the gateway still knows the host")
 	}
-	s.expectExternalReach(red, machine.ip, machine)
+	s.expectExternalReach(red, machine.Addr, machine)
 }

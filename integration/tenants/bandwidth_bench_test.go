@@ -12,6 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/model"
 )
 
@@ -23,8 +24,8 @@ func TestRateOfOneTCPStream(t *testing.T) {
 		t.Skip("it runs with -rates")
 	}
 	s := newSite(t)
-	red := s.addTenant("red", vxlanOnBrInt)
-	vm, peer, public := s.addVM("vm", red.first, w1, 11), s.addVM("peer", red.first, w2, 12), s.addVM("public", red.first, w1, 13)
+	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	vm, peer, public := s.AddVM("vm", red.First, w1, 11), s.AddVM("peer", red.First, w2, 12), s.AddVM("public", red.First, w1, 13)
 	floating := s.floatingIPOf(red, public)
 
 	var report strings.Builder
@@ -32,7 +33,7 @@ func TestRateOfOneTCPStream(t *testing.T) {
 	fmt.Fprintln(table, "limit of\tdirection\tlimit\tTCP payload\tshare")
 	for _, kbps := range []int{10_000, 100_000} {
 		both := object{ingressKbps: kbps, egressKbps: kbps}
-		s.updatePort(vm, object{"bandwidth": both})
+		s.UpdatePort(vm, object{"bandwidth": both})
 		s.limitRouter(red, both)
 		s.expectMeters(kbps, kbps, kbps, kbps)
 		for _, c := range []struct {
@@ -40,8 +41,8 @@ func TestRateOfOneTCPStream(t *testing.T) {
 			from, to          *host
 			address           netip.Addr
 		}{
-			{"port", "egress", vm, peer, peer.ip}, {"port", "ingress", peer, vm, vm.ip},
-			{"router", "egress", peer, s.ext, internetIP}, {"router", "ingress", s.ext, public, floating},
+			{"port", "egress", vm, peer, peer.Addr}, {"port", "ingress", peer, vm, vm.Addr},
+			{"router", "egress", peer, s.Upstream, internetIP}, {"router", "ingress", s.Upstream, public, floating},
 		} {
 			got := s.tcpKbps(c.from, c.to, c.address)
 			share := got / float64(kbps)
@@ -51,28 +52,28 @@ func TestRateOfOneTCPStream(t *testing.T) {
 			}
 		}
 	}
-	s.must(table.Flush())
+	s.NoError(table.Flush())
 	t.Logf("one TCP stream:\n%s", &report)
 }
 
 // tcpKbps returns the payload rate that the receiver of one TCP stream sees once the burst is used up.
 func (s *site) tcpKbps(from, to *host, address netip.Addr) float64 {
-	s.t.Helper()
+	s.T.Helper()
 	const warmUp, period = 2 * time.Second, 8 * time.Second
 	var listener *net.TCPListener
-	s.must(to.Do(func() (err error) {
+	s.NoError(to.Do(func() (err error) {
 		listener, err = net.ListenTCP("tcp4", nil)
 		return err
 	}))
 	defer listener.Close()
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	out, err := from.Dial(s.within(timeout), "tcp4", netip.AddrPortFrom(address, uint16(listener.Addr().(*net.TCPAddr).Port)).String())
-	s.must(err)
+	out, err := from.Dial(s.Within(timeout), "tcp4", netip.AddrPortFrom(address, uint16(listener.Addr().(*net.TCPAddr).Port)).String())
+	s.NoError(err)
 	defer out.Close()
-	s.must(listener.SetDeadline(time.Now().Add(timeout)))
+	s.NoError(listener.SetDeadline(time.Now().Add(timeout)))
 	in, err := listener.Accept()
-	s.must(err)
+	s.NoError(err)
 	defer in.Close()
 	sending.Go(func() {
 		for block := make([]byte, 1<<16); ; {
@@ -82,7 +83,7 @@ func (s *site) tcpKbps(from, to *host, address netip.Addr) float64 {
 		}
 	})
 	receive := func(d time.Duration) int64 {
-		s.must(in.SetReadDeadline(time.Now().Add(d)))
+		s.NoError(in.SetReadDeadline(time.Now().Add(d)))
 		n, _ := io.Copy(io.Discard, in) // it ends with the deadline; any other error shows as a low rate
 		return n
 	}

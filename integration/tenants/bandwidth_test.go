@@ -3,7 +3,6 @@ package tenants
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -13,8 +12,8 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
-	"kvnet/integration/server"
 )
 
 const (
@@ -36,18 +35,18 @@ func TestBandwidth(t *testing.T) {
 			s := newSiteOf(t, nodes)
 			for _, c := range []struct {
 				name    string
-				test    func(*site, layout)
+				test    func(*site, testsite.Layout)
 				short   bool
-				layouts []layout
+				layouts []testsite.Layout
 			}{
-				{"a port is limited in each direction", portLimits, short, []layout{vxlanOnBrInt, vxlan, vlan}},
-				{"a network's default limits each port apart", defaultLimits, long, []layout{vxlan, flat}},
-				{"refused and flooded frames use up no limit", uncountedFrames, long, []layout{vxlanOnBrInt, vlan}},
-				{"an unbound port is limited", func(s *site, l layout) { portLimitsOf(s, l, unbound) }, long, []layout{vlan}},
-				{"a router's external traffic is limited", routerLimits, short, []layout{vxlanOnBrInt, vlan}},
-				{"limits add no recirculation", limitsAndRecirculations, long, []layout{vxlanOnBrInt, vlan}},
-				{"a limit follows a migrating VM", migratingLimits, long, []layout{vxlan, vxlanOnBrInt}},
-				{"limits survive a restart of the switch", limitsAfterRestart, long, []layout{vxlan}},
+				{"a port is limited in each direction", portLimits, short, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VXLAN, testsite.VLAN}},
+				{"a network's default limits each port apart", defaultLimits, long, []testsite.Layout{testsite.VXLAN, testsite.Flat}},
+				{"refused and flooded frames use up no limit", uncountedFrames, long, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN}},
+				{"an unbound port is limited", func(s *site, l testsite.Layout) { portLimitsOf(s, l, testsite.Unbound) }, long, []testsite.Layout{testsite.VLAN}},
+				{"a router's external traffic is limited", routerLimits, short, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN}},
+				{"limits add no recirculation", limitsAndRecirculations, long, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN}},
+				{"a limit follows a migrating VM", migratingLimits, long, []testsite.Layout{testsite.VXLAN, testsite.VXLANOnBrInt}},
+				{"limits survive a restart of the switch", limitsAfterRestart, long, []testsite.Layout{testsite.VXLAN}},
 			} {
 				s.run(c.name, c.short, func(s *site) {
 					for i, l := range c.layouts {
@@ -62,7 +61,7 @@ func TestBandwidth(t *testing.T) {
 func TestBandwidthOnALearningBridge(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	portLimits(newSite(t, "--guard=false"), vlan)
+	portLimits(newSite(t, "--guard=false"), testsite.VLAN)
 }
 
 // TestBandwidthOverIPv6 also shows that both families share each limit.
@@ -70,19 +69,19 @@ func TestBandwidthOverIPv6(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: 2}).overIPv6()
-	for _, l := range []layout{vxlan, vlan} {
+	for _, l := range []testsite.Layout{testsite.VXLAN, testsite.VLAN} {
 		s.run(l.String(), true, func(s *site) {
-			red := s.addTenant("red", l)
-			vm, near, far := s.addVM("vm", red.first, w1, 11), s.addVM("near", red.first, w1, 12), s.addVM("far", red.second, w2, 13)
-			s.routeExternal6(red)
-			s.settle()
-			routed := s.stream("to another network", vm, endpoint{red.mac, far.ip}, far)
-			external := s.stream("to the internet", vm, endpoint{red.mac, internetIP6}, s.ext)
-			snat := s.stream("through SNAT", vm.v4, endpoint{red.mac, internetIP}, s.ext.v4)
-			s.checkDirections(func(b object) { s.updatePort(vm, object{"bandwidth": b}) },
-				[]stream{s.stream("from a neighbour", near, vm.endpoint(), vm), s.replies(routed), s.replies(external), s.replies(snat)},
-				[]stream{s.stream("to a neighbour", vm, near.endpoint(), near), routed, external, snat})
-			s.checkDirections(func(b object) { s.updateRouter(red, object{"bandwidth": b}) },
+			red := s.AddTenant("red", l)
+			vm, near, far := s.AddVM("vm", red.First, w1, 11), s.AddVM("near", red.First, w1, 12), s.AddVM("far", red.Second, w2, 13)
+			s.RouteExternal6(red)
+			s.Settle()
+			routed := s.stream("to another network", vm, endpoint{MAC: red.MAC, IP: far.Addr}, far)
+			external := s.stream("to the internet", vm, endpoint{MAC: red.MAC, IP: testsite.InternetIP6}, s.Upstream)
+			snat := s.stream("through SNAT", vm.V4, endpoint{MAC: red.MAC, IP: internetIP}, s.Upstream.V4)
+			s.checkDirections(func(b object) { s.UpdatePort(vm, object{"bandwidth": b}) },
+				[]stream{s.stream("from a neighbour", near, vm.Endpoint(), vm), s.replies(routed), s.replies(external), s.replies(snat)},
+				[]stream{s.stream("to a neighbour", vm, near.Endpoint(), near), routed, external, snat})
+			s.checkDirections(func(b object) { s.UpdateRouter(red, object{"bandwidth": b}) },
 				[]stream{s.replies(external), s.replies(snat)}, []stream{external, snat}, routed)
 		})
 	}
@@ -93,45 +92,45 @@ type stream struct {
 	name string
 	to   *host
 	// open returns a datagram that may be sent now.
-	open func() datagram
+	open func() testsite.Datagram
 }
 
 func (s *site) stream(name string, from *host, via endpoint, to *host) stream {
-	return stream{name, to, func() datagram { return s.newDatagram(from, via) }}
+	return stream{name, to, func() testsite.Datagram { return s.NewDatagram(from, via) }}
 }
 
 // replies is the stream of responses to a connection that a host opens.
 func (s *site) replies(requests stream) stream {
-	return stream{"replies " + requests.name, requests.open().from, func() datagram {
+	return stream{"replies " + requests.name, requests.open().From, func() testsite.Datagram {
 		request, server := s.expectArrival(requests.name, requests.open(), requests.to), *requests.to
-		server.ip, _ = netip.AddrFromSlice(request.ip.DstIP) // the upstream router stands for the internet too
+		server.Addr, _ = netip.AddrFromSlice(request.ip.DstIP) // the upstream router stands for the internet too
 		return request.response(&server)
 	}}
 }
 
 // transfer sends datagrams until there have been more bytes than enough returns, and counts the bytes.
 func (s *site) transfer(x stream, enough func() int) (sent, arrived int) {
-	s.t.Helper()
+	s.T.Helper()
 	const length, batch = 1300, 30 // a batch fits into the receive buffers of the switches
-	d, token := x.open(), s.newToken()
-	d.length = length
+	d, token := x.open(), s.NewToken()
+	d.Length = length
 	for sent <= enough() {
 		for range batch {
-			s.must(d.send(token))
+			s.NoError(d.Send(token))
 		}
 		sent += batch * length
-		s.sendMarkers()
+		s.SendMarkers()
 	}
-	return sent, len(x.to.received(token)) * length
+	return sent, len(x.to.Received(token)) * length
 }
 
 // expectUnlimited checks that each stream carries more than slowKbps would pass, without a loss.
 func (s *site) expectUnlimited(when string, streams ...stream) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, x := range streams {
 		s.expectArrival(when+", "+x.name, x.open(), x.to)
 		if sent, arrived := s.transfer(x, func() int { return slowBurstBytes * 3 / 2 }); arrived != sent {
-			s.t.Errorf("%s, %s: %d of %d bytes arrived, want all", when, x.name, arrived, sent)
+			s.T.Errorf("%s, %s: %d of %d bytes arrived, want all", when, x.name, arrived, sent)
 		}
 	}
 }
@@ -139,18 +138,18 @@ func (s *site) expectUnlimited(when string, streams ...stream) {
 // expectSlow checks that the streams together get the burst of slowKbps, and no more than that limit allows. The
 // limit must be unused.
 func (s *site) expectSlow(when string, streams ...stream) {
-	s.t.Helper()
+	s.T.Helper()
 	start, total := time.Now(), 0
 	allowed := func() int { return slowBurstBytes + int(time.Since(start).Seconds()+1)*slowKbps*1000/8 }
 	for _, x := range streams {
 		sent, arrived := s.transfer(x, func() int { return allowed() * 3 / 2 })
 		if total += arrived; total > allowed() {
-			s.t.Errorf("%s, %s: %d of %d bytes arrived, %d of all streams; want at most %d", when, x.name, arrived, sent, total, allowed())
+			s.T.Errorf("%s, %s: %d of %d bytes arrived, %d of all streams; want at most %d", when, x.name, arrived, sent, total, allowed())
 			return
 		}
 	}
 	if total < slowBurstBytes/2 {
-		s.t.Errorf("%s: %d bytes arrived, want most of the burst of %d", when, total, slowBurstBytes)
+		s.T.Errorf("%s: %d bytes arrived, want most of the burst of %d", when, total, slowBurstBytes)
 	}
 }
 
@@ -158,17 +157,17 @@ var bandwidthMeter = regexp.MustCompile(`kbps burst stats bands=\s+type=drop rat
 
 // expectMeters waits until the bandwidth meters of all switches have exactly these rates, and all rules are in force.
 func (s *site) expectMeters(want ...int) {
-	s.t.Helper()
+	s.T.Helper()
 	slices.Sort(want)
-	s.eventually("the bandwidth meters", func() error {
+	s.Eventually("the bandwidth meters", func() error {
 		var rates []int
 		for _, node := range s.Nodes() {
-			bridges, err := s.Node(node).Bridges(s.ctx)
+			bridges, err := s.Node(node).Bridges(s.Ctx)
 			if err != nil {
 				return err
 			}
 			for _, bridge := range bridges {
-				text, err := s.Node(node).Ofctl(s.ctx, nil, "dump-meters", bridge)
+				text, err := s.Node(node).Ofctl(s.Ctx, nil, "dump-meters", bridge)
 				if err != nil {
 					return err
 				}
@@ -183,14 +182,16 @@ func (s *site) expectMeters(want ...int) {
 		}
 		return nil
 	})
-	s.settle()
+	s.Settle()
 }
 
-func limited(bandwidth object) vmOption { return func(v *vmSpec) { v.port["bandwidth"] = bandwidth } }
+func limited(bandwidth object) testsite.VMOption {
+	return func(v *testsite.VMSpec) { v.Port["bandwidth"] = bandwidth }
+}
 
 // checkDirections limits each direction in turn. The other one, and the unaffected streams, must lose nothing.
 func (s *site) checkDirections(set func(bandwidth object), in, out []stream, unaffected ...stream) {
-	s.t.Helper()
+	s.T.Helper()
 	set(object{ingressKbps: fastKbps, egressKbps: fastKbps})
 	s.expectMeters(fastKbps, fastKbps)
 	s.expectUnlimited("below the limits", slices.Concat(in, out)...)
@@ -210,99 +211,99 @@ func (s *site) checkDirections(set func(bandwidth object), in, out []stream, una
 	s.expectUnlimited("without limits", in[0], out[0])
 }
 
-func portLimits(s *site, l layout) { portLimitsOf(s, l) }
+func portLimits(s *site, l testsite.Layout) { portLimitsOf(s, l) }
 
-func portLimitsOf(s *site, l layout, options ...vmOption) {
-	red, blue := s.addTenant("red", l), s.addTenant("blue", l)
-	vm, near, far := s.addVM("vm", red.first, w1, 11, options...), s.addVM("near", red.first, w1, 12), s.addVM("far", red.second, w2, 13)
-	twin, peer := s.addVM("twin", blue.first, w1, 11), s.addVM("peer", blue.first, w1, 12)
+func portLimitsOf(s *site, l testsite.Layout, options ...testsite.VMOption) {
+	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
+	vm, near, far := s.AddVM("vm", red.First, w1, 11, options...), s.AddVM("near", red.First, w1, 12), s.AddVM("far", red.Second, w2, 13)
+	twin, peer := s.AddVM("twin", blue.First, w1, 11), s.AddVM("peer", blue.First, w1, 12)
 	out := []stream{
-		s.stream("to a neighbour", vm, near.endpoint(), near),
-		s.stream("to another network", vm, endpoint{red.mac, far.ip}, far),
-		s.stream("as broadcast", vm, broadcast, near),
+		s.stream("to a neighbour", vm, near.Endpoint(), near),
+		s.stream("to another network", vm, endpoint{MAC: red.MAC, IP: far.Addr}, far),
+		s.stream("as broadcast", vm, testsite.Broadcast, near),
 	}
 	in := []stream{
-		s.stream("from a neighbour", near, vm.endpoint(), vm),
-		s.stream("from another network", far, endpoint{red.mac, vm.ip}, vm),
-		s.replies(s.stream("through SNAT", vm, endpoint{red.mac, internetIP}, s.ext)),
+		s.stream("from a neighbour", near, vm.Endpoint(), vm),
+		s.stream("from another network", far, endpoint{MAC: red.MAC, IP: vm.Addr}, vm),
+		s.replies(s.stream("through SNAT", vm, endpoint{MAC: red.MAC, IP: internetIP}, s.Upstream)),
 	}
-	s.checkDirections(func(b object) { s.updatePort(vm, object{"bandwidth": b}) }, in, out,
-		s.stream("from another tenant's VM with that address", twin, peer.endpoint(), peer), s.stream("to that VM", peer, twin.endpoint(), twin))
+	s.checkDirections(func(b object) { s.UpdatePort(vm, object{"bandwidth": b}) }, in, out,
+		s.stream("from another tenant's VM with that address", twin, peer.Endpoint(), peer), s.stream("to that VM", peer, twin.Endpoint(), twin))
 }
 
-func defaultLimits(s *site, l layout) {
-	n := s.addNetwork("red", l, firstSubnet, object{"bandwidth": object{egressKbps: slowKbps}})
-	a, b := s.addVM("a", n, w1, 11), s.addVM("b", n, w1, 12)
-	exempt, faster := s.addVM("exempt", n, w1, 13, limited(object{egressKbps: 0})), s.addVM("faster", n, w2, 14, limited(object{egressKbps: fastKbps}))
+func defaultLimits(s *site, l testsite.Layout) {
+	n := s.AddNetwork("red", l, testsite.FirstSubnet, object{"bandwidth": object{egressKbps: slowKbps}})
+	a, b := s.AddVM("a", n, w1, 11), s.AddVM("b", n, w1, 12)
+	exempt, faster := s.AddVM("exempt", n, w1, 13, limited(object{egressKbps: 0})), s.AddVM("faster", n, w2, 14, limited(object{egressKbps: fastKbps}))
 	s.expectMeters(slowKbps, slowKbps, fastKbps)
-	s.expectSlow("by default", s.stream("from the first port", a, exempt.endpoint(), exempt))
-	second := s.stream("from the second port", b, exempt.endpoint(), exempt)
+	s.expectSlow("by default", s.stream("from the first port", a, exempt.Endpoint(), exempt))
+	second := s.stream("from the second port", b, exempt.Endpoint(), exempt)
 	s.expectSlow("by default", second)
-	s.expectUnlimited("with its own value", s.stream("of no limit", exempt, a.endpoint(), a), s.stream("of a higher one", faster, a.endpoint(), a))
+	s.expectUnlimited("with its own value", s.stream("of no limit", exempt, a.Endpoint(), a), s.stream("of a higher one", faster, a.Endpoint(), a))
 
-	s.deleteVM(a)
+	s.DeleteVM(a)
 	s.expectMeters(slowKbps, fastKbps)
-	body := maps.Clone(n.body)
+	body := maps.Clone(n.Body)
 	body["bandwidth"] = object{}
-	s.write(http.MethodPut, server.ObjectPath("network", n.id), body)
+	s.Update("network", n.ID, body)
 	s.expectMeters(fastKbps)
 	s.expectUnlimited("without the default", second)
 }
 
-func uncountedFrames(s *site, l layout) {
-	n := s.addNetwork("red", l, firstSubnet)
-	friend, stranger := s.addVM("friend", n, w2, 11), s.addVM("other", n, w2, 12)
-	group := s.addGroup(s.newName("friends"), object{"direction": "ingress", "remoteIpPrefix": friend.ip.String() + "/32"})
-	vm := s.addVM("vm", n, w1, 13, inGroups(group), limited(object{ingressKbps: slowKbps}))
-	next := s.addVM("next", n, w1, 14) // follows vm in the flood list
+func uncountedFrames(s *site, l testsite.Layout) {
+	n := s.AddNetwork("red", l, testsite.FirstSubnet)
+	friend, stranger := s.AddVM("friend", n, w2, 11), s.AddVM("other", n, w2, 12)
+	group := s.AddGroup(s.NewName("friends"), object{"direction": "ingress", "remoteIpPrefix": friend.Addr.String() + "/32"})
+	vm := s.AddVM("vm", n, w1, 13, testsite.InGroups(group), limited(object{ingressKbps: slowKbps}))
+	next := s.AddVM("next", n, w1, 14) // follows vm in the flood list
 	s.expectMeters(slowKbps)
-	if _, arrived := s.transfer(s.stream("refused", stranger, vm.endpoint(), vm), func() int { return 2 * slowBurstBytes }); arrived > 0 {
-		s.t.Errorf("%d bytes passed the security group", arrived)
+	if _, arrived := s.transfer(s.stream("refused", stranger, vm.Endpoint(), vm), func() int { return 2 * slowBurstBytes }); arrived > 0 {
+		s.T.Errorf("%d bytes passed the security group", arrived)
 	}
-	s.expectUnlimited("before the limit is reached", s.stream("broadcast", friend, broadcast, vm))
-	s.expectSlow("after refused and flooded frames", s.stream("unicast", friend, vm.endpoint(), vm))
-	s.expectUnlimited("at the limit", s.stream("broadcast to the next port", friend, broadcast, next))
+	s.expectUnlimited("before the limit is reached", s.stream("broadcast", friend, testsite.Broadcast, vm))
+	s.expectSlow("after refused and flooded frames", s.stream("unicast", friend, vm.Endpoint(), vm))
+	s.expectUnlimited("at the limit", s.stream("broadcast to the next port", friend, testsite.Broadcast, next))
 }
 
 // limitRouter sets the bandwidth of a tenant's router.
-func (s *site) limitRouter(t *tenant, bandwidth object) {
-	s.t.Helper()
-	body := testbed.RouterBody(t.name, t.mac.String(), "external", t.snat.String(), t.first.id, t.second.id)
+func (s *site) limitRouter(t *testsite.Tenant, bandwidth object) {
+	s.T.Helper()
+	body := testbed.RouterBody(t.Name, t.MAC.String(), "external", t.SNAT.String(), t.First.ID, t.Second.ID)
 	body["bandwidth"] = bandwidth
-	s.write(http.MethodPut, server.ObjectPath("router", t.name), body)
+	s.Update("router", t.Name, body)
 }
 
-func routerLimits(s *site, l layout) {
-	red, blue := s.publish(s.addTenant("red", l)), s.publish(s.addTenant("blue", l))
-	member := s.addVM("member", red.second, w2, 21)
-	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", s.balancerOf(red.second, member))
-	s.settle()
+func routerLimits(s *site, l testsite.Layout) {
+	red, blue := s.publish(s.AddTenant("red", l)), s.publish(s.AddTenant("blue", l))
+	member := s.AddVM("member", red.Second, w2, 21)
+	floatingVIP, _ := s.AddFloatingIP("fip", red.Router, "", s.balancerOf(red.Second, member))
+	s.Settle()
 	toInternet := func(name string, t publicTenant, vm *host) stream {
-		return s.stream(name, vm, endpoint{t.mac, internetIP}, s.ext)
+		return s.stream(name, vm, endpoint{MAC: t.MAC, IP: internetIP}, s.Upstream)
 	}
 	snat, floating := toInternet("through SNAT", red, red.private), toInternet("through a floating IP", red, red.public)
-	gateway := s.expectArrival("through SNAT", snat.open(), s.ext).ethernet.SrcMAC
-	balanced := s.stream("to a load balancer", s.ext, endpoint{gateway, floatingVIP}, member)
-	out := []stream{snat, floating, s.replies(balanced), s.stream("to another router", red.private, endpoint{red.mac, blue.floating}, blue.public)}
+	gateway := s.expectArrival("through SNAT", snat.open(), s.Upstream).ethernet.SrcMAC
+	balanced := s.stream("to a load balancer", s.Upstream, endpoint{MAC: gateway, IP: floatingVIP}, member)
+	out := []stream{snat, floating, s.replies(balanced), s.stream("to another router", red.private, endpoint{MAC: red.MAC, IP: blue.floating}, blue.public)}
 	in := []stream{
-		s.stream("to a floating IP", s.ext, endpoint{gateway, red.floating}, red.public), s.replies(snat), balanced,
-		s.stream("from another router", blue.private, endpoint{blue.mac, red.floating}, red.public),
+		s.stream("to a floating IP", s.Upstream, endpoint{MAC: gateway, IP: red.floating}, red.public), s.replies(snat), balanced,
+		s.stream("from another router", blue.private, endpoint{MAC: blue.MAC, IP: red.floating}, red.public),
 	}
-	s.checkDirections(func(b object) { s.limitRouter(red.tenant, b) }, in, out,
-		s.stream("between its own networks", red.private, endpoint{red.mac, member.ip}, member),
-		toInternet("from another tenant", blue, blue.private), s.stream("to another tenant", s.ext, endpoint{gateway, blue.floating}, blue.public))
+	s.checkDirections(func(b object) { s.limitRouter(red.Tenant, b) }, in, out,
+		s.stream("between its own networks", red.private, endpoint{MAC: red.MAC, IP: member.Addr}, member),
+		toInternet("from another tenant", blue, blue.private), s.stream("to another tenant", s.Upstream, endpoint{MAC: gateway, IP: blue.floating}, blue.public))
 }
 
 // limitsAndRecirculations takes paths that together pass every rule that applies a limit.
-func limitsAndRecirculations(s *site, l layout) {
-	red, blue, machine := s.publish(s.addTenant("red", l)), s.publish(s.addTenant("blue", l)), s.addExternalMachine()
-	harness.ServeUDP(s.t, blue.public.NS, netip.AddrPortFrom(blue.public.ip, udpPort))
+func limitsAndRecirculations(s *site, l testsite.Layout) {
+	red, blue, machine := s.publish(s.AddTenant("red", l)), s.publish(s.AddTenant("blue", l)), s.addExternalMachine()
+	harness.ServeUDP(s.T, blue.public.NS, netip.AddrPortFrom(blue.public.Addr, testsite.UDPPort))
 	longest := func() (byPathAndNode []int) {
 		for _, from := range (hosts{red.private, machine}) {
-			s.expectConnection(machine, blue.floating, blue.public, machine.ip) // so that the gateway knows the machine's MAC
+			s.ExpectConnection(machine, blue.floating, blue.public, machine.Addr) // so that the gateway knows the machine's MAC
 			s.takeMegaflows()
 			most := make([]int, len(s.Nodes()))
-			for _, counts := range s.countRecirculations("from "+from.name, &pathTrial{from: from, to: pathDestination{address: blue.floating}}) {
+			for _, counts := range s.countRecirculations("from "+from.Name, &pathTrial{from: from, to: pathDestination{address: blue.floating}}) {
 				for node, n := range counts {
 					most[node] = max(most[node], n)
 				}
@@ -311,45 +312,45 @@ func limitsAndRecirculations(s *site, l layout) {
 		}
 		return byPathAndNode
 	}
-	s.settle()
+	s.Settle()
 	without := longest()
 	fast := object{ingressKbps: fastKbps, egressKbps: fastKbps}
-	s.limitRouter(red.tenant, fast)
-	s.limitRouter(blue.tenant, fast)
-	s.updatePort(red.private, object{"bandwidth": fast})
-	s.updatePort(blue.public, object{"bandwidth": fast})
+	s.limitRouter(red.Tenant, fast)
+	s.limitRouter(blue.Tenant, fast)
+	s.UpdatePort(red.private, object{"bandwidth": fast})
+	s.UpdatePort(blue.public, object{"bandwidth": fast})
 	s.expectMeters(slices.Repeat([]int{fastKbps}, 8)...)
 	if with := longest(); !slices.Equal(with, without) || slices.Max(with) == 0 {
-		s.t.Errorf("recirculations for each path and node: %v with limits, %v without", with, without)
+		s.T.Errorf("recirculations for each path and node: %v with limits, %v without", with, without)
 	}
 }
 
-func migratingLimits(s *site, l layout) {
-	n := s.addNetwork("red", l, firstSubnet)
-	vm, peer := s.addMobile(n, w1, 11), s.addVM("peer", n, w1, 12)
-	vm.port = portBody(vm.name, n, vm.mac, vm.ip)
-	s.updatePort(vm.host, object{"bandwidth": object{ingressKbps: slowKbps, egressKbps: slowKbps}})
+func migratingLimits(s *site, l testsite.Layout) {
+	n := s.AddNetwork("red", l, testsite.FirstSubnet)
+	vm, peer := s.addMobile(n, w1, 11), s.AddVM("peer", n, w1, 12)
+	vm.Port = testsite.PortBody(vm.Name, n, vm.MAC, vm.Addr)
+	s.UpdatePort(vm.host, object{"bandwidth": object{ingressKbps: slowKbps, egressKbps: slowKbps}})
 	check := func(when string) {
 		s.expectMeters(slowKbps, slowKbps)
-		s.expectSlow(when, s.stream("to the VM", peer, vm.endpoint(), vm.host))
-		s.expectSlow(when, s.stream("from the VM", vm.host, peer.endpoint(), peer))
+		s.expectSlow(when, s.stream("to the VM", peer, vm.Endpoint(), vm.host))
+		s.expectSlow(when, s.stream("from the VM", vm.host, peer.Endpoint(), peer))
 	}
 	check("before the migration")
 	s.migrate(vm, w2)
 	check("after the migration")
 }
 
-func limitsAfterRestart(s *site, l layout) {
-	red := s.addTenant("red", l)
-	vm, peer := s.addVM("vm", red.first, w1, 11, limited(object{ingressKbps: slowKbps})), s.addVM("peer", red.first, w2, 12)
+func limitsAfterRestart(s *site, l testsite.Layout) {
+	red := s.AddTenant("red", l)
+	vm, peer := s.AddVM("vm", red.First, w1, 11, limited(object{ingressKbps: slowKbps})), s.AddVM("peer", red.First, w2, 12)
 	s.limitRouter(red, object{egressKbps: slowKbps})
 	s.expectMeters(slowKbps, slowKbps)
-	for _, node := range slices.Compact([]string{s.gatewayOf(red.router), w1}) {
-		s.must(s.Node(node).KillSwitch())
-		s.must(s.Node(node).StartSwitch(s.ctx))
-		s.must(s.Node(node).RevalidateOften(s.ctx))
+	for _, node := range slices.Compact([]string{s.gatewayOf(red.Router), w1}) {
+		s.NoError(s.Node(node).KillSwitch())
+		s.NoError(s.Node(node).StartSwitch(s.Ctx))
+		s.NoError(s.Node(node).RevalidateOften(s.Ctx))
 	}
 	s.expectMeters(slowKbps, slowKbps)
-	s.expectSlow("after the restart", s.stream("to the port", peer, vm.endpoint(), vm))
-	s.expectSlow("after the restart", s.stream("from the router", peer, endpoint{red.mac, internetIP}, s.ext))
+	s.expectSlow("after the restart", s.stream("to the port", peer, vm.Endpoint(), vm))
+	s.expectSlow("after the restart", s.stream("from the router", peer, endpoint{MAC: red.MAC, IP: internetIP}, s.Upstream))
 }

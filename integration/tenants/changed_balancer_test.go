@@ -17,6 +17,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/server"
 )
 
@@ -24,7 +25,7 @@ import (
 func TestChangedBalancers(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	l := layoutPair{vxlan, geneveBrInt}
+	l := layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
 	s := newRouterSite(t)
 	s.run("limit", true, func(s *site) { checksPassLimits(s, l) })
 	s.overIPv6()
@@ -37,24 +38,24 @@ func TestChangedBalancers(t *testing.T) {
 func checksPassLimits(s *site, l layoutPair) {
 	const httpPort = 8080
 	b := s.newBalancer("red", l)
-	member := s.addVM("member", b.members, w2, 21, limited(object{egressKbps: slowKbps, ingressKbps: slowKbps}))
-	neighbour := s.addVM("near", b.members, w1, 22)
+	member := s.AddVM("member", b.members, w2, 21, limited(object{egressKbps: slowKbps, ingressKbps: slowKbps}))
+	neighbour := s.AddVM("near", b.members, w1, 22)
 	s.serveHTTP(member, httpPort)
 	s.setMembers(b, member)
-	out, in := s.newDatagram(member, neighbour.endpoint()), s.newDatagram(neighbour, member.endpoint())
+	out, in := s.NewDatagram(member, neighbour.Endpoint()), s.NewDatagram(neighbour, member.Endpoint())
 	for range 3 {
 		for range 30 {
-			s.must(errors.Join(out.withDF(1300).send(nil), in.withDF(1300).send(nil)))
+			s.NoError(errors.Join(out.WithDF(1300).Send(nil), in.WithDF(1300).Send(nil)))
 		}
-		s.sendMarkers()
+		s.SendMarkers()
 	}
-	ctx, stop := context.WithCancel(s.ctx)
+	ctx, stop := context.WithCancel(s.Ctx)
 	var flood sync.WaitGroup
 	defer func() { stop(); flood.Wait() }()
 	flood.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-			if err := errors.Join(out.send(nil), in.send(nil)); err != nil {
-				s.t.Error(err)
+			if err := errors.Join(out.Send(nil), in.Send(nil)); err != nil {
+				s.T.Error(err)
 				return
 			}
 		}
@@ -64,10 +65,10 @@ func checksPassLimits(s *site, l layoutPair) {
 	for _, check := range []object{{"type": "HTTP", "port": httpPort, "path": "/"}, {"type": "PING"}} {
 		maps.Copy(check, object{"interval": 2, "timeout": 2})
 		s.writeBalancer(b, object{"healthCheck": nil})
-		s.ip(member, "neigh", "flush", "all") // it has to resolve the gateway address too
+		s.RunIP(member, "neigh", "flush", "all") // it has to resolve the gateway address too
 		s.writeBalancer(b, object{"healthCheck": check})
-		s.eventually(fmt.Sprint("the member passes its check by ", check["type"]), func() error {
-			body := s.request(http.MethodGet, path, nil).body
+		s.Eventually(fmt.Sprint("the member passes its check by ", check["type"]), func() error {
+			body := s.Request(http.MethodGet, path, nil).Body
 			if !strings.Contains(body, `"UP"`) || strings.Contains(body, `"DOWN"`) || strings.Contains(body, `"UNKNOWN"`) {
 				return errors.New(body)
 			}
@@ -75,37 +76,37 @@ func checksPassLimits(s *site, l layoutPair) {
 		})
 		// Packets like those of checks stay limited between VMs.
 		for _, pair := range []hosts{{member, neighbour}, {neighbour, member}} {
-			s.expectDrop("from "+pair[0].name, pair[0].likeCheck(pair[1], httpPort, pair[0] == member), pair[1])
+			s.ExpectDrop("from "+pair[0].Name, likeCheck(pair[0], pair[1], httpPort, pair[0] == member), pair[1])
 		}
 	}
 }
 
 // likeCheck sends a large TCP segment with the ports of a check, or of its response.
-func (h *host) likeCheck(to *host, port layers.TCPPort, response bool) sender {
+func likeCheck(h *host, to *host, port layers.TCPPort, response bool) testsite.Sender {
 	return func(payload []byte) error {
 		tcp, padded := &layers.TCP{SrcPort: 600, DstPort: port, SYN: true}, gopacket.Payload(append(make([]byte, 1200), payload...))
 		if response {
 			tcp.SrcPort, tcp.DstPort = tcp.DstPort, tcp.SrcPort
 		}
-		if h.ip.Is6() {
-			ethernet, ip := headers6(h.endpoint(), to.endpoint(), layers.IPProtocolTCP)
-			return errors.Join(tcp.SetNetworkLayerForChecksum(ip), h.sendLayers(ethernet, ip, tcp, padded))
+		if h.Addr.Is6() {
+			ethernet, ip := testsite.Headers6(h.Endpoint(), to.Endpoint(), layers.IPProtocolTCP)
+			return errors.Join(tcp.SetNetworkLayerForChecksum(ip), h.SendLayers(ethernet, ip, tcp, padded))
 		}
-		ethernet, ip := headers(h.endpoint(), to.endpoint(), layers.IPProtocolTCP)
-		return errors.Join(tcp.SetNetworkLayerForChecksum(ip), h.sendLayers(ethernet, ip, tcp, padded))
+		ethernet, ip := testsite.Headers(h.Endpoint(), to.Endpoint(), layers.IPProtocolTCP)
+		return errors.Join(tcp.SetNetworkLayerForChecksum(ip), h.SendLayers(ethernet, ip, tcp, padded))
 	}
 }
 
 // serveHTTP responds with more than slowKbps passes before a check times out.
 func (s *site) serveHTTP(h *host, port uint16) {
-	s.t.Helper()
+	s.T.Helper()
 	service := &http.Server{ReadHeaderTimeout: timeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Padding", strings.Repeat("x", 1000))
 	})}
 	var serving sync.WaitGroup
-	s.t.Cleanup(func() { _ = service.Close(); serving.Wait() })
+	s.T.Cleanup(func() { _ = service.Close(); serving.Wait() })
 	for _, network := range []string{"tcp4", "tcp6"} {
-		s.must(h.Bind(func() error {
+		s.NoError(h.Bind(func() error {
 			listener, err := net.Listen(network, fmt.Sprint(":", port))
 			if err == nil {
 				serving.Go(func() { _ = service.Serve(listener) })
@@ -119,17 +120,17 @@ func tooBigForVIP6(s *site, l layoutPair) {
 	const mtu = 1400
 	b := s.newBalancer("red", l)
 	member := s.addMember(b, w2, 21)
-	s.routeExternal6(b.tenant)
+	s.RouteExternal6(b.Tenant)
 	s.setMembers(b, member)
 	for _, length := range []int{1440, 3000} {
 		s.run(fmt.Sprint(length), true, func(s *site) {
-			s.ip(s.ext, "-6", "route", "flush", "cache")
-			f := s.openFlow(s.ext, b.at(udpPort), 0)
+			s.RunIP(s.Upstream, "-6", "route", "flush", "cache")
+			f := s.openFlow(s.Upstream, b.at(testsite.UDPPort), 0)
 			s.expectFlows("a small datagram", member, f) // in userspace, the first must fit in one packet
 			f.length = length
 			s.expectFlows("a large datagram", member, f)
-			if route := s.output(s.ext, "ip", "route", "get", b.vip.String()); !strings.Contains(route, fmt.Sprint("mtu ", mtu)) {
-				s.t.Errorf("the client's route is %q, want MTU %d; the last error is %s", route, mtu, lastICMP(s.ext.capture))
+			if route := s.Output(s.Upstream, "ip", "route", "get", b.vip.String()); !strings.Contains(route, fmt.Sprint("mtu ", mtu)) {
+				s.T.Errorf("the client's route is %q, want MTU %d; the last error is %s", route, mtu, lastICMP(s.Upstream.Capture))
 			}
 		})
 	}
@@ -139,24 +140,24 @@ func tooBigForVIP6(s *site, l layoutPair) {
 func affinityOfPrefixes(s *site, l layoutPair) {
 	b := s.newBalancer("red", l)
 	members := hosts{s.addMember(b, w1, 21), s.addMember(b, w2, 22)}
-	s.routeExternal6(b.tenant)
+	s.RouteExternal6(b.Tenant)
 	b.body["sessionAffinity"] = 3600
 	s.setMembers(b, members...)
 	for _, pattern := range []string{"2001:db8:f:%x::1", "2001:db8:f%02x::1"} {
 		clients := map[*host]int{}
 		for n := range 16 {
 			client := netip.MustParseAddr(fmt.Sprintf(pattern, n))
-			s.addAddress(s.ext, client)
-			f, token := s.openFlow(&host{Host: s.ext.Host, name: s.ext.name, ip: client}, b.at(udpPort), 0), s.newToken()
+			s.AddAddress(s.Upstream, client)
+			f, token := s.openFlow(&host{Host: s.Upstream.Host, Name: s.Upstream.Name, Addr: client}, b.at(testsite.UDPPort), 0), s.NewToken()
 			s.soon(f.name, func() error { return errors.Join(f.send(token), f.awaitResponse(token)) })
 			for _, m := range members {
-				if m.saw(token) {
+				if saw(m, token) {
 					clients[m]++
 				}
 			}
 		}
 		if clients[members[0]] < 4 || clients[members[1]] < 4 {
-			s.t.Errorf("of the clients %s the members get %d and %d", pattern, clients[members[0]], clients[members[1]])
+			s.T.Errorf("of the clients %s the members get %d and %d", pattern, clients[members[0]], clients[members[1]])
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
@@ -27,13 +28,13 @@ func TestChangedDiagnosis(t *testing.T) {
 
 // expectFindings waits until kvnet check has exactly one finding of some checks for each list of words.
 func (s *site) expectFindings(checks []string, want ...[]string) {
-	s.t.Helper()
-	s.eventually("the findings", func() error {
+	s.T.Helper()
+	s.Eventually("the findings", func() error {
 		var report struct{ Findings []api.Finding }
-		s.must(json.Unmarshal([]byte(s.request(http.MethodPost, "/kvnet/v1/check", nil).body), &report))
+		s.NoError(json.Unmarshal([]byte(s.Request(http.MethodPost, "/kvnet/v1/check", nil).Body), &report))
 		found := slices.DeleteFunc(report.Findings, func(f api.Finding) bool { return !slices.Contains(checks, f.Check) })
 		for _, words := range want {
-			if !slices.ContainsFunc(found, func(f api.Finding) bool { return containsAll(f.Severity+" "+f.Found+" "+f.Cure, words...) == nil }) {
+			if !slices.ContainsFunc(found, func(f api.Finding) bool { return testsite.Contains(f.Severity+" "+f.Found+" "+f.Cure, words...) == nil }) {
 				return fmt.Errorf("none has %q: %v", words, found)
 			}
 		}
@@ -45,62 +46,62 @@ func (s *site) expectFindings(checks []string, want ...[]string) {
 }
 
 func (s *site) trace(method string, from, to fmt.Stringer) (trace api.Trace) {
-	s.t.Helper()
-	r := s.request(method, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=%d", from, to, tcpPort), nil)
-	if r.status != http.StatusOK {
-		s.t.Fatalf("trace: %d %s", r.status, r.body)
+	s.T.Helper()
+	r := s.Request(method, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&tcp=%d", from, to, testsite.TCPPort), nil)
+	if r.Status != http.StatusOK {
+		s.T.Fatalf("trace: %d %s", r.Status, r.Body)
 	}
-	s.must(json.Unmarshal([]byte(r.body), &trace))
+	s.NoError(json.Unmarshal([]byte(r.Body), &trace))
 	return trace
 }
 
 func poolAddressInUse(s *site) {
-	red := s.addTenant("red", vxlanOnBrInt)
+	red := s.AddTenant("red", testsite.VXLANOnBrInt)
 	a, b := s.addExternalMachine(), s.addExternalMachine()
-	free := s.newExternalIP()
+	free := s.NewExternalIP()
 	setPool := func(first, last netip.Addr) {
 		body := testbed.External.Body()
-		s.must(json.Unmarshal([]byte(s.request(http.MethodGet, server.ObjectPath("network", "external"), nil).body), &body))
+		s.NoError(json.Unmarshal([]byte(s.Request(http.MethodGet, server.ObjectPath("network", "external"), nil).Body), &body))
 		if nested, ok := body["network"].(object); ok {
 			body = nested
 		}
 		maps.Copy(body, object{"ipPool": object{"start": first, "end": last}})
-		s.write(http.MethodPut, server.ObjectPath("network", "external"), body)
+		s.Update("network", "external", body)
 	}
-	allocate := func(id string) response {
-		s.t.Cleanup(func() { s.request(http.MethodDelete, server.ObjectPath("floating-ip", id), nil) })
-		body := object{"id": id, "routerName": red.name, "networkName": "external"}
-		return s.request(http.MethodPost, server.NetworkingPath+"/floating-ip?allocate=true", body)
+	allocate := func(id string) testsite.Response {
+		s.T.Cleanup(func() { s.Request(http.MethodDelete, server.ObjectPath("floating-ip", id), nil) })
+		body := object{"id": id, "routerName": red.Name, "networkName": "external"}
+		return s.Request(http.MethodPost, server.NetworkingPath+"/floating-ip?allocate=true", body)
 	}
-	s.settle()
+	s.Settle()
 
-	setPool(a.v4.ip, b.v4.ip)
+	setPool(a.V4.Addr, b.V4.Addr)
 	r := allocate("refused")
-	if r.status/100 != 4 || !strings.Contains(r.body, a.mac.String()) && !strings.Contains(r.body, b.mac.String()) {
-		s.t.Errorf("hosts have all addresses: %d %s", r.status, r.body)
+	if r.Status/100 != 4 || !strings.Contains(r.Body, a.MAC.String()) && !strings.Contains(r.Body, b.MAC.String()) {
+		s.T.Errorf("hosts have all addresses: %d %s", r.Status, r.Body)
 	}
-	setPool(a.v4.ip, free)
+	setPool(a.V4.Addr, free)
 	allocate("probed")
-	if r := s.request(http.MethodGet, server.ObjectPath("floating-ip", "probed"), nil); !strings.Contains(r.body, `"`+free.String()+`"`) {
-		s.t.Errorf("only %s is free, but the floating IP is %s", free, r.body)
+	if r := s.Request(http.MethodGet, server.ObjectPath("floating-ip", "probed"), nil); !strings.Contains(r.Body, `"`+free.String()+`"`) {
+		s.T.Errorf("only %s is free, but the floating IP is %s", free, r.Body)
 	}
 }
 
 func traceOnOneUplink(s *site) {
-	n := s.addNetwork("red", vlan, firstSubnet, object{"physicalNetwork": "external"})
-	red := &tenant{s.addRouter("red", s.newMAC(), n), n, s.addNetwork("red", vxlanOnBrInt, secondSubnet)}
-	s.updateRouter(red, object{"routeExternal": true, "routeExternal6": true, "enableSnat": false})
-	for _, route := range [][]string{{firstSubnet + ".0/24", "via", red.snat.String()}, {n.prefix(), "via", ipv6Of(red.snat).String()}} {
-		s.ip(s.ext, append([]string{"route", "add"}, route...)...)
-		s.t.Cleanup(func() { s.ip(s.ext, append([]string{"route", "del"}, route...)...) })
+	n := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet, object{"physicalNetwork": "external"})
+	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), n), First: n, Second: s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.SecondSubnet)}
+	s.UpdateRouter(red, object{"routeExternal": true, "routeExternal6": true, "enableSnat": false})
+	for _, route := range [][]string{{testsite.FirstSubnet + ".0/24", "via", red.SNAT.String()}, {n.Prefix(), "via", testsite.IPv6Of(red.SNAT).String()}} {
+		s.RunIP(s.Upstream, append([]string{"route", "add"}, route...)...)
+		s.T.Cleanup(func() { s.RunIP(s.Upstream, append([]string{"route", "del"}, route...)...) })
 	}
-	vm := s.addVM("vm", n, w1, 11)
-	s.settle()
-	for _, ends := range [][2]*host{{vm.v4, s.ext.v4}, {vm, s.ext}} {
-		s.expectReach(ends[0], ends[1])
+	vm := s.AddVM("vm", n, w1, 11)
+	s.Settle()
+	for _, ends := range [][2]*host{{vm.V4, s.Upstream.V4}, {vm, s.Upstream}} {
+		s.ExpectReach(ends[0], ends[1])
 		for _, method := range []string{http.MethodGet, http.MethodPost} {
-			s.eventually(method+" trace", func() error {
-				if trace := s.trace(method, vm.mac, ends[1].ip); !trace.Works {
+			s.Eventually(method+" trace", func() error {
+				if trace := s.trace(method, vm.MAC, ends[1].Addr); !trace.Works {
 					return fmt.Errorf("the packets pass, but the trace is %+v", trace)
 				}
 				return nil
@@ -111,55 +112,55 @@ func traceOnOneUplink(s *site) {
 
 func wrongAddresses(s *site) {
 	checks := []string{"address", "guest", "route"}
-	red := s.addTenant("red", vxlanOnBrInt)
-	public, static, cloned := s.addVM("public", red.first, w1, 11), s.addVM("static", red.first, w2, 12), s.addVM("cloned", red.first, w2, 13)
-	floating, _ := s.addFloatingIP("fip", red.router, public.name, public.v4.ip)
-	s.settle()
+	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	public, static, cloned := s.AddVM("public", red.First, w1, 11), s.AddVM("static", red.First, w2, 12), s.AddVM("cloned", red.First, w2, 13)
+	floating, _ := s.AddFloatingIP("fip", red.Router, public.Name, public.V4.Addr)
+	s.Settle()
 	s.expectFindings(checks)
 
-	machine, wrongIP, wrongMAC := s.addExternalMachine(), red.first.address4(99), s.newMAC()
-	s.addAddress(machine, floating)
-	s.addAddress(machine, ipv6Of(red.snat))
-	s.updateRouter(red, object{"routeExternal": true, "routeExternal6": true})
-	s.ip(static, "-4", "address", "flush", "dev", "eth0")
-	s.ip(static, "address", "add", wrongIP.String()+"/24", "dev", "eth0")
-	s.ip(cloned, "link", "set", "eth0", "address", wrongMAC.String())
+	machine, wrongIP, wrongMAC := s.addExternalMachine(), red.First.Address4(99), s.NewMAC()
+	s.AddAddress(machine, floating)
+	s.AddAddress(machine, testsite.IPv6Of(red.SNAT))
+	s.UpdateRouter(red, object{"routeExternal": true, "routeExternal6": true})
+	s.RunIP(static, "-4", "address", "flush", "dev", "eth0")
+	s.RunIP(static, "address", "add", wrongIP.String()+"/24", "dev", "eth0")
+	s.RunIP(cloned, "link", "set", "eth0", "address", wrongMAC.String())
 	for _, vm := range (hosts{static, cloned}) {
-		ping := vm.NS.Command(s.ctx, "ping", "-q", "-i0.2", public.v4.ip.String())
-		s.must(ping.Start())
-		s.t.Cleanup(func() {
-			s.must(ping.Process.Kill())
+		ping := vm.NS.Command(s.Ctx, "ping", "-q", "-i0.2", public.V4.Addr.String())
+		s.NoError(ping.Start())
+		s.T.Cleanup(func() {
+			s.NoError(ping.Process.Kill())
 			_ = ping.Wait() // it was killed
 		})
 	}
-	s.ip(s.ext, "route", "add", secondSubnet+".0/24", "via", red.snat.String())
-	s.ip(s.ext, "route", "add", red.second.prefix(), "via", ipv6Of(red.snat).String())
+	s.RunIP(s.Upstream, "route", "add", testsite.SecondSubnet+".0/24", "via", red.SNAT.String())
+	s.RunIP(s.Upstream, "route", "add", red.Second.Prefix(), "via", testsite.IPv6Of(red.SNAT).String())
 	others := [][]string{
-		{"problem", floating.String(), machine.mac.String()},
-		{"problem", static.name, wrongIP.String()},
-		{"problem", cloned.name, wrongMAC.String()},
-		{"problem", firstSubnet + ".0/24 via " + red.snat.String()},
+		{"problem", floating.String(), machine.MAC.String()},
+		{"problem", static.Name, wrongIP.String()},
+		{"problem", cloned.Name, wrongMAC.String()},
+		{"problem", testsite.FirstSubnet + ".0/24 via " + red.SNAT.String()},
 	}
-	s.expectFindings([]string{"address", "guest"}, append(slices.Clone(others[:3]), []string{"problem", ipv6Of(red.snat).String(), machine.mac.String()})...)
-	s.ip(machine, "address", "del", hostPrefix(ipv6Of(red.snat)), "dev", "eth0")
-	s.ip(s.ext, "-6", "neigh", "flush", "dev", "eth0")
-	s.expectFindings(checks, append(others, []string{"problem", red.first.prefix() + " via " + ipv6Of(red.snat).String()})...)
+	s.expectFindings([]string{"address", "guest"}, append(slices.Clone(others[:3]), []string{"problem", testsite.IPv6Of(red.SNAT).String(), machine.MAC.String()})...)
+	s.RunIP(machine, "address", "del", testsite.HostPrefix(testsite.IPv6Of(red.SNAT)), "dev", "eth0")
+	s.RunIP(s.Upstream, "-6", "neigh", "flush", "dev", "eth0")
+	s.expectFindings(checks, append(others, []string{"problem", red.First.Prefix() + " via " + testsite.IPv6Of(red.SNAT).String()})...)
 
-	s.ip(public, "neigh", "flush", "dev", "eth0")
+	s.RunIP(public, "neigh", "flush", "dev", "eth0")
 	for _, ends := range [][2]*host{{static, public}, {public, static}} {
-		trace := s.trace(http.MethodPost, ends[0].mac, ends[1].v4.ip)
+		trace := s.trace(http.MethodPost, ends[0].MAC, ends[1].V4.Addr)
 		live := strings.Join(trace.Live, "\n")
-		if trace.Works || !strings.Contains(live, static.name+" sends from "+wrongIP.String()) || ends[0] == static && strings.Contains(live, "NO reply") {
-			s.t.Errorf("a live trace from %s says:\n%s", ends[0].name, live)
+		if trace.Works || !strings.Contains(live, static.Name+" sends from "+wrongIP.String()) || ends[0] == static && strings.Contains(live, "NO reply") {
+			s.T.Errorf("a live trace from %s says:\n%s", ends[0].Name, live)
 		}
 	}
 
 	// The receiver still knows the MAC, so it replies to the injected packet.
-	idle := s.addVM("idle", red.first, w1, 14)
-	s.settle()
-	s.expectReach(public.v4, idle.v4)
-	s.ip(idle, "-4", "address", "flush", "dev", "eth0")
-	if trace := s.trace(http.MethodPost, idle.mac, public.v4.ip); trace.Works || !strings.Contains(strings.Join(trace.Live, "\n"), "does not respond") {
-		s.t.Errorf("a live trace from a guest without its address: %+v", trace)
+	idle := s.AddVM("idle", red.First, w1, 14)
+	s.Settle()
+	s.ExpectReach(public.V4, idle.V4)
+	s.RunIP(idle, "-4", "address", "flush", "dev", "eth0")
+	if trace := s.trace(http.MethodPost, idle.MAC, public.V4.Addr); trace.Works || !strings.Contains(strings.Join(trace.Live, "\n"), "does not respond") {
+		s.T.Errorf("a live trace from a guest without its address: %+v", trace)
 	}
 }

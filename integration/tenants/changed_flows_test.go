@@ -16,6 +16,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -25,18 +26,18 @@ import (
 // TestChangedDestinations changes load balancers and floating IPs under flows that keep their port and never pause.
 func TestChangedDestinations(t *testing.T) {
 	t.Parallel()
-	routed := layoutPair{vxlan, geneveBrInt}
+	routed := layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
 	s := newRouterSite(t)
 	s.run("IPv4", true, func(s *site) {
 		s.runFlowCases(routed, true)
-		s.runFlowCases(layoutPair{vlan, vlan}, false)
+		s.runFlowCases(layoutPair{testsite.VLAN, testsite.VLAN}, false)
 		s.run("forwarded port", true, func(s *site) { changedForward(s, routed) })
 		s.run("only member", true, func(s *site) { memberLeavesFromItsPort(s, routed) })
 		s.run("fragments", false, func(s *site) { changedFloatingIP(s, routed) })
 	})
 	s.run("IPv6", false, func(s *site) {
 		s.overIPv6().runFlowCases(routed, false)
-		s.runFlowCases(layoutPair{first: vxlanOnBrInt}, false)
+		s.runFlowCases(layoutPair{first: testsite.VXLANOnBrInt}, false)
 	})
 }
 
@@ -44,8 +45,8 @@ func TestChangedDestinationsOnCombinedNode(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
-	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
-	s.runFlowCases(layoutPair{vxlanOnBrInt, vxlanOnBrInt}, false)
+	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
+	s.runFlowCases(layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}, false)
 }
 
 // steadyFlow is UDP from one port, or a ping with one id.
@@ -58,19 +59,19 @@ type steadyFlow struct {
 }
 
 func (s *site) openFlow(from *host, to netip.AddrPort, localPort uint16) *steadyFlow {
-	s.t.Helper()
-	network, local := "udp", netip.AddrPortFrom(from.ip, localPort).String()
+	s.T.Helper()
+	network, local := "udp", netip.AddrPortFrom(from.Addr, localPort).String()
 	if to.Port() == 0 {
-		if network, local = "ip4:icmp", from.ip.String(); from.ip.Is6() {
+		if network, local = "ip4:icmp", from.Addr.String(); from.Addr.Is6() {
 			network = "ip6:ipv6-icmp"
 		}
 	}
-	f := &steadyFlow{name: fmt.Sprintf("%s from %s to %s", network, from.name, to), to: to, id: uint16(s.next())}
-	s.must(from.Do(func() (err error) {
+	f := &steadyFlow{name: fmt.Sprintf("%s from %s to %s", network, from.Name, to), to: to, id: uint16(s.Next())}
+	s.NoError(from.Do(func() (err error) {
 		f.conn, err = net.ListenPacket(network, local)
 		return err
 	}))
-	s.t.Cleanup(func() { _ = f.conn.Close() })
+	s.T.Cleanup(func() { _ = f.conn.Close() })
 	return f
 }
 
@@ -110,13 +111,13 @@ func (f *steadyFlow) awaitResponse(token []byte) error {
 	}
 }
 
-func (h *host) saw(token []byte) bool {
-	return slices.ContainsFunc(h.capture.Frames(), func(f probe.Frame) bool { return bytes.Contains(f.Data, token) })
+func saw(h *host, token []byte) bool {
+	return slices.ContainsFunc(h.Capture.Frames(), func(f probe.Frame) bool { return bytes.Contains(f.Data, token) })
 }
 
 // soon fails unless a check passes within 3 s. On a busy machine it still gets ten attempts.
 func (s *site) soon(what string, check func() error) {
-	s.t.Helper()
+	s.T.Helper()
 	deadline := time.Now().Add(ovs.Patience(3 * time.Second))
 	for attempt := 1; ; attempt++ {
 		err := check()
@@ -124,23 +125,23 @@ func (s *site) soon(what string, check func() error) {
 			return
 		}
 		if attempt >= 10 && time.Now().After(deadline) {
-			s.t.Errorf("%s: %v", what, err)
+			s.T.Errorf("%s: %v", what, err)
 			return
 		}
-		s.sendMarkers()
+		s.SendMarkers()
 	}
 }
 
 // expectFlows checks that a host soon responds to each flow. All flows send meanwhile, so that none pauses.
 func (s *site) expectFlows(when string, at *host, flows ...*steadyFlow) {
-	s.t.Helper()
+	s.T.Helper()
 	s.soon(when, func() (all error) {
 		for _, f := range flows {
-			token := s.newToken()
-			s.must(f.send(token))
+			token := s.NewToken()
+			s.NoError(f.send(token))
 			err := f.awaitResponse(token)
-			if !at.saw(token) {
-				err = fmt.Errorf("%s does not get it", at.name)
+			if !saw(at, token) {
+				err = fmt.Errorf("%s does not get it", at.Name)
 			}
 			if err != nil {
 				all = errors.Join(all, fmt.Errorf("%s: %w", f.name, err))
@@ -162,11 +163,11 @@ func (s *site) runFlowCases(l layoutPair, short bool) {
 	s.run(l.String(), short, func(s *site) {
 		b := s.newBalancer("red", l)
 		c := &flowScene{balancer: b, public: b.vip, next: s.addMember(b, w2, 21)}
-		c.client, c.insider = s.addVM("client", b.clients, w1, 11), s.addVM("insider", b.members, w2, 12)
-		if s.ipv6 {
-			s.routeExternal6(b.tenant)
+		c.client, c.insider = s.AddVM("client", b.clients, w1, 11), s.AddVM("insider", b.members, w2, 12)
+		if s.IPv6 {
+			s.RouteExternal6(b.Tenant)
 		} else {
-			c.public, _ = s.addFloatingIP("fip", b.router, "", b.vip)
+			c.public, _ = s.AddFloatingIP("fip", b.Router, "", b.vip)
 		}
 		s.setMembers(b, c.next)
 		for i, x := range []struct {
@@ -186,8 +187,8 @@ func (s *site) runFlowCases(l layoutPair, short bool) {
 				c.former = s.addMember(b, w2, 30+i)
 				s.setMembers(b, c.former)
 				var flows []*steadyFlow
-				for _, port := range []uint16{udpPort, 0} {
-					flows = append(flows, s.openFlow(s.ext, netip.AddrPortFrom(c.public, port), 0),
+				for _, port := range []uint16{testsite.UDPPort, 0} {
+					flows = append(flows, s.openFlow(s.Upstream, netip.AddrPortFrom(c.public, port), 0),
 						s.openFlow(c.client, b.at(port), 0), s.openFlow(c.insider, b.at(port), 0))
 					if c.public != b.vip {
 						flows = append(flows, s.openFlow(c.client, netip.AddrPortFrom(c.public, port), 0))
@@ -209,42 +210,42 @@ func deletedFormerMember(s *site, c *flowScene, flows []*steadyFlow) {
 	for range 2 {
 		s.expectFlows("while the former member runs", c.former, flows...)
 	}
-	s.deleteVM(c.former)
-	s.settle()
+	s.DeleteVM(c.former)
+	s.Settle()
 	s.expectFlows("after its deletion", c.next, flows...)
-	s.eventually("trace agrees", func() error {
-		r := s.request(http.MethodGet, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&udp=%d", c.insider.mac, c.vip, udpPort), nil)
-		if !strings.Contains(r.body, `"works":true`) || !strings.Contains(r.body, c.next.name) {
-			return errors.New(r.body)
+	s.Eventually("trace agrees", func() error {
+		r := s.Request(http.MethodGet, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&udp=%d", c.insider.MAC, c.vip, testsite.UDPPort), nil)
+		if !strings.Contains(r.Body, `"works":true`) || !strings.Contains(r.Body, c.next.Name) {
+			return errors.New(r.Body)
 		}
 		return nil
 	})
 }
 
 func stoppedFormerMember(s *site, c *flowScene, flows []*steadyFlow) {
-	s.updatePort(c.former, object{"deviceId": s.integrationBridgeOf(c.former.worker)}) // so the port keeps a worker
+	s.UpdatePort(c.former, object{"deviceId": s.integrationBridgeOf(c.former.Worker)}) // so the port keeps a worker
 	s.setMembers(c.balancer, c.next)
-	s.unplug(c.former)
-	s.settle()
+	s.Unplug(c.former)
+	s.Settle()
 	s.expectFlows("after the former member has stopped", c.next, flows...)
 }
 
 func (s *site) integrationBridgeOf(worker string) string {
-	s.t.Helper()
+	s.T.Helper()
 	for _, n := range s.NodeBody().Nodes {
 		if n.Hostname == worker {
 			return n.IntegrationBridge
 		}
 	}
-	s.t.Fatalf("no node %s", worker)
+	s.T.Fatalf("no node %s", worker)
 	return ""
 }
 
 // awaitMemberState waits until a load balancer reports a state.
 func (s *site) awaitMemberState(b *balancer, state string) {
-	s.t.Helper()
-	s.eventually("a member is "+state, func() error {
-		if body := s.request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).body; !strings.Contains(body, `"`+state+`"`) {
+	s.T.Helper()
+	s.Eventually("a member is "+state, func() error {
+		if body := s.Request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).Body; !strings.Contains(body, `"`+state+`"`) {
 			return errors.New(body)
 		}
 		return nil
@@ -253,29 +254,29 @@ func (s *site) awaitMemberState(b *balancer, state string) {
 
 func memberGoesDown(s *site, c *flowScene, flows []*steadyFlow) {
 	const checkedPort = 8080
-	harness.ServeTCP(s.t, c.next.NS, netip.AddrPortFrom(c.next.ip, checkedPort))
+	harness.ServeTCP(s.T, c.next.NS, netip.AddrPortFrom(c.next.Addr, checkedPort))
 	c.body["healthCheck"] = refusalCheck(checkedPort)
 	defer delete(c.body, "healthCheck")
 	s.setMembers(c.balancer, c.former, c.next)
 	s.awaitMemberState(c.balancer, "DOWN")
-	s.settle()
+	s.Settle()
 	s.expectFlows("after the member is DOWN", c.next, flows...)
 }
 
 func balancerMadeAgain(s *site, c *flowScene, flows []*steadyFlow) {
-	s.write(http.MethodDelete, server.ObjectPath("loadbalancer", fmt.Sprint(c.body["name"])), nil)
-	c.body["members"] = []netip.Addr{c.next.ip}
-	s.write(http.MethodPost, server.NetworkingPath+"/loadbalancer", c.body)
-	s.settle()
+	s.Delete("loadbalancer", fmt.Sprint(c.body["name"]))
+	c.body["members"] = []netip.Addr{c.next.Addr}
+	s.Send(http.MethodPost, server.NetworkingPath+"/loadbalancer", c.body)
+	s.Settle()
 	s.expectFlows("with the new load balancer", c.next, flows...)
 }
 
 // changedTargetPort leads the flows to a port that the load balancer serves too.
 func changedTargetPort(s *site, c *flowScene, flows []*steadyFlow) {
-	service := harness.ServeUDP(s.t, c.former.NS, netip.AddrPortFrom(c.former.ip, closedPort))
+	service := harness.ServeUDP(s.T, c.former.NS, netip.AddrPortFrom(c.former.Addr, closedPort))
 	rules, _ := c.body["rules"].([]object)
 	rules[1]["targetPort"] = closedPort
-	defer func() { rules[1]["targetPort"] = udpPort }()
+	defer func() { rules[1]["targetPort"] = testsite.UDPPort }()
 	s.writeBalancer(c.balancer, nil)
 	for _, f := range withoutPings(flows) {
 		s.soon(f.name, func() error {
@@ -290,19 +291,19 @@ func changedTargetPort(s *site, c *flowScene, flows []*steadyFlow) {
 
 func changedRules(s *site, c *flowScene, flows []*steadyFlow) {
 	for field, value := range map[string]any{
-		"rules":        []object{{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort}},
-		"sourceRanges": []string{hostPrefix(c.members.address(99))},
+		"rules":        []object{{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort}},
+		"sourceRanges": []string{testsite.HostPrefix(c.members.Address(99))},
 	} {
 		before := c.body[field]
 		s.writeBalancer(c.balancer, object{field: value})
 		for _, f := range flows {
-			token := s.newToken()
+			token := s.NewToken()
 			for range 2 {
-				s.must(f.send(token))
-				s.sendMarkers()
+				s.NoError(f.send(token))
+				s.SendMarkers()
 			}
-			if c.former.saw(token) {
-				s.t.Errorf("%s arrives although %s exclude it", f.name, field)
+			if saw(c.former, token) {
+				s.T.Errorf("%s arrives although %s exclude it", f.name, field)
 			}
 		}
 		if before == nil {
@@ -316,8 +317,8 @@ func changedRules(s *site, c *flowScene, flows []*steadyFlow) {
 		s.expectFlows("with the former "+field, c.former, withoutPings(flows)...)
 		// The userspace conntrack frees the tuple of a deleted entry at its next sweep, and cannot remap a ping.
 		for _, f := range flows {
-			s.eventually(f.name, func() error {
-				token := s.newToken()
+			s.Eventually(f.name, func() error {
+				token := s.NewToken()
 				return errors.Join(f.send(token), f.awaitResponse(token))
 			})
 		}
@@ -327,92 +328,92 @@ func changedRules(s *site, c *flowScene, flows []*steadyFlow) {
 // changeBeforeNewLeader leaves the flows to a leader that has never heard of their member.
 func changeBeforeNewLeader(s *site, c *flowScene, flows []*steadyFlow) {
 	s.setMembers(c.balancer, c.next)
-	s.deleteVM(c.former)
-	s.settle()
-	s.must(s.Kill())
+	s.DeleteVM(c.former)
+	s.Settle()
+	s.NoError(s.Kill())
 	for _, f := range flows {
-		s.must(f.send(s.newToken()))
+		s.NoError(f.send(s.NewToken()))
 	}
-	s.must(s.Start(s.ctx))
-	s.WaitHealthy(s.ctx)
-	s.settle()
+	s.NoError(s.Start(s.Ctx))
+	s.WaitHealthy(s.Ctx)
+	s.Settle()
 	s.expectFlows("under the new leader", c.next, flows...)
 }
 
 func changedForward(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	client, first, second := s.addVM("client", red.first, w1, 11), s.addVM("first", red.second, w2, 21), s.addServer(red.second, w1, 22)
-	service := harness.ServeUDP(s.t, first.NS, netip.AddrPortFrom(first.ip, udpPort))
-	at := netip.AddrPortFrom(red.snat, 2222)
-	forwarded := s.addForward(red, red.second, 200, at, first)
-	s.settle()
-	flows := []*steadyFlow{s.openFlow(s.ext, at, 0), s.openFlow(client, at, 0)}
+	client, first, second := s.AddVM("client", red.First, w1, 11), s.AddVM("first", red.Second, w2, 21), s.addServer(red.Second, w1, 22)
+	service := harness.ServeUDP(s.T, first.NS, netip.AddrPortFrom(first.Addr, testsite.UDPPort))
+	at := netip.AddrPortFrom(red.SNAT, 2222)
+	forwarded := s.addForward(red, red.Second, 200, at, first)
+	s.Settle()
+	flows := []*steadyFlow{s.openFlow(s.Upstream, at, 0), s.openFlow(client, at, 0)}
 	s.expectFlows("at first", first, flows...)
 	const peerPort = 7000
-	peer := s.openFlow(s.ext, at, peerPort)
+	peer := s.openFlow(s.Upstream, at, peerPort)
 	s.expectFlows("the peer", first, peer)
 
 	// The member goes on sending to its peer, which is a flow through SNAT now.
-	s.write(http.MethodDelete, server.ObjectPath("floating-ip", forwarded.id), nil)
-	s.settle()
-	s.must(errors.Join(service.Close(), peer.conn.Close()))
-	harness.ServeUDP(s.t, s.ext.NS, netip.AddrPortFrom(s.ext.ip, peerPort))
-	s.expectFlows("without the forwarded port", s.ext, s.openFlow(first, netip.AddrPortFrom(s.ext.ip, peerPort), udpPort))
+	s.Delete("floating-ip", forwarded.id)
+	s.Settle()
+	s.NoError(errors.Join(service.Close(), peer.conn.Close()))
+	harness.ServeUDP(s.T, s.Upstream.NS, netip.AddrPortFrom(s.Upstream.Addr, peerPort))
+	s.expectFlows("without the forwarded port", s.Upstream, s.openFlow(first, netip.AddrPortFrom(s.Upstream.Addr, peerPort), testsite.UDPPort))
 
-	s.addForward(red, red.second, 201, at, second)
-	s.settle()
+	s.addForward(red, red.Second, 201, at, second)
+	s.Settle()
 	s.expectFlows("with the port forwarded to another VM", second, flows...)
 }
 
 // changedFloatingIP moves the floating IP of a VM under flows of fragments, which pass conntrack.
 func changedFloatingIP(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	at := netip.AddrPortFrom(s.newExternalIP(), udpPort)
-	f := s.openFlow(s.ext, at, 0)
+	at := netip.AddrPortFrom(s.NewExternalIP(), testsite.UDPPort)
+	f := s.openFlow(s.Upstream, at, 0)
 	f.length = 2000
 	for i, worker := range []string{w1, w2} {
-		vm, id := s.addServer(red.first, worker, 11+i), s.newName("fip")
-		s.create("floating-ip", id, object{
-			"id": id, "routerName": red.name, "networkName": "external", "floatingIp": at.Addr(), "fixedIp": vm.ip, "vmName": vm.name,
+		vm, id := s.addServer(red.First, worker, 11+i), s.NewName("fip")
+		s.Add("floating-ip", id, object{
+			"id": id, "routerName": red.Name, "networkName": "external", "floatingIp": at.Addr(), "fixedIp": vm.Addr, "vmName": vm.Name,
 		})
-		s.settle()
-		s.expectFlows("to "+vm.name, vm, f)
-		s.write(http.MethodDelete, server.ObjectPath("floating-ip", id), nil)
+		s.Settle()
+		s.expectFlows("to "+vm.Name, vm, f)
+		s.Delete("floating-ip", id)
 	}
 }
 
 func memberLeavesFromItsPort(s *site, l layoutPair) {
 	const port, peerPort = 4500, 7001
 	red := s.addMixedTenant("red", l)
-	member, other, public := s.addVM("member", red.second, w2, 21), s.addVM("other", red.second, w1, 22), s.addServer(red.first, w1, 11)
-	name, vip, floating, stranger := s.newName("lb"), red.second.address(200), s.floatingIPOf(red, public), s.addExternalMachine()
-	s.create("loadbalancer", name, object{
-		"name": name, "vip": vip, "networkId": red.second.id, "members": []netip.Addr{member.ip}, "sourceRanges": []string{hostPrefix(s.ext.ip), hostPrefix(floating)},
+	member, other, public := s.AddVM("member", red.Second, w2, 21), s.AddVM("other", red.Second, w1, 22), s.addServer(red.First, w1, 11)
+	name, vip, floating, stranger := s.NewName("lb"), red.Second.Address(200), s.floatingIPOf(red, public), s.addExternalMachine()
+	s.Add("loadbalancer", name, object{
+		"name": name, "vip": vip, "networkId": red.Second.ID, "members": []netip.Addr{member.Addr}, "sourceRanges": []string{testsite.HostPrefix(s.Upstream.Addr), testsite.HostPrefix(floating)},
 		"rules": []object{{"protocol": "UDP", "portRangeMin": port, "portRangeMax": port}},
 	})
-	s.shareAddress(s.newName("fip"), red.router, red.snat, vip)
-	s.settle()
+	s.shareAddress(s.NewName("fip"), red.Router, red.SNAT, vip)
+	s.Settle()
 
 	own, foreign := s.openUDP(member, port), s.openUDP(other, port)
-	peer, excluded := s.openUDP(s.ext, peerPort), s.openUDP(stranger, peerPort)
+	peer, excluded := s.openUDP(s.Upstream, peerPort), s.openUDP(stranger, peerPort)
 	for _, c := range []struct {
 		what     string
 		from, to *net.UDPConn
 		address  netip.Addr
 		kept     bool
 	}{
-		{"the member", own, peer, s.ext.ip, true},
-		{"another VM", foreign, peer, s.ext.ip, false},
-		{"the member, to a host outside of sourceRanges", own, excluded, stranger.ip, false},
+		{"the member", own, peer, s.Upstream.Addr, true},
+		{"another VM", foreign, peer, s.Upstream.Addr, false},
+		{"the member, to a host outside of sourceRanges", own, excluded, stranger.Addr, false},
 		{"the member, to a floating IP of its router", own, s.openUDP(public, peerPort), floating, false},
 	} {
 		for range 2 {
-			seen := s.expectDatagram("from "+c.what, c.from, netip.AddrPortFrom(c.address, peerPort), c.to, s.newToken())
-			if seen.Addr() != red.snat || (seen.Port() == port) != c.kept {
-				s.t.Errorf("%s leaves from %s", c.what, seen)
+			seen := s.expectDatagram("from "+c.what, c.from, netip.AddrPortFrom(c.address, peerPort), c.to, s.NewToken())
+			if seen.Addr() != red.SNAT || (seen.Port() == port) != c.kept {
+				s.T.Errorf("%s leaves from %s", c.what, seen)
 			}
-			if source := s.expectDatagram("to "+c.what, c.to, seen, c.from, s.newToken()); source.Addr() != c.address {
-				s.t.Errorf("the response to %s is from %s", c.what, source)
+			if source := s.expectDatagram("to "+c.what, c.to, seen, c.from, s.NewToken()); source.Addr() != c.address {
+				s.T.Errorf("the response to %s is from %s", c.what, source)
 			}
 		}
 	}

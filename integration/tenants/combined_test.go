@@ -9,6 +9,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -22,19 +23,19 @@ func TestCombinedNode(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
 	var (
-		dedicated = layoutPair{vxlan, vxlan}
-		onBrInt   = layoutPair{vxlanOnBrInt, vxlanOnBrInt}
-		mixed     = layoutPair{vxlan, geneveBrInt}
-		vlans     = layoutPair{vlan, vlan}
+		dedicated = layoutPair{testsite.VXLAN, testsite.VXLAN}
+		onBrInt   = layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}
+		mixed     = layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
+		vlans     = layoutPair{testsite.VLAN, testsite.VLAN}
 		common    = []layoutPair{mixed, vlans}
-		all       = []layoutPair{mixed, dedicated, onBrInt, vlans, {vxlanOnBrInt, vlan}, {vlan, gre}, {flat, vxlan}, {vxlan, flat}}
+		all       = []layoutPair{mixed, dedicated, onBrInt, vlans, {testsite.VXLANOnBrInt, testsite.VLAN}, {testsite.VLAN, testsite.GRE}, {testsite.Flat, testsite.VXLAN}, {testsite.VXLAN, testsite.Flat}}
 	)
-	first := func(test func(*site, layout)) func(*site, layoutPair) {
+	first := func(test func(*site, testsite.Layout)) func(*site, layoutPair) {
 		return func(s *site, l layoutPair) { test(s, l.first) }
 	}
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
-	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
-	s.setIPv4Option(s.ext.NS, "icmp_ratemask", "0")
+	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
+	s.setIPv4Option(s.Upstream.NS, "icmp_ratemask", "0")
 	for _, c := range []struct {
 		name    string
 		test    func(*site, layoutPair)
@@ -72,17 +73,17 @@ func TestCombinedNode(t *testing.T) {
 
 	// Last, because w2 needs the external network too.
 	s.run("one physical network carries everything", short, func(s *site) {
-		s.SetCombined(s.ctx, w2, true)
+		s.SetCombined(s.Ctx, w2, true)
 		s.drain(w2)
-		for i, l := range []layoutPair{{vlan, flat}, {flat, vxlanOnBrInt}, vlans} {
+		for i, l := range []layoutPair{{testsite.VLAN, testsite.Flat}, {testsite.Flat, testsite.VXLANOnBrInt}, vlans} {
 			s.run(l.String(), i == 0, func(s *site) { serviceMatrix(s, l, object{"physicalNetwork": "external"}) })
 		}
 	})
 }
 
 func (s *site) drain(gateway string) {
-	s.t.Helper()
-	s.write(http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
+	s.T.Helper()
+	s.Send(http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/drain", nil)
 }
 
 // published is a VM with a floating IP, which is the only member of a load balancer with a floating IP.
@@ -93,33 +94,33 @@ type published struct {
 
 // matrixTenant has a client in its first network and a server in its second on each worker.
 type matrixTenant struct {
-	*tenant
+	*testsite.Tenant
 	clients hosts
 	servers []published
 }
 
 // addMatrixTenant creates a tenant with two subnets. The fields override those of provider networks.
 func (s *site) addMatrixTenant(name string, l layoutPair, subnets [2]string, fields ...object) matrixTenant {
-	s.t.Helper()
-	var networks [2]*network
-	for i, kind := range []layout{l.first, l.second} {
-		if kind.isTunnel() {
-			networks[i] = s.addNetwork(name, kind, subnets[i])
+	s.T.Helper()
+	var networks [2]*testsite.Network
+	for i, kind := range []testsite.Layout{l.first, l.second} {
+		if kind.IsTunnel() {
+			networks[i] = s.AddNetwork(name, kind, subnets[i])
 		} else {
-			networks[i] = s.addNetwork(name, kind, subnets[i], fields...)
+			networks[i] = s.AddNetwork(name, kind, subnets[i], fields...)
 		}
 	}
-	t := matrixTenant{tenant: &tenant{s.addRouter(name, s.newMAC(), networks[:]...), networks[0], networks[1]}}
+	t := matrixTenant{Tenant: &testsite.Tenant{Router: s.AddRouter(name, s.NewMAC(), networks[:]...), First: networks[0], Second: networks[1]}}
 	for i, worker := range []string{w1, w2} {
-		t.clients = append(t.clients, s.addVM("client", t.first, worker, 11+i, inGroups(egressOnly)))
-		vm, lb := s.addVM("server", t.second, worker, 21+i), s.newName("lb")
-		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
-		p := published{host: vm, floating: s.floatingIPOf(t.tenant, vm), vip: t.second.address(201 + i)}
-		s.create("loadbalancer", lb, object{"name": lb, "vip": p.vip, "networkId": t.second.id, "members": []netip.Addr{vm.ip}, "rules": []object{
-			{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
-			{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+		t.clients = append(t.clients, s.AddVM("client", t.First, worker, 11+i, testsite.InGroups(testsite.EgressOnly)))
+		vm, lb := s.AddVM("server", t.Second, worker, 21+i), s.NewName("lb")
+		harness.ServeUDP(s.T, vm.NS, netip.AddrPortFrom(vm.Addr, testsite.UDPPort))
+		p := published{host: vm, floating: s.floatingIPOf(t.Tenant, vm), vip: t.Second.Address(201 + i)}
+		s.Add("loadbalancer", lb, object{"name": lb, "vip": p.vip, "networkId": t.Second.ID, "members": []netip.Addr{vm.Addr}, "rules": []object{
+			{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort},
+			{"protocol": "UDP", "portRangeMin": testsite.UDPPort, "portRangeMax": testsite.UDPPort},
 		}})
-		p.floatingVIP, _ = s.addFloatingIP("fip", t.router, "", p.vip)
+		p.floatingVIP, _ = s.AddFloatingIP("fip", t.Router, "", p.vip)
 		t.servers = append(t.servers, p)
 	}
 	return t
@@ -128,46 +129,46 @@ func (s *site) addMatrixTenant(name string, l layoutPair, subnets [2]string, fie
 // serviceMatrix connects local, remote and external clients to each address of local and remote servers. The two
 // tenants have equal addresses, unless they would share a wire.
 func serviceMatrix(s *site, l layoutPair, fields ...object) {
-	subnets := [2]string{firstSubnet, secondSubnet}
+	subnets := [2]string{testsite.FirstSubnet, testsite.SecondSubnet}
 	red := s.addMatrixTenant("red", l, subnets, fields...)
-	if l.first == flat {
+	if l.first == testsite.Flat {
 		subnets[0] = "10.11.0"
 	}
-	if l.second == flat {
+	if l.second == testsite.Flat {
 		subnets[1] = "10.21.0"
 	}
 	blue := s.addMatrixTenant("blue", l, subnets, fields...)
 	machine := s.addExternalMachine()
-	s.settle()
+	s.Settle()
 
 	expect := func(from *host, address netip.Addr, to published, source netip.Addr) {
-		s.t.Helper()
-		s.expectConnection(from, address, to.host, source)
-		if err := probe.AskUDP(s.within(timeout), from.NS, 0, netip.AddrPortFrom(address, udpPort)); err != nil {
-			s.t.Errorf("UDP from %s on %s to %s on %s: %v", from.name, from.worker, to.name, to.worker, err)
+		s.T.Helper()
+		s.ExpectConnection(from, address, to.host, source)
+		if err := probe.AskUDP(s.Within(timeout), from.NS, 0, netip.AddrPortFrom(address, testsite.UDPPort)); err != nil {
+			s.T.Errorf("UDP from %s on %s to %s on %s: %v", from.Name, from.Worker, to.Name, to.Worker, err)
 		}
 	}
 	for _, pair := range [][2]matrixTenant{{red, blue}, {blue, red}} {
 		own, other := pair[0], pair[1]
 		for _, client := range own.clients {
-			s.expectSNAT(client, own.router)
-			s.must(probe.Ping(s.within(timeout), client.NS, own.first.address(1)))
-			s.must(probe.Ping(s.within(timeout), client.NS, own.second.address(1)))
+			s.ExpectSNAT(client, own.Router)
+			s.NoError(probe.Ping(s.Within(timeout), client.NS, own.First.Address(1)))
+			s.NoError(probe.Ping(s.Within(timeout), client.NS, own.Second.Address(1)))
 		}
 		for _, to := range own.servers {
-			s.expectConnection(to.host, internetIP, s.ext, to.floating)
+			s.ExpectConnection(to.host, internetIP, s.Upstream, to.floating)
 			for _, client := range own.clients {
-				expect(client, to.ip, to, client.ip)
-				expect(client, to.vip, to, client.ip)
+				expect(client, to.Addr, to, client.Addr)
+				expect(client, to.vip, to, client.Addr)
 			}
 			for _, neighbour := range own.servers { // one is the member itself
-				expect(neighbour.host, to.vip, to, own.second.address(1))
+				expect(neighbour.host, to.vip, to, own.Second.Address(1))
 			}
 			for _, address := range []netip.Addr{to.floating, to.floatingVIP} {
-				expect(machine, address, to, machine.ip)
+				expect(machine, address, to, machine.Addr)
 				for i := range own.clients {
-					expect(own.clients[i], address, to, own.snat)
-					expect(other.clients[i], address, to, other.snat)
+					expect(own.clients[i], address, to, own.SNAT)
+					expect(other.clients[i], address, to, other.SNAT)
 					expect(other.servers[i].host, address, to, other.servers[i].floating)
 				}
 			}
@@ -177,9 +178,9 @@ func serviceMatrix(s *site, l layoutPair, fields ...object) {
 	strangers := hosts{blue.servers[0].host, blue.servers[1].host, blue.clients[0], blue.clients[1]}
 	for _, client := range red.clients {
 		for i, to := range red.servers {
-			s.expectDelivery("to the tenant's own VIP", client.udpTo(endpoint{red.mac, to.vip}), hosts{to.host}, strangers)
-			if l.first != flat { // FLAT networks share the wire, and so their routers
-				s.expectDrop("to another tenant's router", client.udpTo(endpoint{blue.mac, blue.servers[i].ip}), strangers...)
+			s.ExpectDelivery("to the tenant's own VIP", client.UDPTo(endpoint{MAC: red.MAC, IP: to.vip}), hosts{to.host}, strangers)
+			if l.first != testsite.Flat { // FLAT networks share the wire, and so their routers
+				s.ExpectDrop("to another tenant's router", client.UDPTo(endpoint{MAC: blue.MAC, IP: blue.servers[i].Addr}), strangers...)
 			}
 		}
 	}
@@ -187,19 +188,19 @@ func serviceMatrix(s *site, l layoutPair, fields ...object) {
 
 func checkedMembers(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	client := s.addVM("client", red.first, w1, 11)
-	members := hosts{s.addVM("local", red.second, w1, 21), s.addVM("remote", red.second, w2, 22)}
-	name, vip := s.newName("lb"), red.second.address(200)
-	s.create("loadbalancer", name, object{
-		"name": name, "vip": vip, "networkId": red.second.id, "members": []netip.Addr{members[0].ip, members[1].ip},
-		"rules":       []object{{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort}},
-		"healthCheck": object{"type": "TCP", "port": tcpPort, "interval": 1, "timeout": 1},
+	client := s.AddVM("client", red.First, w1, 11)
+	members := hosts{s.AddVM("local", red.Second, w1, 21), s.AddVM("remote", red.Second, w2, 22)}
+	name, vip := s.NewName("lb"), red.Second.Address(200)
+	s.Add("loadbalancer", name, object{
+		"name": name, "vip": vip, "networkId": red.Second.ID, "members": []netip.Addr{members[0].Addr, members[1].Addr},
+		"rules":       []object{{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort}},
+		"healthCheck": object{"type": "TCP", "port": testsite.TCPPort, "interval": 1, "timeout": 1},
 	})
 	expectStates := func(want string) {
-		s.t.Helper()
-		s.eventually("the members' states", func() error {
+		s.T.Helper()
+		s.Eventually("the members' states", func() error {
 			var lb struct{ MemberStates []struct{ State string } }
-			s.must(json.Unmarshal([]byte(s.request(http.MethodGet, server.ObjectPath("loadbalancer", name), nil).body), &lb))
+			s.NoError(json.Unmarshal([]byte(s.Request(http.MethodGet, server.ObjectPath("loadbalancer", name), nil).Body), &lb))
 			if got := fmt.Sprint(lb.MemberStates); got != want {
 				return fmt.Errorf("they are %s, want %s", got, want)
 			}
@@ -207,11 +208,11 @@ func checkedMembers(s *site, l layoutPair) {
 		})
 	}
 	expectStates("[{UP} {UP}]")
-	s.must(members[1].service.Close())
+	s.NoError(members[1].Service.Close())
 	expectStates("[{UP} {DOWN}]")
-	s.settle()
+	s.Settle()
 	for range 8 {
-		s.expectConnection(client, vip, members[0], client.ip)
+		s.ExpectConnection(client, vip, members[0], client.Addr)
 	}
 }
 
@@ -222,17 +223,17 @@ func TestGatewayRoleUnderTraffic(t *testing.T) {
 	harness.Long(t)
 	s := newSite(t)
 	for _, node := range s.Nodes() {
-		harness.UseStaticTunnelRoutes(s.ctx, t, s.Node(node))
+		harness.UseStaticTunnelRoutes(s.Ctx, t, s.Node(node))
 	}
-	red := s.addMixedTenant("red", layoutPair{vxlanOnBrInt, vxlan})
-	member, remoteMember := s.addVM("local", red.second, w1, 21), s.addVM("remote", red.second, w2, 22)
-	local, remote := s.addVM("local", red.first, w1, 11), s.addVM("remote", red.first, w2, 12)
-	peer := s.addVM("peer", red.second, w1, 31)
-	vip := s.balancerOf(red.second, member, remoteMember)
-	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", vip)
+	red := s.addMixedTenant("red", layoutPair{testsite.VXLANOnBrInt, testsite.VXLAN})
+	member, remoteMember := s.AddVM("local", red.Second, w1, 21), s.AddVM("remote", red.Second, w2, 22)
+	local, remote := s.AddVM("local", red.First, w1, 11), s.AddVM("remote", red.First, w2, 12)
+	peer := s.AddVM("peer", red.Second, w1, 31)
+	vip := s.balancerOf(red.Second, member, remoteMember)
+	floatingVIP, _ := s.AddFloatingIP("fip", red.Router, "", vip)
 	floating, machine := s.floatingIPOf(red, remote), s.addExternalMachine()
-	s.settle()
-	s.expectConnection(machine, floating, remote, machine.ip)
+	s.Settle()
+	s.ExpectConnection(machine, floating, remote, machine.Addr)
 
 	held := map[string]*probe.Connection{
 		"SNAT":                        s.openFrom(local, 0, internetIP),
@@ -243,54 +244,54 @@ func TestGatewayRoleUnderTraffic(t *testing.T) {
 		"a VIP, from its own network": s.openFrom(peer, 0, vip),
 	}
 	expectHeld := func(when string) {
-		s.t.Helper()
-		s.settle()
+		s.T.Helper()
+		s.Settle()
 		for name, c := range held {
 			if err := c.Echo(when, timeout); err != nil {
-				s.t.Errorf("%s, the connection to %s: %v", when, name, err)
+				s.T.Errorf("%s, the connection to %s: %v", when, name, err)
 			}
 		}
 	}
 	moveTo := func(gateway, from string) {
-		s.t.Helper()
-		s.write(http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/undrain", nil)
+		s.T.Helper()
+		s.Send(http.MethodPost, "/kvnet/v1/gateways/"+gateway+"/undrain", nil)
 		s.drain(from)
-		s.expectGateway(red.router, gateway)
+		s.expectGateway(red.Router, gateway)
 		expectHeld("after the move to " + gateway)
 	}
 	// The member speaks first on this idle connection at the end. That passes only if its worker still knows
 	// that the connection arrived directly.
-	direct := s.openFrom(remote, 0, member.ip)
+	direct := s.openFrom(remote, 0, member.Addr)
 
-	paths := map[string]sender{
-		"within a network": remoteMember.udpTo(member.endpoint()),
-		"routed":           remote.udpTo(endpoint{red.mac, member.ip}),
-		"from outside":     s.fromOutside(s.floatingIPOf(red, member)).send,
+	paths := map[string]testsite.Sender{
+		"within a network": remoteMember.UDPTo(member.Endpoint()),
+		"routed":           remote.UDPTo(endpoint{MAC: red.MAC, IP: member.Addr}),
+		"from outside":     s.fromOutside(s.floatingIPOf(red, member)).Send,
 	}
-	_, err := s.SetGatewayRole(s.ctx, w1, false) // plugs the cable in
-	s.must(err)
-	s.settle()
-	s.expectNoLoss(paths, member, func() { s.SetCombined(s.ctx, w1, true) })
+	_, err := s.SetGatewayRole(s.Ctx, w1, false) // plugs the cable in
+	s.NoError(err)
+	s.Settle()
+	s.expectNoLoss(paths, member, func() { s.SetCombined(s.Ctx, w1, true) })
 	expectHeld("with the role")
 	moveTo(w1, gw1)
 	moveTo(gw1, w1)
-	s.expectNoLoss(paths, member, func() { s.SetCombined(s.ctx, w1, false) })
+	s.expectNoLoss(paths, member, func() { s.SetCombined(s.Ctx, w1, false) })
 	expectHeld("without the role")
 
-	s.SetCombined(s.ctx, w1, true)
+	s.SetCombined(s.Ctx, w1, true)
 	moveTo(w1, gw1)
-	s.write(http.MethodPost, "/kvnet/v1/gateways/"+gw1+"/undrain", nil)
-	s.SetCombined(s.ctx, w1, false)
-	s.expectGateway(red.router, gw1)
+	s.Send(http.MethodPost, "/kvnet/v1/gateways/"+gw1+"/undrain", nil)
+	s.SetCombined(s.Ctx, w1, false)
+	s.expectGateway(red.Router, gw1)
 	expectHeld("after the router's node has lost the role")
 
-	member.service.Say("still there")
-	s.must(direct.Hear("still there", timeout))
+	member.Service.Say("still there")
+	s.NoError(direct.Hear("still there", timeout))
 }
 
-func (s *site) expectGateway(r *router, want string) {
-	s.t.Helper()
-	s.eventually(r.name+" on "+want, func() error {
+func (s *site) expectGateway(r *testsite.Router, want string) {
+	s.T.Helper()
+	s.Eventually(r.Name+" on "+want, func() error {
 		if got := s.gatewayOf(r); got != want {
 			return fmt.Errorf("it is on %s", got)
 		}
@@ -303,21 +304,21 @@ func TestNoVMSendsTheGatewayMarker(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}, "--guard=false")
-	for _, l := range []layout{vxlan, vxlanOnBrInt} {
+	for _, l := range []testsite.Layout{testsite.VXLAN, testsite.VXLANOnBrInt} {
 		s.run(l.String(), false, func(s *site) {
-			red := s.addTenant("red", l)
-			vms := hosts{s.addVM("local", red.first, w1, 11), s.addVM("remote", red.first, w2, 12)}
-			vip := s.balancerOf(red.first, vms[1])
-			s.settle()
-			marker := handlers.GatewayMarker(model.MAC(red.mac))
+			red := s.AddTenant("red", l)
+			vms := hosts{s.AddVM("local", red.First, w1, 11), s.AddVM("remote", red.First, w2, 12)}
+			vip := s.balancerOf(red.First, vms[1])
+			s.Settle()
+			marker := handlers.GatewayMarker(model.MAC(red.MAC))
 			for i, from := range vms {
 				to := vms[1-i]
-				s.expectDelivery("from another MAC", from.udpAs(endpoint{s.newMAC(), from.ip}, to.endpoint()), hosts{to}, nil)
-				s.expectDrop("from the marker", from.udpAs(endpoint{marker[:], from.ip}, to.endpoint()), to)
+				s.ExpectDelivery("from another MAC", from.UDPAs(endpoint{MAC: s.NewMAC(), IP: from.Addr}, to.Endpoint()), hosts{to}, nil)
+				s.ExpectDrop("from the marker", from.UDPAs(endpoint{MAC: marker[:], IP: from.Addr}, to.Endpoint()), to)
 			}
-			a := s.expectArrival("through the gateway", s.newDatagram(vms[0], endpoint{red.mac, vip}), vms[1])
-			if a.ethernet.SrcMAC.String() != red.mac.String() {
-				s.t.Errorf("the VM sees the source MAC %s, want the router's, %s", a.ethernet.SrcMAC, red.mac)
+			a := s.expectArrival("through the gateway", s.NewDatagram(vms[0], endpoint{MAC: red.MAC, IP: vip}), vms[1])
+			if a.ethernet.SrcMAC.String() != red.MAC.String() {
+				s.T.Errorf("the VM sees the source MAC %s, want the router's, %s", a.ethernet.SrcMAC, red.MAC)
 			}
 		})
 	}

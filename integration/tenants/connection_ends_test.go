@@ -81,10 +81,10 @@ func (s *site) newSourcePort() uint16 {
 
 // serviceOf returns the service that has accepted a connection, which is still open.
 func (s *site) serviceOf(c *probe.Connection) *probe.Service {
-	s.t.Helper()
-	i := slices.IndexFunc(s.services, func(service *probe.Service) bool { return service.HasConnection(c.Seen) })
+	s.T.Helper()
+	i := slices.IndexFunc(s.Services, func(service *probe.Service) bool { return service.HasConnection(c.Seen) })
 	if i < 0 {
-		s.t.Fatalf("no host has the connection from %s", c.Seen)
+		s.T.Fatalf("no host has the connection from %s", c.Seen)
 	}
-	return s.services[i]
+	return s.Services[i]
 }

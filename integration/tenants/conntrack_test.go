@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -46,13 +47,13 @@ func (s *site) runConntrackCases() {
 		{"health checks leave no socket", checksLeaveNoSocket},
 	} {
 		s.run(c.name, true, func(s *site) {
-			s.run("tunnels", true, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlan, geneveBrInt})) })
+			s.run("tunnels", true, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt})) })
 			s.run("preserved addresses", ovs.InKernel(), func(s *site) {
-				b := s.newBalancer("red", layoutPair{vxlanOnBrInt, vxlan})
+				b := s.newBalancer("red", layoutPair{testsite.VXLANOnBrInt, testsite.VXLAN})
 				b.body["preserveClientAddress"] = true
 				c.test(s, b)
 			})
-			s.run("FLAT", ovs.InKernel(), func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlanOnBrInt, flat})) })
+			s.run("FLAT", ovs.InKernel(), func(s *site) { c.test(s, s.newBalancer("red", layoutPair{testsite.VXLANOnBrInt, testsite.Flat})) })
 		})
 	}
 }
@@ -64,33 +65,33 @@ type tcpPath struct {
 }
 
 func (p tcpPath) String() string {
-	return fmt.Sprintf("from %s on %q to %s", p.from.ip, p.from.worker, p.to)
+	return fmt.Sprintf("from %s on %q to %s", p.from.Addr, p.from.Worker, p.to)
 }
 
 // onlyTCPPort returns a group that allows only connections to tcpPort, in both directions.
-func (s *site) onlyTCPPort() vmOption {
+func (s *site) onlyTCPPort() testsite.VMOption {
 	var rules []object
 	for _, direction := range []string{"ingress", "egress"} {
 		rules = append(rules, object{
-			"direction": direction, "protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort, "etherType": etherType(s.ext.ip),
+			"direction": direction, "protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort, "etherType": etherType(s.Upstream.Addr),
 		})
 	}
-	return inGroups(s.addGroup(s.newName("only"), rules...))
+	return testsite.InGroups(s.AddGroup(s.NewName("only"), rules...))
 }
 
 // pathsToMember makes a VM the only member, and adds clients in both networks on both workers, and outside.
-func (s *site) pathsToMember(b *balancer, member *host, group vmOption) []tcpPath {
+func (s *site) pathsToMember(b *balancer, member *host, group testsite.VMOption) []tcpPath {
 	remote := s.addExternalMachine()
-	paths := []tcpPath{{member, b.at(tcpPort)}, {remote, netip.AddrPortFrom(s.publishBalancer(b, remote), tcpPort)}}
-	public := member.ip
-	if !s.ipv6 {
-		public = s.floatingIPOf(b.tenant, member)
+	paths := []tcpPath{{member, b.at(testsite.TCPPort)}, {remote, netip.AddrPortFrom(s.publishBalancer(b, remote), testsite.TCPPort)}}
+	public := member.Addr
+	if !s.IPv6 {
+		public = s.floatingIPOf(b.Tenant, member)
 	}
-	paths = append(paths, tcpPath{remote, netip.AddrPortFrom(public, tcpPort)})
-	for _, n := range []*network{b.clients, b.members} {
+	paths = append(paths, tcpPath{remote, netip.AddrPortFrom(public, testsite.TCPPort)})
+	for _, n := range []*testsite.Network{b.clients, b.members} {
 		for i, worker := range []string{w1, w2} {
-			client := s.addVM("client", n, worker, 11+i, group)
-			paths = append(paths, tcpPath{client, b.at(tcpPort)}, tcpPath{client, netip.AddrPortFrom(member.ip, tcpPort)})
+			client := s.AddVM("client", n, worker, 11+i, group)
+			paths = append(paths, tcpPath{client, b.at(testsite.TCPPort)}, tcpPath{client, netip.AddrPortFrom(member.Addr, testsite.TCPPort)})
 		}
 	}
 	s.setMembers(b, member)
@@ -99,19 +100,19 @@ func (s *site) pathsToMember(b *balancer, member *host, group vmOption) []tcpPat
 
 // publishBalancer returns the address at which an external machine reaches a load balancer.
 func (s *site) publishBalancer(b *balancer, remote *host) netip.Addr {
-	if !s.ipv6 {
-		public, _ := s.addFloatingIP("fip", b.router, "", b.vip)
+	if !s.IPv6 {
+		public, _ := s.AddFloatingIP("fip", b.Router, "", b.vip)
 		return public
 	}
-	s.routeExternal6(b.tenant)
-	s.ip(remote, "route", "add", b.members.prefix(), "via", ipv6Of(b.snat).String())
+	s.RouteExternal6(b.Tenant)
+	s.RunIP(remote, "route", "add", b.members.Prefix(), "via", testsite.IPv6Of(b.SNAT).String())
 	return b.vip
 }
 
 // expectCleanEnds opens a connection on each path for each of connectionEnds. After an event, it must still work and
 // end in that way, and its port must serve for a new connection.
 func (s *site) expectCleanEnds(paths []tcpPath, event func()) {
-	s.t.Helper()
+	s.T.Helper()
 	var checks []func()
 	for _, path := range paths {
 		for _, end := range connectionEnds {
@@ -119,12 +120,12 @@ func (s *site) expectCleanEnds(paths []tcpPath, event func()) {
 			c := s.hold(path.from, port, path.to)
 			checks = append(checks, func() {
 				if err := s.endAndReconnect(c, end, path, port); err != nil {
-					s.t.Errorf("%s, %s: %v", path, end.name, err)
+					s.T.Errorf("%s, %s: %v", path, end.name, err)
 				}
 			})
 		}
 	}
-	s.sendMarkers()
+	s.SendMarkers()
 	event()
 	for _, check := range checks {
 		check()
@@ -141,41 +142,41 @@ func (s *site) endAndReconnect(c *probe.Connection, end connectionEnd, path tcpP
 			return err
 		}
 	}
-	if err := end.end(s.within(timeout), c, s.serviceOf(c)); err != nil {
+	if err := end.end(s.Within(timeout), c, s.serviceOf(c)); err != nil {
 		return err
 	}
 	ovs.WaitForUpcalls() // or the SYN could overtake the last ACK
-	next, err := reconnect(s.ctx, path.from.NS, port, path.to)
+	next, err := reconnect(s.Ctx, path.from.NS, port, path.to)
 	if err != nil {
 		return err
 	}
-	return errors.Join(next.Echo("ping", timeout), next.Shutdown(s.within(timeout)))
+	return errors.Join(next.Echo("ping", timeout), next.Shutdown(s.Within(timeout)))
 }
 
 func endsOnEveryPath(s *site, b *balancer) {
 	group := s.onlyTCPPort()
-	s.expectCleanEnds(s.pathsToMember(b, s.addVM("member", b.members, w1, 21, group), group), func() {})
+	s.expectCleanEnds(s.pathsToMember(b, s.AddVM("member", b.members, w1, 21, group), group), func() {})
 }
 
 // A client may choose one source port for two destinations, which are the same to the member. Conntrack still has the
 // closed connection to the first.
 func onePortForAllAddresses(s *site, b *balancer) {
 	if !ovs.InKernel() {
-		s.t.Skip("a gateway with the userspace datapath remaps no direct connection")
+		s.T.Skip("a gateway with the userspace datapath remaps no direct connection")
 	}
 	group := s.onlyTCPPort()
-	member := s.addVM("member", b.members, w1, 21, group)
+	member := s.AddVM("member", b.members, w1, 21, group)
 	paths := s.pathsToMember(b, member, group)
 	for _, end := range connectionEnds {
 		ports := map[*host]uint16{}
 		for _, path := range slices.Concat(paths, paths) {
 			ports[path.from] = cmp.Or(ports[path.from], s.newSourcePort())
-			c, err := reconnect(s.ctx, path.from.NS, ports[path.from], path.to)
+			c, err := reconnect(s.Ctx, path.from.NS, ports[path.from], path.to)
 			if err == nil {
 				err = s.endAndReconnect(c, end, path, ports[path.from])
 			}
 			if err != nil {
-				s.t.Errorf("%s, %s: %v", path, end.name, err)
+				s.T.Errorf("%s, %s: %v", path, end.name, err)
 			}
 			ovs.WaitForUpcalls()
 		}
@@ -193,14 +194,14 @@ func openWhileServerMigrates(s *site, b *balancer) {
 
 func openWhileClientMigrates(s *site, b *balancer) {
 	if !ovs.InKernel() {
-		s.t.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker (docs/develop/rare-cases.md)")
+		s.T.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker (docs/develop/rare-cases.md)")
 	}
 	group := s.onlyTCPPort()
-	member := s.addVM("member", b.members, w2, 21, group)
+	member := s.AddVM("member", b.members, w2, 21, group)
 	s.setMembers(b, member)
-	for _, n := range []*network{b.clients, b.members} {
+	for _, n := range []*testsite.Network{b.clients, b.members} {
 		client := s.addMobile(n, w1, 11, group)
-		paths := []tcpPath{{client.host, b.at(tcpPort)}, {client.host, netip.AddrPortFrom(member.ip, tcpPort)}}
+		paths := []tcpPath{{client.host, b.at(testsite.TCPPort)}, {client.host, netip.AddrPortFrom(member.Addr, testsite.TCPPort)}}
 		s.beginMigration(client, w2)
 		s.expectCleanEnds(paths, func() { s.finishMigration(client, w2) })
 	}
@@ -209,19 +210,19 @@ func openWhileClientMigrates(s *site, b *balancer) {
 // A socket that is left fails a later check from the same source port.
 func checksLeaveNoSocket(s *site, b *balancer) {
 	const checks = 3
-	member := s.addVM("member", b.members, w1, 21, s.onlyTCPPort())
-	b.body["healthCheck"] = refusalCheck(tcpPort)
+	member := s.AddVM("member", b.members, w1, 21, s.onlyTCPPort())
+	b.body["healthCheck"] = refusalCheck(testsite.TCPPort)
 	s.setMembers(b, member)
-	s.eventually("the member passes its checks", func() error {
-		body := s.request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).body
-		if len(member.service.Peers()) < checks || !strings.Contains(body, `"UP"`) {
+	s.Eventually("the member passes its checks", func() error {
+		body := s.Request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).Body
+		if len(member.Service.Peers()) < checks || !strings.Contains(body, `"UP"`) {
 			return errors.New(body)
 		}
 		return nil
 	})
 	// The first check can precede the rules for its response, and leave a half-open socket.
-	s.eventually("the member has no socket between two checks", func() error {
-		if sockets := s.output(member, "ss", "-Htn", "state", "connected", "exclude", "syn-recv"); sockets != "" {
+	s.Eventually("the member has no socket between two checks", func() error {
+		if sockets := s.Output(member, "ss", "-Htn", "state", "connected", "exclude", "syn-recv"); sockets != "" {
 			return errors.New(sockets)
 		}
 		return nil

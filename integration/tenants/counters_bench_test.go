@@ -13,6 +13,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
 )
@@ -31,8 +32,8 @@ func TestCostOfAPortsPage(t *testing.T) {
 		for i, s := range sites {
 			before := s.usage()
 			for range pages {
-				s.write(http.MethodGet, "/kvnet/v1/describe/port/"+s.port, nil)
-				s.write(http.MethodGet, "/kvnet/v1/traffic/port/"+s.port, nil)
+				s.Send(http.MethodGet, "/kvnet/v1/describe/port/"+s.port, nil)
+				s.Send(http.MethodGet, "/kvnet/v1/traffic/port/"+s.port, nil)
 			}
 			for name, total := range s.usage() {
 				costs[i][name] = append(costs[i][name], (total-before[name])/pages)
@@ -59,55 +60,55 @@ type crowdedSite struct {
 
 func newCrowdedSite(t *testing.T, ports int) crowdedSite {
 	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
-	n := s.addNetwork("crowd", vxlan, firstSubnet, object{"cidr": firstSubnet + ".0/16"})
-	r := s.addRouter("crowd", s.newMAC(), n)
+	n := s.AddNetwork("crowd", testsite.VXLAN, testsite.FirstSubnet, object{"cidr": testsite.FirstSubnet + ".0/16"})
+	r := s.AddRouter("crowd", s.NewMAC(), n)
 	vm := s.addQuietVM("vm", n, w1, 11, limited(object{egressKbps: fastKbps}))
-	s.settle()
+	s.Settle()
 	drops := dropCounts{}
-	s.expectDropsCounted(vm.udpAs(endpoint{vm.mac, n.address(12)}, broadcast), vm, drops, "portSecurity")
-	s.expectDropsCounted(vm.udpTo(endpoint{r.mac, n.address(12)}), vm, drops, "noRoute")
+	s.expectDropsCounted(vm.UDPAs(endpoint{MAC: vm.MAC, IP: n.Address(12)}, testsite.Broadcast), vm, drops, "portSecurity")
+	s.expectDropsCounted(vm.UDPTo(endpoint{MAC: r.MAC, IP: n.Address(12)}), vm, drops, "noRoute")
 
 	mac := func(i int) string { return fmt.Sprintf("02:00:00:00:%02x:%02x", i/256, i%256) }
 	var g errgroup.Group
 	g.SetLimit(16)
 	for i := 1; i < ports; i++ {
-		body := testbed.PortBody(fmt.Sprint("crowd", i), n.id, mac(i), fmt.Sprintf("10.10.%d.%d", 1+i/256, i%256), []string{w1, w2}[i%2], allowAll)
-		g.Go(func() error { return s.Write(s.ctx, http.MethodPost, server.NetworkingPath+"/port", body) })
+		body := testbed.PortBody(fmt.Sprint("crowd", i), n.ID, mac(i), fmt.Sprintf("10.10.%d.%d", 1+i/256, i%256), []string{w1, w2}[i%2], testsite.AllowAll)
+		g.Go(func() error { return s.Write(s.Ctx, http.MethodPost, server.NetworkingPath+"/port", body) })
 	}
-	s.must(g.Wait())
+	s.NoError(g.Wait())
 	t.Cleanup(func() {
 		for i := 1; i < ports; i++ {
-			g.Go(func() error { return s.Write(s.ctx, http.MethodDelete, server.ObjectPath("port", mac(i)), nil) })
+			g.Go(func() error { return s.Write(s.Ctx, http.MethodDelete, server.ObjectPath("port", mac(i)), nil) })
 		}
-		s.must(g.Wait())
+		s.NoError(g.Wait())
 	})
 	for i := ports - 1; i > 0; i -= 49 {
 		harness.Eventually(t, 10*time.Minute, "the rules of all ports are installed", func() error {
 			var story api.Story
-			err := s.Read(s.ctx, "/kvnet/v1/describe/port/"+mac(i), &story)
+			err := s.Read(s.Ctx, "/kvnet/v1/describe/port/"+mac(i), &story)
 			if len(story.Flows) == 0 || slices.ContainsFunc(story.Flows, func(f api.FlowView) bool { return f.State != "installed" }) {
 				return errors.Join(err, fmt.Errorf("port %s waits for %v", mac(i), story.Waiting))
 			}
 			return nil
 		})
 	}
-	s.expectDrops("port", vm.mac, drops)
-	return crowdedSite{s, vm.mac.String()}
+	s.expectDrops("port", vm.MAC, drops)
+	return crowdedSite{s, vm.MAC.String()}
 }
 
 // usage returns what has been used so far, by unit.
 func (s crowdedSite) usage() map[string]float64 {
 	metric := func(name string) float64 {
-		value, ok, err := s.Metric(s.ctx, name)
+		value, ok, err := s.Metric(s.Ctx, name)
 		if !ok {
-			s.t.Fatalf("read metric %s: %v", name, err)
+			s.T.Fatalf("read metric %s: %v", name, err)
 		}
 		return value
 	}
 	var switches time.Duration
 	for _, node := range s.Nodes() {
 		used, err := s.Node(node).SwitchTime()
-		s.must(err)
+		s.NoError(err)
 		switches += used
 	}
 	return map[string]float64{

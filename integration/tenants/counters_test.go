@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
@@ -38,7 +39,7 @@ func TestCountersOnCombinedNode(t *testing.T) {
 }
 
 func (s *site) runCounterCases() {
-	for i, l := range []layout{vxlanOnBrInt, vlan} {
+	for i, l := range []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN} {
 		s.run(l.String(), i == 0, func(s *site) {
 			s.run("traffic", true, func(s *site) { countedTraffic(s, l) })
 			s.run("drops", true, func(s *site) { countedDrops(s, l) })
@@ -47,18 +48,18 @@ func (s *site) runCounterCases() {
 }
 
 func (s *site) traffic(kind string, key any) (t api.Traffic) {
-	s.t.Helper()
-	s.must(s.Read(s.ctx, fmt.Sprintf("/kvnet/v1/traffic/%s/%s", kind, key), &t))
+	s.T.Helper()
+	s.NoError(s.Read(s.Ctx, fmt.Sprintf("/kvnet/v1/traffic/%s/%s", kind, key), &t))
 	return t
 }
 
 // counters returns the counters of all objects, by names such as "r1 sent".
 func (s *site) counters() map[string]api.TrafficCounter {
-	s.t.Helper()
+	s.T.Helper()
 	all := map[string]api.TrafficCounter{}
 	for _, kind := range api.TrafficKinds {
 		var list api.TrafficList
-		s.must(s.Read(s.ctx, "/kvnet/v1/traffic/"+string(kind), &list))
+		s.NoError(s.Read(s.Ctx, "/kvnet/v1/traffic/"+string(kind), &list))
 		for _, t := range list.Items {
 			name := t.Key
 			if t.Name != "" {
@@ -78,17 +79,17 @@ func (s *site) counters() map[string]api.TrafficCounter {
 
 // expectCounted sends a burst, which must show once in each of the named counters and in no other. It returns the
 // response to it. The burst is far larger than the ARP, ICMP errors and markers around it.
-func (s *site) expectCounted(d datagram, to *host, names ...string) datagram {
-	s.t.Helper()
+func (s *site) expectCounted(d testsite.Datagram, to *host, names ...string) testsite.Datagram {
+	s.T.Helper()
 	const packets, length, burst = 30, 1380, 30 * 1380 // each may cause an ICMPv6 error of 1280 bytes
 	request := s.expectArrival(fmt.Sprint(names), d, to)
 	before := s.counters()
-	d.length = length
+	d.Length = length
 	for range packets {
-		s.must(d.send(nil))
+		s.NoError(d.Send(nil))
 	}
 	slices.Sort(names)
-	s.eventually("the counters show a burst", func() error {
+	s.Eventually("the counters show a burst", func() error {
 		var grown []string
 		for name, c := range s.counters() {
 			if bytes := c.Bytes - before[name].Bytes; bytes >= 2*burst {
@@ -105,55 +106,57 @@ func (s *site) expectCounted(d datagram, to *host, names ...string) datagram {
 	return request.response(to)
 }
 
-func countedTraffic(s *site, l layout) {
+func countedTraffic(s *site, l testsite.Layout) {
 	twin := s.newBalancer("blue", layoutPair{l, l}) // has the same addresses, and must count nothing
-	s.addVM("twin", twin.clients, w1, 11)
-	s.setMembers(twin, s.addVM("twin", twin.members, w2, 21))
+	s.AddVM("twin", twin.clients, w1, 11)
+	s.setMembers(twin, s.AddVM("twin", twin.members, w2, 21))
 
 	b := s.newBalancer("red", layoutPair{l, l})
-	client, peer, member := s.addVM("client", b.clients, w1, 11), s.addVM("peer", b.members, w2, 12), s.addVM("member", b.members, w2, 21)
+	client, peer, member := s.AddVM("client", b.clients, w1, 11), s.AddVM("peer", b.members, w2, 12), s.AddVM("member", b.members, w2, 21)
 	s.setMembers(b, member)
 	const sent, received, routed = " sent", " received", " routed"
-	via := func(from *host, to netip.Addr) datagram { return s.newDatagram(from, endpoint{b.mac, to}) }
-	s.expectCounted(via(client, peer.ip), peer, client.name+sent, b.name+routed, peer.name+received)
+	via := func(from *host, to netip.Addr) testsite.Datagram {
+		return s.NewDatagram(from, endpoint{MAC: b.MAC, IP: to})
+	}
+	s.expectCounted(via(client, peer.Addr), peer, client.Name+sent, b.Name+routed, peer.Name+received)
 
 	lb := fmt.Sprint(b.body["name"])
 	requests := func(more ...string) []string {
-		return append(more, lb+received, lb+" to "+member.ip.String(), member.name+received)
+		return append(more, lb+received, lb+" to "+member.Addr.String(), member.Name+received)
 	}
 	replies := func(more ...string) []string {
-		return append(more, lb+sent, lb+" from "+member.ip.String(), member.name+sent)
+		return append(more, lb+sent, lb+" from "+member.Addr.String(), member.Name+sent)
 	}
-	reply := s.expectCounted(via(client, b.vip), member, requests(client.name+sent)...)
-	if l.isTunnel() { // the member's worker routes replies like any packet
-		s.expectCounted(reply, client, replies(client.name+received, b.name+routed)...)
+	reply := s.expectCounted(via(client, b.vip), member, requests(client.Name+sent)...)
+	if l.IsTunnel() { // the member's worker routes replies like any packet
+		s.expectCounted(reply, client, replies(client.Name+received, b.Name+routed)...)
 	} else {
-		s.expectCounted(reply, client, replies(client.name+received)...)
+		s.expectCounted(reply, client, replies(client.Name+received)...)
 	}
 
-	if s.ipv6 {
-		s.routeExternal6(b.tenant)
-		s.settle()
+	if s.IPv6 {
+		s.RouteExternal6(b.Tenant)
+		s.Settle()
 	}
-	inbound := s.expectCounted(via(client, s.ext.ip), s.ext, client.name+sent, b.name+sent)
-	s.expectCounted(inbound, client, b.name+received, client.name+received)
-	if s.ipv6 {
+	inbound := s.expectCounted(via(client, s.Upstream.Addr), s.Upstream, client.Name+sent, b.Name+sent)
+	s.expectCounted(inbound, client, b.Name+received, client.Name+received)
+	if s.IPv6 {
 		return
 	}
 
-	ofVM, _ := s.addFloatingIP("fip", b.router, peer.name, peer.ip)
-	ofVIP, _ := s.addFloatingIP("fip", b.router, "", b.vip)
-	s.settle()
-	reply = s.expectCounted(via(peer, s.ext.ip), s.ext, peer.name+sent, ofVM.String()+sent, b.name+sent)
-	s.expectCounted(reply, peer, b.name+received, ofVM.String()+received, peer.name+received)
-	reply = s.expectCounted(s.newDatagram(s.ext, endpoint{inbound.to.mac, ofVIP}), member, requests(b.name+received, ofVIP.String()+received)...)
-	s.expectCounted(reply, s.ext, replies(ofVIP.String()+sent, b.name+sent)...)
+	ofVM, _ := s.AddFloatingIP("fip", b.Router, peer.Name, peer.Addr)
+	ofVIP, _ := s.AddFloatingIP("fip", b.Router, "", b.vip)
+	s.Settle()
+	reply = s.expectCounted(via(peer, s.Upstream.Addr), s.Upstream, peer.Name+sent, ofVM.String()+sent, b.Name+sent)
+	s.expectCounted(reply, peer, b.Name+received, ofVM.String()+received, peer.Name+received)
+	reply = s.expectCounted(s.NewDatagram(s.Upstream, endpoint{MAC: inbound.To.MAC, IP: ofVIP}), member, requests(b.Name+received, ofVIP.String()+received)...)
+	s.expectCounted(reply, s.Upstream, replies(ofVIP.String()+sent, b.Name+sent)...)
 
-	if l == vlan {
-		loose := s.addVM("loose", b.clients, w1, 13, unbound)
-		s.settle()
-		reply = s.expectCounted(s.newDatagram(loose, client.endpoint()), client, loose.name+sent, client.name+received)
-		s.expectCounted(reply, loose, client.name+sent, loose.name+received)
+	if l == testsite.VLAN {
+		loose := s.AddVM("loose", b.clients, w1, 13, testsite.Unbound)
+		s.Settle()
+		reply = s.expectCounted(s.NewDatagram(loose, client.Endpoint()), client, loose.Name+sent, client.Name+received)
+		s.expectCounted(reply, loose, client.Name+sent, loose.Name+received)
 	}
 }
 
@@ -161,8 +164,8 @@ type dropCounts = map[string]uint64
 
 // expectDrops waits until an object has exactly these drops.
 func (s *site) expectDrops(kind string, key any, want dropCounts) {
-	s.t.Helper()
-	s.eventually(fmt.Sprintf("the drops of %s %s", kind, key), func() error {
+	s.T.Helper()
+	s.Eventually(fmt.Sprintf("the drops of %s %s", kind, key), func() error {
 		got := dropCounts{}
 		for _, d := range s.traffic(kind, key).Drops {
 			if d.Packets > 0 {
@@ -177,89 +180,89 @@ func (s *site) expectDrops(kind string, key any, want dropCounts) {
 }
 
 // addQuietVM adds a VM that sends nothing by itself that would be dropped.
-func (s *site) addQuietVM(role string, n *network, worker string, last int, options ...vmOption) *host {
-	s.t.Helper()
+func (s *site) addQuietVM(role string, n *testsite.Network, worker string, last int, options ...testsite.VMOption) *host {
+	s.T.Helper()
 	var port object
-	vm := s.addVM(role, n, worker, last, append(options, func(v *vmSpec) { port, v.port = v.port, nil })...)
-	s.setIPv6Option(vm, "conf/eth0/disable_ipv6", "1")
-	vm.port = port
-	s.create("port", vm.mac.String(), port)
+	vm := s.AddVM(role, n, worker, last, append(options, func(v *testsite.VMSpec) { port, v.Port = v.Port, nil })...)
+	s.SetIPv6Option(vm, "conf/eth0/disable_ipv6", "1")
+	vm.Port = port
+	s.Add("port", vm.MAC.String(), port)
 	return vm
 }
 
 // expectDropsCounted sends packets that are dropped, and checks that each adds one to a reason of a port. The first
 // makes the switch learn the counter.
-func (s *site) expectDropsCounted(send sender, vm *host, counts dropCounts, reason string) {
-	s.t.Helper()
+func (s *site) expectDropsCounted(send testsite.Sender, vm *host, counts dropCounts, reason string) {
+	s.T.Helper()
 	for _, packets := range []uint64{1, 4} {
 		for range packets {
-			s.must(send(nil))
+			s.NoError(send(nil))
 		}
 		counts[reason] += packets
-		s.expectDrops("port", vm.mac, counts)
+		s.expectDrops("port", vm.MAC, counts)
 	}
 }
 
-func countedDrops(s *site, l layout) {
-	blue, red := s.addTenant("blue", l), s.addTenant("red", l)
-	twin, vm := s.addQuietVM("twin", blue.first, w1, 11), s.addQuietVM("vm", red.first, w1, 11)
-	closed := s.addQuietVM("closed", red.first, w1, 12, inGroups(s.addGroup(s.newName("none"))))
-	slow := s.addQuietVM("slow", red.first, w1, 13, limited(object{ingressKbps: slowKbps}))
-	s.updateRouter(red, object{"enableSnat": false})
-	s.settle()
+func countedDrops(s *site, l testsite.Layout) {
+	blue, red := s.AddTenant("blue", l), s.AddTenant("red", l)
+	twin, vm := s.addQuietVM("twin", blue.First, w1, 11), s.addQuietVM("vm", red.First, w1, 11)
+	closed := s.addQuietVM("closed", red.First, w1, 12, testsite.InGroups(s.AddGroup(s.NewName("none"))))
+	slow := s.addQuietVM("slow", red.First, w1, 13, limited(object{ingressKbps: slowKbps}))
+	s.UpdateRouter(red, object{"enableSnat": false})
+	s.Settle()
 
 	ofVM, ofClosed := dropCounts{}, dropCounts{}
-	s.must(vm.udpTo(endpoint{broadcastMAC, red.first.address(255)})(nil)) // the receivers of a flood count no drop
-	s.expectDropsCounted(vm.udpAs(endpoint{vm.mac, slow.ip}, closed.endpoint()), vm, ofVM, "portSecurity")
-	s.expectDropsCounted(vm.udpAs(twin.endpoint(), closed.endpoint()), vm, ofVM, "portSecurity")
-	s.expectDropsCounted(vm.udpTo(closed.endpoint()), closed, ofClosed, "securityGroupIngress")
-	s.expectDropsCounted(closed.udpTo(vm.endpoint()), closed, ofClosed, "securityGroupEgress")
-	if vm.ip.Is4() {
-		from, to := endpoint{vm.mac, netip.MustParseAddr("fe80::11")}, endpoint{closed.mac, netip.MustParseAddr("fe80::12")}
-		s.expectDropsCounted(vm.udpAs(from, to), vm, ofVM, "otherProtocol")
+	s.NoError(vm.UDPTo(endpoint{MAC: testsite.BroadcastMAC, IP: red.First.Address(255)})(nil)) // the receivers of a flood count no drop
+	s.expectDropsCounted(vm.UDPAs(endpoint{MAC: vm.MAC, IP: slow.Addr}, closed.Endpoint()), vm, ofVM, "portSecurity")
+	s.expectDropsCounted(vm.UDPAs(twin.Endpoint(), closed.Endpoint()), vm, ofVM, "portSecurity")
+	s.expectDropsCounted(vm.UDPTo(closed.Endpoint()), closed, ofClosed, "securityGroupIngress")
+	s.expectDropsCounted(closed.UDPTo(vm.Endpoint()), closed, ofClosed, "securityGroupEgress")
+	if vm.Addr.Is4() {
+		from, to := endpoint{MAC: vm.MAC, IP: netip.MustParseAddr("fe80::11")}, endpoint{MAC: closed.MAC, IP: netip.MustParseAddr("fe80::12")}
+		s.expectDropsCounted(vm.UDPAs(from, to), vm, ofVM, "otherProtocol")
 	}
-	s.expectDropsCounted(vm.udpTo(endpoint{red.mac, red.second.address(99)}), vm, ofVM, "noRoute")
-	s.expectDropsCounted(vm.udpTo(endpoint{red.mac, s.ext.ip}), vm, ofVM, "noRoute")
-	s.expectDrops("router", red.name, dropCounts{"noRoute": ofVM["noRoute"]})
+	s.expectDropsCounted(vm.UDPTo(endpoint{MAC: red.MAC, IP: red.Second.Address(99)}), vm, ofVM, "noRoute")
+	s.expectDropsCounted(vm.UDPTo(endpoint{MAC: red.MAC, IP: s.Upstream.Addr}), vm, ofVM, "noRoute")
+	s.expectDrops("router", red.Name, dropCounts{"noRoute": ofVM["noRoute"]})
 
 	lost := func(from, to *host) uint64 {
-		sent, arrived := s.transfer(s.stream("over the limit", from, to.endpoint(), to), func() int { return slowBurstBytes * 3 / 2 })
+		sent, arrived := s.transfer(s.stream("over the limit", from, to.Endpoint(), to), func() int { return slowBurstBytes * 3 / 2 })
 		return uint64(sent-arrived) / 1300
 	}
 	for _, h := range (hosts{vm, slow}) { // or they respond with ARP and ICMP errors
-		s.ip(h, "addr", "flush", "dev", "eth0")
+		s.RunIP(h, "addr", "flush", "dev", "eth0")
 	}
-	s.expectDrops("port", slow.mac, dropCounts{"bandwidthIngress": lost(vm, slow)})
-	s.updatePort(slow, object{"bandwidth": object{egressKbps: slowKbps}})
+	s.expectDrops("port", slow.MAC, dropCounts{"bandwidthIngress": lost(vm, slow)})
+	s.UpdatePort(slow, object{"bandwidth": object{egressKbps: slowKbps}})
 	s.expectMeters(slowKbps)
-	s.expectDrops("port", slow.mac, dropCounts{"bandwidthEgress": lost(slow, vm)})
+	s.expectDrops("port", slow.MAC, dropCounts{"bandwidthEgress": lost(slow, vm)})
 
-	s.expectDrops("port", twin.mac, nil)
-	s.expectDrops("router", blue.name, nil)
+	s.expectDrops("port", twin.MAC, nil)
+	s.expectDrops("router", blue.Name, nil)
 }
 
 // describedRules compares the rules that a port's description finds by index with those that a full scan finds.
 func describedRules(s *site) {
-	mac := s.markers[0].from.mac.String()
-	s.settle()
+	mac := s.Markers[0].From.MAC.String()
+	s.Settle()
 	var all api.FlowsReport
 	var story api.Story
-	s.must(s.Read(s.ctx, "/kvnet/v1/flows", &all))
-	s.must(s.Read(s.ctx, "/kvnet/v1/describe/port/"+mac, &story))
+	s.NoError(s.Read(s.Ctx, "/kvnet/v1/flows", &all))
+	s.NoError(s.Read(s.Ctx, "/kvnet/v1/describe/port/"+mac, &story))
 	want := slices.DeleteFunc(all.Flows, func(f api.FlowView) bool { return !strings.Contains(f.Owner, mac) })
 	if len(want) == 0 || !slices.Equal(story.Flows, want) {
-		s.t.Errorf("the description has the rules\n%v\nwant\n%v", story.Flows, want)
+		s.T.Errorf("the description has the rules\n%v\nwant\n%v", story.Flows, want)
 	}
 }
 
 func countedWithoutGateway(s *site) {
-	t := s.addTenant("red", vxlan)
-	vm := s.addQuietVM("vm", t.first, w1, 11)
-	s.settle()
-	s.write(http.MethodDelete, server.NodePath+"/"+gw1, nil)
-	s.eventually("the worker counts", func() error {
-		s.must(vm.udpTo(endpoint{t.mac, s.ext.ip})(nil))
-		for _, x := range []api.Traffic{s.traffic("port", vm.mac), s.traffic("router", t.name)} {
+	t := s.AddTenant("red", testsite.VXLAN)
+	vm := s.addQuietVM("vm", t.First, w1, 11)
+	s.Settle()
+	s.Send(http.MethodDelete, server.NodePath+"/"+gw1, nil)
+	s.Eventually("the worker counts", func() error {
+		s.NoError(vm.UDPTo(endpoint{MAC: t.MAC, IP: s.Upstream.Addr})(nil))
+		for _, x := range []api.Traffic{s.traffic("port", vm.MAC), s.traffic("router", t.Name)} {
 			if !slices.ContainsFunc(x.Drops, func(d api.Drops) bool { return d.Reason == "noRoute" && d.Packets > 0 }) {
 				return fmt.Errorf("the %s has the drops %v", x.Kind, x.Drops)
 			}
@@ -269,20 +272,20 @@ func countedWithoutGateway(s *site) {
 }
 
 func countersPerRouter(s *site) {
-	blue, red := s.addTenant("blue", vxlan), s.addTenant("red", vxlan)
-	vm, scanner := s.addQuietVM("vm", blue.first, w1, 11), s.addQuietVM("scanner", red.first, w1, 11, allowed("0.0.0.0/0"))
-	s.updateRouter(red, object{"enableSnat": false})
-	s.settle()
+	blue, red := s.AddTenant("blue", testsite.VXLAN), s.AddTenant("red", testsite.VXLAN)
+	vm, scanner := s.addQuietVM("vm", blue.First, w1, 11), s.addQuietVM("scanner", red.First, w1, 11, testsite.Allowed("0.0.0.0/0"))
+	s.UpdateRouter(red, object{"enableSnat": false})
+	s.Settle()
 	source, limit := netip.MustParseAddr("100.64.0.0"), uint64(flow.CountByIPv4Source.Limit())
-	s.eventually("the scanner's router has all its counters", func() error {
+	s.Eventually("the scanner's router has all its counters", func() error {
 		for range 100 {
 			source = source.Next()
-			s.must(scanner.udpAs(endpoint{scanner.mac, source}, endpoint{red.mac, s.ext.ip})(nil))
+			s.NoError(scanner.UDPAs(endpoint{MAC: scanner.MAC, IP: source}, endpoint{MAC: red.MAC, IP: s.Upstream.Addr})(nil))
 		}
-		if drops := s.traffic("router", red.name).Drops[0]; drops.Packets != limit {
+		if drops := s.traffic("router", red.Name).Drops[0]; drops.Packets != limit {
 			return fmt.Errorf("it has %v, want %d", drops, limit)
 		}
 		return nil
 	})
-	s.expectDropsCounted(vm.udpTo(endpoint{blue.mac, blue.second.address(99)}), vm, dropCounts{}, "noRoute")
+	s.expectDropsCounted(vm.UDPTo(endpoint{MAC: blue.MAC, IP: blue.Second.Address(99)}), vm, dropCounts{}, "noRoute")
 }

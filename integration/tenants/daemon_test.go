@@ -12,33 +12,33 @@ import (
 
 // writeFile writes a file into the lab's directory and returns its path.
 func (s *site) writeFile(name, content string) string {
-	s.t.Helper()
+	s.T.Helper()
 	path := filepath.Join(s.Lab.Dir, name)
-	s.must(os.WriteFile(path, []byte(content), 0o600))
+	s.NoError(os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
 // startDaemon runs a program in a host until the test ends or kill is called. A test that fails
 // shows its output.
 func (s *site) startDaemon(h *host, name string, args ...string) (kill func()) {
-	s.t.Helper()
-	log, err := os.Create(filepath.Join(s.Lab.Dir, h.name+".log"))
-	s.must(err)
+	s.T.Helper()
+	log, err := os.Create(filepath.Join(s.Lab.Dir, h.Name+".log"))
+	s.NoError(err)
 	defer log.Close()
 	cmd := h.Command(context.Background(), name, args...)
 	cmd.Stdout, cmd.Stderr = log, log
-	s.must(netns.Spawn(cmd))
+	s.NoError(netns.Spawn(cmd))
 	kill = sync.OnceFunc(func() {
 		// Spawn gave it a process group of its own, which includes its children.
 		if err := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); err != nil {
-			s.t.Errorf("kill %s in %s: %v", name, h.name, err)
+			s.T.Errorf("kill %s in %s: %v", name, h.Name, err)
 		}
 		_ = cmd.Wait() // reports the signal
 	})
-	s.t.Cleanup(func() {
+	s.T.Cleanup(func() {
 		kill()
-		if out, err := os.ReadFile(log.Name()); err == nil && s.t.Failed() {
-			s.t.Logf("output of %s in %s:\n%s", name, h.name, out)
+		if out, err := os.ReadFile(log.Name()); err == nil && s.T.Failed() {
+			s.T.Logf("output of %s in %s:\n%s", name, h.Name, out)
 		}
 	})
 	return kill
@@ -56,17 +56,17 @@ wait $!`
 // startConfined is startDaemon for a program that configures its machine. It gets its own host name, processes, /run and
 // /var/lib, an /etc with only the given files, and a read-only root. Its folders are under the returned one.
 func (s *site) startConfined(h *host, etc map[string]string, command ...string) (root string) {
-	s.t.Helper()
-	root = filepath.Join(s.Lab.Dir, h.name+".root")
+	s.T.Helper()
+	root = filepath.Join(s.Lab.Dir, h.Name+".root")
 	for _, dir := range []string{"etc", "var/lib", "run/systemd"} {
-		s.must(os.MkdirAll(filepath.Join(root, dir), 0o755))
+		s.NoError(os.MkdirAll(filepath.Join(root, dir), 0o755))
 	}
 	for name, content := range etc {
 		path := filepath.Join(root, "etc", name)
-		s.must(os.MkdirAll(filepath.Dir(path), 0o755))
-		s.must(os.WriteFile(path, []byte(content), 0o755)) // some are scripts
+		s.NoError(os.MkdirAll(filepath.Dir(path), 0o755))
+		s.NoError(os.WriteFile(path, []byte(content), 0o755)) // some are scripts
 	}
-	s.output(h, "chmod", "-R", "a+rX", root) // whatever the umask is
+	s.Output(h, "chmod", "-R", "a+rX", root) // whatever the umask is
 	s.startDaemon(h, "unshare", append([]string{"--mount", "--uts", "--ipc", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", confine, "confine", root}, command...)...)
 	return root
 }

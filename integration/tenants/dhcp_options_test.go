@@ -12,16 +12,17 @@ import (
 
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 )
 
 // udhcpcLease returns what BusyBox's client is told.
 func (s *site) udhcpcLease(vm *host) (lease map[string]string) {
-	s.t.Helper()
-	s.ip(vm, "address", "flush", "dev", "eth0")
-	s.eventually("a lease for "+vm.name, func() (err error) {
-		lease, err = probe.Lease(s.ctx, vm.NS, "eth0")
+	s.T.Helper()
+	s.RunIP(vm, "address", "flush", "dev", "eth0")
+	s.Eventually("a lease for "+vm.Name, func() (err error) {
+		lease, err = probe.Lease(s.Ctx, vm.NS, "eth0")
 		return err
 	})
 	return lease
@@ -29,11 +30,11 @@ func (s *site) udhcpcLease(vm *host) (lease map[string]string) {
 
 // dhclientLease returns the lease file of ISC's client, which configures nothing.
 func (s *site) dhclientLease(vm *host) (lease string) {
-	s.t.Helper()
-	config := s.writeFile(vm.name+".conf", "request subnet-mask, host-name, domain-name, domain-search, ntp-servers, tftp-server-name;\n")
-	file := s.writeFile(vm.name+".leases", "")
+	s.T.Helper()
+	config := s.writeFile(vm.Name+".conf", "request subnet-mask, host-name, domain-name, domain-search, ntp-servers, tftp-server-name;\n")
+	file := s.writeFile(vm.Name+".leases", "")
 	defer s.startDaemon(vm, "dhclient", "-d", "--no-pid", "-sf", "/bin/true", "-cf", config, "-lf", file, "eth0")()
-	s.eventually("dhclient has a lease for "+vm.name, func() error {
+	s.Eventually("dhclient has a lease for "+vm.Name, func() error {
 		content, err := os.ReadFile(file)
 		if lease = string(content); !strings.Contains(lease, "}") {
 			return errors.Join(err, errors.New("its file has none"))
@@ -43,83 +44,83 @@ func (s *site) dhclientLease(vm *host) (lease string) {
 	return lease
 }
 
-func dhcpOptions(s *site, l layout) {
+func dhcpOptions(s *site, l testsite.Layout) {
 	options := func(domain string) object {
 		return object{"dhcpOptions": object{
 			"hostName": true, "domainName": domain, "searchDomains": []string{domain, "example.org"},
 			"ntpServers": []string{"10.10.0.3", "10.10.0.2"}, "bootServer": "10.10.0.4", "bootFile": domain + "/boot.0",
 		}}
 	}
-	red := s.addVM("red", s.addNetwork("red", l, firstSubnet, options("red.test")), w1, 11, unconfigured)
-	blue := s.addVM("blue", s.addNetwork("blue", l, firstSubnet, options("blue.test")), w1, 11, unconfigured)
-	plain := s.addVM("plain", s.addNetwork("plain", l, firstSubnet), w1, 11, unconfigured)
-	s.settle()
+	red := s.AddVM("red", s.AddNetwork("red", l, testsite.FirstSubnet, options("red.test")), w1, 11, testsite.Unconfigured)
+	blue := s.AddVM("blue", s.AddNetwork("blue", l, testsite.FirstSubnet, options("blue.test")), w1, 11, testsite.Unconfigured)
+	plain := s.AddVM("plain", s.AddNetwork("plain", l, testsite.FirstSubnet), w1, 11, testsite.Unconfigured)
+	s.Settle()
 	without := s.udhcpcLease(plain)
 	for domain, vm := range map[string]*host{"red.test": red, "blue.test": blue} {
 		lease := s.udhcpcLease(vm)
 		for name, want := range map[string]string{
-			"hostname": vm.name, "domain": domain, "search": domain + " example.org", "ntpsrv": "10.10.0.3 10.10.0.2",
+			"hostname": vm.Name, "domain": domain, "search": domain + " example.org", "ntpsrv": "10.10.0.3 10.10.0.2",
 			"siaddr": "10.10.0.4", "tftp": "10.10.0.4", "boot_file": domain + "/boot.0", "bootfile": domain + "/boot.0",
 		} {
 			if lease[name] != want {
-				s.t.Errorf("udhcpc in %s: %s is %q, want %q", vm.name, name, lease[name], want)
+				s.T.Errorf("udhcpc in %s: %s is %q, want %q", vm.Name, name, lease[name], want)
 			}
 			if got := without[name]; got != "" && got != "10.10.0.1" {
-				s.t.Errorf("a network without options gives %s %q", name, got)
+				s.T.Errorf("a network without options gives %s %q", name, got)
 			}
 		}
 	}
-	if story := s.describePort(red); !strings.Contains(story, "host name "+red.name+", domain red.test") {
-		s.t.Errorf("describe does not show the lease: %s", story)
+	if story := s.describePort(red); !strings.Contains(story, "host name "+red.Name+", domain red.test") {
+		s.T.Errorf("describe does not show the lease: %s", story)
 	}
 	lease := s.dhclientLease(red)
 	for _, want := range []string{
-		fmt.Sprintf("option host-name %q;", red.name), `option domain-name "red.test";`, `option domain-search "red.test.", "example.org.";`,
+		fmt.Sprintf("option host-name %q;", red.Name), `option domain-name "red.test";`, `option domain-search "red.test.", "example.org.";`,
 		"option ntp-servers 10.10.0.3,10.10.0.2;", `option tftp-server-name "10.10.0.4";`, `filename "red.test/boot.0";`,
 	} {
 		if !strings.Contains(lease, want) {
-			s.t.Errorf("dhclient's lease lacks %s\n%s", want, lease)
+			s.T.Errorf("dhclient's lease lacks %s\n%s", want, lease)
 		}
 	}
 }
 
 // describePort returns what `kvnet describe` shows of a VM's port, apart from its rules.
 func (s *site) describePort(vm *host) string {
-	s.t.Helper()
+	s.T.Helper()
 	var story struct {
 		Decided  []struct{ Name, Value string }
 		Warnings []string
 	}
-	s.must(s.Read(s.ctx, "/kvnet/v1/describe/port/"+vm.mac.String(), &story))
+	s.NoError(s.Read(s.Ctx, "/kvnet/v1/describe/port/"+vm.MAC.String(), &story))
 	return fmt.Sprint(story)
 }
 
 func (s *site) declines(vm *host) bool {
-	s.t.Helper()
-	return strings.Contains(s.describePort(vm), fmt.Sprintf("declined %s (DHCPDECLINE)", vm.ip))
+	s.T.Helper()
+	return strings.Contains(s.describePort(vm), fmt.Sprintf("declined %s (DHCPDECLINE)", vm.Addr))
 }
 
-func declinedLease(s *site, l layout) {
-	n := s.addNetwork("red", l, firstSubnet)
-	s.addMachine("lan", lab.SegmentProvider, n.address(11))
-	vm := s.addVM("red", n, w1, 11, unconfigured)
-	other := s.addVM("blue", s.addNetwork("blue", vxlan, firstSubnet), w1, 11, unconfigured)
-	s.settle()
+func declinedLease(s *site, l testsite.Layout) {
+	n := s.AddNetwork("red", l, testsite.FirstSubnet)
+	s.AddMachine("lan", lab.SegmentProvider, n.Address(11))
+	vm := s.AddVM("red", n, w1, 11, testsite.Unconfigured)
+	other := s.AddVM("blue", s.AddNetwork("blue", testsite.VXLAN, testsite.FirstSubnet), w1, 11, testsite.Unconfigured)
+	s.Settle()
 	probing := []string{"udhcpc", "-i", "eth0", "-f", "-q", "-a", "-A", "1", "-T", "1", "-s", "/bin/true"}
 	kill := s.startDaemon(vm, "busybox", probing...)
-	s.eventually("the port shows the decline", func() error {
+	s.Eventually("the port shows the decline", func() error {
 		if !s.declines(vm) {
 			return errors.New("it does not")
 		}
 		return nil
 	})
 	kill()
-	if s.output(other, "busybox", probing...); s.declines(other) {
-		s.t.Error("another tenant's port with the address shows the decline")
+	if s.Output(other, "busybox", probing...); s.declines(other) {
+		s.T.Error("another tenant's port with the address shows the decline")
 	}
-	s.updatePort(vm, object{"ipAddress": n.address(12)})
+	s.UpdatePort(vm, object{"ipAddress": n.Address(12)})
 	if s.declines(vm) {
-		s.t.Error("the port has another address, and still shows the decline")
+		s.T.Error("the port has another address, and still shows the decline")
 	}
 }
 
@@ -135,59 +136,59 @@ func bootProgram(value byte) []byte {
 
 // bootByPXE runs a diskless QEMU guest in the place of a VM, and returns QEMU's exit status.
 func (s *site) bootByPXE(vm *host) int {
-	s.t.Helper()
+	s.T.Helper()
 	s.needRealClock()
 	for _, command := range []string{
 		"link set eth0 address 02:00:00:00:00:01", // the guest has the port's MAC
 		"link add br0 up type bridge", "tuntap add tap0 mode tap", "link set tap0 master br0 up", "link set eth0 master br0",
 	} {
-		s.ip(vm, strings.Fields(command)...)
+		s.RunIP(vm, strings.Fields(command)...)
 	}
-	out, err := vm.Command(s.within(5*time.Minute), "qemu-system-x86_64", "-accel", "tcg", "-m", "64", "-nodefaults", "-nographic", "-serial", "stdio",
+	out, err := vm.Command(s.Within(5*time.Minute), "qemu-system-x86_64", "-accel", "tcg", "-m", "64", "-nodefaults", "-nographic", "-serial", "stdio",
 		"-boot", "order=n,reboot-timeout=1000", "-device", "isa-debug-exit,iobase=0xf4",
-		"-netdev", "tap,id=net,ifname=tap0,script=no,downscript=no", "-device", "virtio-net-pci,netdev=net,mac="+vm.mac.String()).CombinedOutput()
+		"-netdev", "tap,id=net,ifname=tap0,script=no,downscript=no", "-device", "virtio-net-pci,netdev=net,mac="+vm.MAC.String()).CombinedOutput()
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	if !ok || exit.ExitCode() <= 1 {
-		s.t.Fatalf("QEMU in %s: %v\n%s", vm.name, err, out)
+		s.T.Fatalf("QEMU in %s: %v\n%s", vm.Name, err, out)
 	}
 	return exit.ExitCode()
 }
 
 // pxeBoot gives two tenants equal addresses and file names. The guests' groups admit no incoming connection.
-func pxeBoot(s *site, l layout) {
+func pxeBoot(s *site, l testsite.Layout) {
 	guests := map[byte]*host{}
 	for value, name := range map[byte]string{20: "red", 30: "blue"} {
-		n := s.addNetwork(name, l, firstSubnet, object{"dhcpOptions": object{"bootServer": "10.10.0.2", "bootFile": "boot.0"}})
-		root := filepath.Join(s.Lab.Dir, n.id)
-		s.must(os.Mkdir(root, 0o700))
-		s.must(os.Chmod(s.writeFile(filepath.Join(n.id, "boot.0"), string(bootProgram(value))), 0o644)) // dnsmasq serves root's files only if all may read them
-		s.startDaemon(s.addVM("tftp", n, w2, 2), "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--enable-tftp", "--tftp-root="+root)
-		guests[value] = s.addVM(name, n, w1, 11, unconfigured, inGroups(egressOnly))
+		n := s.AddNetwork(name, l, testsite.FirstSubnet, object{"dhcpOptions": object{"bootServer": "10.10.0.2", "bootFile": "boot.0"}})
+		root := filepath.Join(s.Lab.Dir, n.ID)
+		s.NoError(os.Mkdir(root, 0o700))
+		s.NoError(os.Chmod(s.writeFile(filepath.Join(n.ID, "boot.0"), string(bootProgram(value))), 0o644)) // dnsmasq serves root's files only if all may read them
+		s.startDaemon(s.AddVM("tftp", n, w2, 2), "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--enable-tftp", "--tftp-root="+root)
+		guests[value] = s.AddVM(name, n, w1, 11, testsite.Unconfigured, testsite.InGroups(testsite.EgressOnly))
 	}
-	s.settle()
+	s.Settle()
 	for value, vm := range guests {
 		if got, want := s.bootByPXE(vm), 2*int(value)+1; got != want {
-			s.t.Errorf("%s booted a program that ends with %d, want its own, which ends with %d", vm.name, got, want)
+			s.T.Errorf("%s booted a program that ends with %d, want its own, which ends with %d", vm.Name, got, want)
 		}
 	}
 }
 
 // tftpWithoutAddress has a client and a server whose ports have no ipAddress, and whose groups allow only the request.
-func tftpWithoutAddress(s *site, l layout) {
-	only := func(direction string) vmOption {
-		return inGroups(s.addGroup(s.newName("tftp"), object{"direction": direction, "protocol": "UDP", "portRangeMin": tftpPort, "portRangeMax": tftpPort}))
+func tftpWithoutAddress(s *site, l testsite.Layout) {
+	only := func(direction string) testsite.VMOption {
+		return testsite.InGroups(s.AddGroup(s.NewName("tftp"), object{"direction": direction, "protocol": "UDP", "portRangeMin": tftpPort, "portRangeMax": tftpPort}))
 	}
-	n := s.addNetwork("red", l, firstSubnet, object{"dhcp": false})
-	client, bystander := s.addVM("client", n, w1, 11, withoutIPAddress, only("egress")), s.addVM("other", n, w2, 14)
-	near, far := s.addVM("near", n, w1, 2), s.addVM("far", n, w2, 3, withoutIPAddress, only("ingress"))
-	stranger := s.addVM("blue", s.addNetwork("blue", l, firstSubnet, object{"dhcp": false}), w1, 2, withoutIPAddress)
-	s.settle()
+	n := s.AddNetwork("red", l, testsite.FirstSubnet, object{"dhcp": false})
+	client, bystander := s.AddVM("client", n, w1, 11, testsite.WithoutIPAddress, only("egress")), s.AddVM("other", n, w2, 14)
+	near, far := s.AddVM("near", n, w1, 2), s.AddVM("far", n, w2, 3, testsite.WithoutIPAddress, only("ingress"))
+	stranger := s.AddVM("blue", s.AddNetwork("blue", l, testsite.FirstSubnet, object{"dhcp": false}), w1, 2, testsite.WithoutIPAddress)
+	s.Settle()
 	for _, tftpServer := range []*host{near, far} {
-		f := fileTransfer{site: s, name: "from " + tftpServer.name, client: client, server: tftpServer, bystander: bystander}
+		f := fileTransfer{site: s, name: "from " + tftpServer.Name, client: client, server: tftpServer, bystander: bystander}
 		f.expectTFTP()
 		_, seen := f.requestTFTP()
-		s.expectDrop("TFTP data from another tenant", func(payload []byte) error {
-			return stranger.sendUDP(endpoint{stranger.mac, tftpServer.ip}, client.endpoint(), 2000, layers.UDPPort(seen.Port()), payload)
+		s.ExpectDrop("TFTP data from another tenant", func(payload []byte) error {
+			return stranger.SendUDP(endpoint{MAC: stranger.MAC, IP: tftpServer.Addr}, client.Endpoint(), 2000, layers.UDPPort(seen.Port()), payload)
 		}, client)
 	}
 }

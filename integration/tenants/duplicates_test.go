@@ -3,130 +3,129 @@ package tenants
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"net/netip"
 	"strconv"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
-	"kvnet/integration/server"
 )
 
 // The younger objects here are blue's. Their names sort before red's, so that only age can favour red.
 
-func copiedRouter(s *site, l layout) {
-	red := s.addTenant("red", l)
-	redFirst, redSecond := s.addVM("red", red.first, w1, 11), s.addVM("red", red.second, w2, 21)
-	s.expectSNAT(redFirst, red.router)
+func copiedRouter(s *site, l testsite.Layout) {
+	red := s.AddTenant("red", l)
+	redFirst, redSecond := s.AddVM("red", red.First, w1, 11), s.AddVM("red", red.Second, w2, 21)
+	s.ExpectSNAT(redFirst, red.Router)
 
-	first, second := s.addNetwork("blue", l, firstSubnet), s.addNetwork("blue", l, secondSubnet)
-	blue := s.addRouter("blue", red.mac, first, second)
-	s.expectWarning("a router with a taken MAC", blue.warnings, red.name)
-	blueFirst, blueSecond := s.addVM("blue", first, w1, 11), s.addVM("blue", second, w2, 22)
-	s.settle()
+	first, second := s.AddNetwork("blue", l, testsite.FirstSubnet), s.AddNetwork("blue", l, testsite.SecondSubnet)
+	blue := s.AddRouter("blue", red.MAC, first, second)
+	s.ExpectWarning("a router with a taken MAC", blue.Warnings, red.Name)
+	blueFirst, blueSecond := s.AddVM("blue", first, w1, 11), s.AddVM("blue", second, w2, 22)
+	s.Settle()
 
-	s.expectSNAT(redFirst, red.router)
-	s.expectSNAT(redSecond, red.router)
-	s.expectReach(redFirst, redSecond)
-	s.expectSNAT(blueFirst, blue)
-	s.expectReach(blueFirst, blueSecond)
-	s.expectNoConnection(blueFirst, redSecond.ip)
-	s.expectNoConnection(redFirst, blueSecond.ip)
-	s.expectDrop("from the copy to red's router MAC", blueFirst.udpTo(endpoint{red.mac, redSecond.ip}), redFirst, redSecond)
-	s.expectDrop("from red to an address of the copy", redFirst.udpTo(endpoint{red.mac, blueSecond.ip}), blueFirst, blueSecond)
+	s.ExpectSNAT(redFirst, red.Router)
+	s.ExpectSNAT(redSecond, red.Router)
+	s.ExpectReach(redFirst, redSecond)
+	s.ExpectSNAT(blueFirst, blue)
+	s.ExpectReach(blueFirst, blueSecond)
+	s.ExpectNoConnection(blueFirst, redSecond.Addr)
+	s.ExpectNoConnection(redFirst, blueSecond.Addr)
+	s.ExpectDrop("from the copy to red's router MAC", blueFirst.UDPTo(endpoint{MAC: red.MAC, IP: redSecond.Addr}), redFirst, redSecond)
+	s.ExpectDrop("from red to an address of the copy", redFirst.UDPTo(endpoint{MAC: red.MAC, IP: blueSecond.Addr}), blueFirst, blueSecond)
 }
 
-func routerMACFromOutside(s *site, l layout) {
-	red, blue := s.addTenant("red", l), s.addNetwork("blue", l, firstSubnet)
-	s.addRouter("blue", s.newMAC(), blue)
-	inside, target := s.addVM("inside", red.first, w1, 11), s.addVM("target", red.second, w2, 21)
-	stranger := s.addVM("blue", blue, w1, 77)
-	machine := s.addMachine("lan", lab.SegmentProvider, stranger.ip)
-	s.settle()
+func routerMACFromOutside(s *site, l testsite.Layout) {
+	red, blue := s.AddTenant("red", l), s.AddNetwork("blue", l, testsite.FirstSubnet)
+	s.AddRouter("blue", s.NewMAC(), blue)
+	inside, target := s.AddVM("inside", red.First, w1, 11), s.AddVM("target", red.Second, w2, 21)
+	stranger := s.AddVM("blue", blue, w1, 77)
+	machine := s.AddMachine("lan", lab.SegmentProvider, stranger.Addr)
+	s.Settle()
 
-	viaRouter := endpoint{red.mac, target.ip}
-	s.expectDelivery("from red's network", inside.udpTo(viaRouter), hosts{target}, nil)
-	s.expectDrop("from the external LAN, with an inside address", s.ext.udpAs(endpoint{s.ext.mac, stranger.ip}, viaRouter), target)
-	s.expectDrop("from the external LAN", s.ext.udpTo(viaRouter), target)
-	s.expectDrop("from the provider LAN", machine.udpTo(viaRouter), target)
-	s.expectDrop("from another tenant", stranger.udpTo(viaRouter), target)
-	s.expectDrop("from the provider LAN to the outside", machine.udpTo(endpoint{red.mac, s.ext.ip}), s.ext)
+	viaRouter := endpoint{MAC: red.MAC, IP: target.Addr}
+	s.ExpectDelivery("from red's network", inside.UDPTo(viaRouter), hosts{target}, nil)
+	s.ExpectDrop("from the external LAN, with an inside address", s.Upstream.UDPAs(endpoint{MAC: s.Upstream.MAC, IP: stranger.Addr}, viaRouter), target)
+	s.ExpectDrop("from the external LAN", s.Upstream.UDPTo(viaRouter), target)
+	s.ExpectDrop("from the provider LAN", machine.UDPTo(viaRouter), target)
+	s.ExpectDrop("from another tenant", stranger.UDPTo(viaRouter), target)
+	s.ExpectDrop("from the provider LAN to the outside", machine.UDPTo(endpoint{MAC: red.MAC, IP: s.Upstream.Addr}), s.Upstream)
 }
 
-func duplicateSegment(s *site, l layout) {
-	red := s.addTenant("red", l)
-	a, b := s.addVM("red", red.first, w1, 11), s.addVM("red", red.first, w2, 12)
-	s.expectNoWarning("the first network with its id", red.first.warnings)
-	s.expectReach(a, b)
+func duplicateSegment(s *site, l testsite.Layout) {
+	red := s.AddTenant("red", l)
+	a, b := s.AddVM("red", red.First, w1, 11), s.AddVM("red", red.First, w2, 12)
+	s.ExpectNoWarning("the first network with its id", red.First.Warnings)
+	s.ExpectReach(a, b)
 
-	blue := s.addNetwork("blue", l, firstSubnet, object{"segmentId": strconv.Itoa(red.first.segment)})
-	s.expectWarning("a network with a taken id", blue.warnings, red.first.id)
-	s.addRouter("blue", s.newMAC(), blue)
-	intruder := s.addVM("blue", blue, w1, 13)
-	s.settle()
+	blue := s.AddNetwork("blue", l, testsite.FirstSubnet, object{"segmentId": strconv.Itoa(red.First.Segment)})
+	s.ExpectWarning("a network with a taken id", blue.Warnings, red.First.ID)
+	s.AddRouter("blue", s.NewMAC(), blue)
+	intruder := s.AddVM("blue", blue, w1, 13)
+	s.Settle()
 
-	s.expectDelivery("red's broadcast", b.udpTo(broadcast), hosts{a}, hosts{intruder})
-	s.expectDrop("blue's broadcast", intruder.udpTo(broadcast), a, b)
-	s.expectDrop("blue's unicast on one worker", intruder.udpTo(a.endpoint()), a)
-	s.expectDrop("blue's unicast to the other worker", intruder.udpTo(b.endpoint()), b)
-	s.ip(a, "neigh", "flush", "all")
-	s.expectReach(a, b)
-	s.expectSNAT(a, red.router)
+	s.ExpectDelivery("red's broadcast", b.UDPTo(testsite.Broadcast), hosts{a}, hosts{intruder})
+	s.ExpectDrop("blue's broadcast", intruder.UDPTo(testsite.Broadcast), a, b)
+	s.ExpectDrop("blue's unicast on one worker", intruder.UDPTo(a.Endpoint()), a)
+	s.ExpectDrop("blue's unicast to the other worker", intruder.UDPTo(b.Endpoint()), b)
+	s.RunIP(a, "neigh", "flush", "all")
+	s.ExpectReach(a, b)
+	s.ExpectSNAT(a, red.Router)
 }
 
-func duplicateAddress(s *site, l layout) {
-	red := s.addTenant("red", l)
-	lowerMAC := s.newMAC()
-	older := s.addVM("red", red.first, w1, 11)
-	neighbour, routed := s.addVM("near", red.first, w2, 12), s.addVM("routed", red.second, w2, 21)
-	younger := s.addVM("blue", red.first, w2, 11, withMAC(lowerMAC))
-	s.expectWarning("a port with a taken address", younger.warnings, older.ip.String())
-	s.settle()
+func duplicateAddress(s *site, l testsite.Layout) {
+	red := s.AddTenant("red", l)
+	lowerMAC := s.NewMAC()
+	older := s.AddVM("red", red.First, w1, 11)
+	neighbour, routed := s.AddVM("near", red.First, w2, 12), s.AddVM("routed", red.Second, w2, 21)
+	younger := s.AddVM("blue", red.First, w2, 11, testsite.WithMAC(lowerMAC))
+	s.ExpectWarning("a port with a taken address", younger.Warnings, older.Addr.String())
+	s.Settle()
 
-	s.expectDrop("the younger port's gratuitous ARP", younger.gratuitousARP(older.ip), neighbour, older)
-	s.expectDrop("the younger port's unicast", younger.udpTo(neighbour.endpoint()), neighbour)
-	s.expectReach(neighbour, older)
-	s.expectReach(routed, older)
-	s.expectSNAT(older, red.router)
+	s.ExpectDrop("the younger port's gratuitous ARP", younger.GratuitousARP(older.Addr), neighbour, older)
+	s.ExpectDrop("the younger port's unicast", younger.UDPTo(neighbour.Endpoint()), neighbour)
+	s.ExpectReach(neighbour, older)
+	s.ExpectReach(routed, older)
+	s.ExpectSNAT(older, red.Router)
 }
 
-func secondFloatingIP(s *site, l layout) {
-	red := s.addTenant("red", l)
-	vm := s.addVM("red", red.first, w1, 11)
-	older, _ := s.addFloatingIP("red", red.router, vm.name, vm.ip)
-	newer, warnings := s.addFloatingIP("blue", red.router, vm.name, vm.ip)
-	s.expectWarning("a second floating IP of a VM", warnings, older.String())
-	s.settle()
+func secondFloatingIP(s *site, l testsite.Layout) {
+	red := s.AddTenant("red", l)
+	vm := s.AddVM("red", red.First, w1, 11)
+	older, _ := s.AddFloatingIP("red", red.Router, vm.Name, vm.Addr)
+	newer, warnings := s.AddFloatingIP("blue", red.Router, vm.Name, vm.Addr)
+	s.ExpectWarning("a second floating IP of a VM", warnings, older.String())
+	s.Settle()
 
-	s.expectConnection(s.ext, older, vm, s.ext.ip)
-	s.expectConnection(vm, s.ext.ip, s.ext, older)
-	s.expectNoConnection(s.ext, newer)
+	s.ExpectConnection(s.Upstream, older, vm, s.Upstream.Addr)
+	s.ExpectConnection(vm, s.Upstream.Addr, s.Upstream, older)
+	s.ExpectNoConnection(s.Upstream, newer)
 }
 
 func newerBalancerWaits(s *site, b *balancer) {
-	client := s.addVM("client", b.clients, w1, 11)
+	client := s.AddVM("client", b.clients, w1, 11)
 	member := s.addMember(b, w2, 21)
 	rival := s.addMember(b, w2, 22)
 	s.setMembers(b, member)
-	destinations := map[*host]netip.AddrPort{client: b.at(tcpPort)}
+	destinations := map[*host]netip.AddrPort{client: b.at(testsite.TCPPort)}
 	if b.vip.Is4() { // IPv6 has no floating IPs
-		floating, _ := s.addFloatingIP("fip", b.router, "", b.vip)
-		destinations[s.ext] = netip.AddrPortFrom(floating, tcpPort)
+		floating, _ := s.AddFloatingIP("fip", b.Router, "", b.vip)
+		destinations[s.Upstream] = netip.AddrPortFrom(floating, testsite.TCPPort)
 	}
 	expectMember := func(want *host) {
-		s.t.Helper()
-		s.settle()
+		s.T.Helper()
+		s.Settle()
 		for from, to := range destinations {
 			s.memberOf(s.hold(from, 0, to), want)
 		}
 	}
 
-	name := s.newName("a") // sorts before the older one's
+	name := s.NewName("a") // sorts before the older one's
 	newer := maps.Clone(b.body)
-	maps.Copy(newer, object{"name": name, "members": []netip.Addr{rival.ip}})
+	maps.Copy(newer, object{"name": name, "members": []netip.Addr{rival.Addr}})
 	older := fmt.Sprint(b.body["name"])
-	s.expectWarning("the newer load balancer", s.create("loadbalancer", name, newer), older)
+	s.ExpectWarning("the newer load balancer", s.Add("loadbalancer", name, newer), older)
 	expectMember(member)
 
-	s.write(http.MethodDelete, server.ObjectPath("loadbalancer", older), nil)
+	s.Delete("loadbalancer", older)
 	expectMember(rival)
 }

@@ -4,50 +4,52 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"kvnet/integration/internal/testsite"
 )
 
-func connectionsOfDeletedPort(s *site, l layout) {
-	red := s.addTenant("red", l)
+func connectionsOfDeletedPort(s *site, l testsite.Layout) {
+	red := s.AddTenant("red", l)
 	var farEnd *net.UDPConn
-	s.must(s.ext.Bind(func() (err error) {
-		farEnd, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.ext.ip, udpPort)))
+	s.NoError(s.Upstream.Bind(func() (err error) {
+		farEnd, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.Upstream.Addr, testsite.UDPPort)))
 		return err
 	}))
 	defer farEnd.Close()
 
 	for i, successor := range []string{"a new VM", "a new VM with the same MAC"} {
-		former := s.addVM("former", red.first, w1, 11+i, inGroups(egressOnly))
-		s.settle()
-		s.expectSNAT(former, red.router)
-		s.expectDelivery("the request", former.udpTo(endpoint{red.mac, s.ext.ip}), hosts{s.ext}, nil)
+		former := s.AddVM("former", red.First, w1, 11+i, testsite.InGroups(testsite.EgressOnly))
+		s.Settle()
+		s.ExpectSNAT(former, red.Router)
+		s.ExpectDelivery("the request", former.UDPTo(endpoint{MAC: red.MAC, IP: s.Upstream.Addr}), hosts{s.Upstream}, nil)
 		translated := s.lastSource(farEnd)
 		respond := func(payload []byte) error {
 			_, err := farEnd.WriteToUDPAddrPort(payload, translated)
 			return err
 		}
-		s.expectDelivery("the response", respond, hosts{former}, nil)
+		s.ExpectDelivery("the response", respond, hosts{former}, nil)
 
-		s.deleteVM(former)
-		options := []vmOption{inGroups(egressOnly)}
+		s.DeleteVM(former)
+		options := []testsite.VMOption{testsite.InGroups(testsite.EgressOnly)}
 		if i == 1 {
-			options = append(options, withMAC(former.mac))
+			options = append(options, testsite.WithMAC(former.MAC))
 		}
-		vm := s.addVM("new", red.first, w1, 11+i, options...)
-		s.settle()
-		s.expectSNAT(vm, red.router)
-		s.expectDrop("a response to the deleted VM, at "+successor, respond, vm)
+		vm := s.AddVM("new", red.First, w1, 11+i, options...)
+		s.Settle()
+		s.ExpectSNAT(vm, red.Router)
+		s.ExpectDrop("a response to the deleted VM, at "+successor, respond, vm)
 	}
 }
 
 // lastSource sends a datagram to a socket and returns the source of the one that was queued before it.
 func (s *site) lastSource(conn *net.UDPConn) (source netip.AddrPort) {
-	s.t.Helper()
-	s.must(conn.SetReadDeadline(time.Now().Add(timeout)))
+	s.T.Helper()
+	s.NoError(conn.SetReadDeadline(time.Now().Add(timeout)))
 	_, err := conn.WriteTo(nil, conn.LocalAddr())
-	s.must(err)
+	s.NoError(err)
 	for {
 		n, from, err := conn.ReadFromUDPAddrPort(make([]byte, 100))
-		s.must(err)
+		s.NoError(err)
 		if n == 0 {
 			return source
 		}
@@ -55,41 +57,41 @@ func (s *site) lastSource(conn *net.UDPConn) (source netip.AddrPort) {
 	}
 }
 
-func remoteGroupOfTwoTenants(s *site, l layout) {
-	red, blue := s.addTenant("red", l), s.addTenant("blue", l)
-	adm := s.addGroup(s.newName("adm"))
-	ssh := s.addGroup(s.newName("ssh"), object{"direction": "ingress", "protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort, "remoteGroupId": adm})
-	target := s.addVM("target", red.first, w1, 20, inGroups(ssh))
-	member, routedMember := s.addVM("member", red.first, w2, 11, inGroups(allowAll, adm)), s.addVM("routed", red.second, w2, 21, inGroups(allowAll, adm))
-	s.addVM("blue", blue.first, w1, 13, inGroups(allowAll, adm))
-	outsider := s.addVM("other", red.first, w2, 13)
-	s.settle()
+func remoteGroupOfTwoTenants(s *site, l testsite.Layout) {
+	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
+	adm := s.AddGroup(s.NewName("adm"))
+	ssh := s.AddGroup(s.NewName("ssh"), object{"direction": "ingress", "protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort, "remoteGroupId": adm})
+	target := s.AddVM("target", red.First, w1, 20, testsite.InGroups(ssh))
+	member, routedMember := s.AddVM("member", red.First, w2, 11, testsite.InGroups(testsite.AllowAll, adm)), s.AddVM("routed", red.Second, w2, 21, testsite.InGroups(testsite.AllowAll, adm))
+	s.AddVM("blue", blue.First, w1, 13, testsite.InGroups(testsite.AllowAll, adm))
+	outsider := s.AddVM("other", red.First, w2, 13)
+	s.Settle()
 
-	s.expectReach(member, target)
-	s.expectReach(routedMember, target)
-	s.expectReach(outsider, member)
-	s.expectNoConnection(outsider, target.ip)
-	s.updatePort(outsider, object{"securityGroups": []string{allowAll, adm}})
-	s.settle()
-	s.expectReach(outsider, target)
+	s.ExpectReach(member, target)
+	s.ExpectReach(routedMember, target)
+	s.ExpectReach(outsider, member)
+	s.ExpectNoConnection(outsider, target.Addr)
+	s.UpdatePort(outsider, object{"securityGroups": []string{testsite.AllowAll, adm}})
+	s.Settle()
+	s.ExpectReach(outsider, target)
 }
 
-func floatingIPAndForeignVIP(s *site, l layout) {
-	red, blue := s.addTenant("red", l), s.addTenant("blue", l)
-	vm, member := s.addVM("red", red.first, w1, 40), s.addVM("member", blue.first, w2, 41)
-	s.addFloatingIP("a", red.router, "former", vm.ip)
-	floating, _ := s.addFloatingIP("b", red.router, vm.name, vm.ip)
-	s.settle()
-	s.expectConnection(s.ext, floating, vm, s.ext.ip)
+func floatingIPAndForeignVIP(s *site, l testsite.Layout) {
+	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
+	vm, member := s.AddVM("red", red.First, w1, 40), s.AddVM("member", blue.First, w2, 41)
+	s.AddFloatingIP("a", red.Router, "former", vm.Addr)
+	floating, _ := s.AddFloatingIP("b", red.Router, vm.Name, vm.Addr)
+	s.Settle()
+	s.ExpectConnection(s.Upstream, floating, vm, s.Upstream.Addr)
 
-	name := s.newName("blue")
-	s.create("loadbalancer", name, object{
-		"name": name, "vip": vm.ip, "networkId": blue.first.id, "members": []netip.Addr{member.ip},
-		"rules": []object{{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort}},
+	name := s.NewName("blue")
+	s.Add("loadbalancer", name, object{
+		"name": name, "vip": vm.Addr, "networkId": blue.First.ID, "members": []netip.Addr{member.Addr},
+		"rules": []object{{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort}},
 	})
-	blueFloating, _ := s.addFloatingIP("c", blue.router, "", vm.ip)
-	s.settle()
-	s.expectConnection(s.ext, blueFloating, member, s.ext.ip)
-	s.expectConnection(s.ext, floating, vm, s.ext.ip)
-	s.expectConnection(vm, s.ext.ip, s.ext, floating)
+	blueFloating, _ := s.AddFloatingIP("c", blue.Router, "", vm.Addr)
+	s.Settle()
+	s.ExpectConnection(s.Upstream, blueFloating, member, s.Upstream.Addr)
+	s.ExpectConnection(s.Upstream, floating, vm, s.Upstream.Addr)
+	s.ExpectConnection(vm, s.Upstream.Addr, s.Upstream, floating)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/model"
 )
 
@@ -20,21 +21,21 @@ func (s *site) addAllPolicies(vms ...*host) (names []string) {
 }
 
 func policyRecirculations(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	client := s.addVM("client", n, w1, 11)
-	server := s.addVM("server", n, w1, 12)
-	s.settle()
-	open := s.openFrom(client, 0, server.ip)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	client := s.AddVM("client", n, w1, 11)
+	server := s.AddVM("server", n, w1, 12)
+	s.Settle()
+	open := s.openFrom(client, 0, server.Addr)
 	count := func() int {
 		s.takeMegaflows()
-		s.must(open.Echo("ping", timeout))
+		s.NoError(open.Echo("ping", timeout))
 		return s.takeMegaflows()[w1].Recirculations()
 	}
 	without := count()
 	s.addAllPolicies(client, server)
-	s.settle()
+	s.Settle()
 	if with := count(); with != without || with == 0 {
-		s.t.Errorf("%d recirculations with policies, and %d without", with, without)
+		s.T.Errorf("%d recirculations with policies, and %d without", with, without)
 	}
 }
 
@@ -47,26 +48,26 @@ func TestCostOfPolicies(t *testing.T) {
 	}
 	const period, tolerance = 2 * time.Second, 1.05
 	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
-	s.must(s.Node(w1).Vsctl(s.ctx, "remove", "Open_vSwitch", ".", "other_config", "max-revalidator"))
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	client := s.addVM("client", n, w1, 11)
-	server := s.addVM("server", n, w1, 12)
+	s.NoError(s.Node(w1).Vsctl(s.Ctx, "remove", "Open_vSwitch", ".", "other_config", "max-revalidator"))
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	client := s.AddVM("client", n, w1, 11)
+	server := s.AddVM("server", n, w1, 12)
 	for _, vm := range (hosts{client, server}) {
-		_, err := vm.capture.Stop()
-		s.must(err)
+		_, err := vm.Capture.Stop()
+		s.NoError(err)
 	}
-	s.settle()
-	open := s.openFrom(client, 0, server.ip)
+	s.Settle()
+	open := s.openFrom(client, 0, server.Addr)
 	roundTrip := func() time.Duration {
-		s.settle()
+		s.Settle()
 		before, err := s.Node(w1).SwitchTime()
-		s.must(err)
+		s.NoError(err)
 		trips := 0
 		for start := time.Now(); time.Since(start) < period; trips++ {
-			s.must(open.Echo("ping", timeout))
+			s.NoError(open.Echo("ping", timeout))
 		}
 		after, err := s.Node(w1).SwitchTime()
-		s.must(err)
+		s.NoError(err)
 		return (after - before) / time.Duration(trips)
 	}
 	var ratios []float64

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/pause"
@@ -71,45 +72,45 @@ func TestFirewall(t *testing.T) {
 func TestPolicyChangesLoseNoPacket(t *testing.T) {
 	testenv.Alone(t)
 	s := newSite(t)
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	receiver := s.addVM("server", n, w1, 11)
-	near := s.addVM("near", n, w1, 12)
-	far := s.addVM("far", n, w2, 13)
-	s.settle()
-	s.expectReach(far, receiver)
-	paths := map[string]sender{"near": near.udpTo(receiver.endpoint()), "far": far.udpTo(receiver.endpoint()), "flood": far.udpTo(broadcast)}
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	receiver := s.AddVM("server", n, w1, 11)
+	near := s.AddVM("near", n, w1, 12)
+	far := s.AddVM("far", n, w2, 13)
+	s.Settle()
+	s.ExpectReach(far, receiver)
+	paths := map[string]testsite.Sender{"near": near.UDPTo(receiver.Endpoint()), "far": far.UDPTo(receiver.Endpoint()), "flood": far.UDPTo(testsite.Broadcast)}
 	s.expectNoLoss(paths, receiver, func() {
 		first := s.addPolicy("Deny", 5, hosts{receiver}, portRule("egress", "tcp", smtpPort))
-		s.settle()
+		s.Settle()
 		second := s.addPolicy("Allow", 1, hosts{receiver, near, far}, allTraffic...)
-		s.settle()
-		s.write(http.MethodPut, server.ObjectPath(policyKind, first),
-			object{"name": first, "action": "Deny", "priority": 6, "networks": []string{n.id}, "rules": allTraffic, "log": "All"})
-		s.settle()
+		s.Settle()
+		s.Send(http.MethodPut, server.ObjectPath(policyKind, first),
+			object{"name": first, "action": "Deny", "priority": 6, "networks": []string{n.ID}, "rules": allTraffic, "log": "All"})
+		s.Settle()
 		list := s.addPolicy("Deny", 0, hosts{receiver}, s.blocklist(listLength())...)
-		s.settle()
+		s.Settle()
 		for _, name := range []string{list, first, second} {
 			s.deletePolicy(name)
-			s.settle()
+			s.Settle()
 		}
 	})
 }
 
 // addPolicy creates a firewall policy for some VMs, and returns its name.
 func (s *site) addPolicy(action string, priority int, vms hosts, rules ...object) string {
-	s.t.Helper()
-	name := s.newName("policy")
+	s.T.Helper()
+	name := s.NewName("policy")
 	var ports []string
 	for _, vm := range vms {
-		ports = append(ports, vm.mac.String())
+		ports = append(ports, vm.MAC.String())
 	}
-	s.create(policyKind, name, object{"name": name, "action": action, "priority": priority, "ports": ports, "rules": rules})
+	s.Add(policyKind, name, object{"name": name, "action": action, "priority": priority, "ports": ports, "rules": rules})
 	return name
 }
 
 func (s *site) deletePolicy(name string) {
-	s.t.Helper()
-	s.write(http.MethodDelete, server.ObjectPath(policyKind, name), nil)
+	s.T.Helper()
+	s.Delete(policyKind, name)
 }
 
 func portRule(direction, protocol string, port uint16) object {
@@ -117,91 +118,91 @@ func portRule(direction, protocol string, port uint16) object {
 }
 
 func peerRule(direction string, peer netip.Addr) object {
-	return object{"direction": direction, "remoteIpPrefix": hostPrefix(peer)}
+	return object{"direction": direction, "remoteIpPrefix": testsite.HostPrefix(peer)}
 }
 
 var allTraffic = []object{{"direction": "ingress"}, {"direction": "egress"}}
 
 // expectVerdict checks whether a connection works, and that its trace agrees and contains a text.
 func (s *site) expectVerdict(from, to *host, works bool, text string) {
-	s.t.Helper()
+	s.T.Helper()
 	if works {
-		s.expectReach(from, to)
+		s.ExpectReach(from, to)
 	} else {
-		s.expectNoConnection(from, to.ip)
+		s.ExpectNoConnection(from, to.Addr)
 	}
-	if trace := s.trace(http.MethodGet, from.mac, to.ip); trace.Works != works || !strings.Contains(s.asJSON(trace), text) {
-		s.t.Errorf("trace from %s to %s: %s, want works: %t and %q", from.name, to.name, s.asJSON(trace), works, text)
+	if trace := s.trace(http.MethodGet, from.MAC, to.Addr); trace.Works != works || !strings.Contains(s.asJSON(trace), text) {
+		s.T.Errorf("trace from %s to %s: %s, want works: %t and %q", from.Name, to.Name, s.asJSON(trace), works, text)
 	}
 }
 
 func (s *site) asJSON(v any) string {
-	s.t.Helper()
+	s.T.Helper()
 	text, err := json.Marshal(v)
-	s.must(err)
+	s.NoError(err)
 	return string(text)
 }
 
 func policyOrder(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	audit := s.newName("audit")
-	body := testbed.GroupBody(audit, object{"direction": "ingress", "etherType": etherType(n.address(1))})
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	audit := s.NewName("audit")
+	body := testbed.GroupBody(audit, object{"direction": "ingress", "etherType": etherType(n.Address(1))})
 	body["audit"] = true
-	s.create("security-group", audit, body)
-	vm := s.addVM("vm", n, w1, 11, inGroups(allowAll, audit))
-	near := s.addVM("near", n, w1, 12)
-	closed := s.addVM("closed", n, w2, 13, inGroups(egressOnly))
-	audited := s.addVM("audited", n, w2, 14, inGroups(audit))
-	ssh := portRule("egress", "tcp", tcpPort)
-	ssh["remoteIpPrefix"] = n.prefix()
-	ssh["except"] = []string{hostPrefix(audited.ip)}
+	s.Add("security-group", audit, body)
+	vm := s.AddVM("vm", n, w1, 11, testsite.InGroups(testsite.AllowAll, audit))
+	near := s.AddVM("near", n, w1, 12)
+	closed := s.AddVM("closed", n, w2, 13, testsite.InGroups(testsite.EgressOnly))
+	audited := s.AddVM("audited", n, w2, 14, testsite.InGroups(audit))
+	ssh := portRule("egress", "tcp", testsite.TCPPort)
+	ssh["remoteIpPrefix"] = n.Prefix()
+	ssh["except"] = []string{testsite.HostPrefix(audited.Addr)}
 	deny := s.addPolicy("Deny", 100, hosts{vm}, ssh)
-	s.addPolicy("Allow", 100, hosts{vm}, peerRule("egress", near.ip))
-	s.addPolicy("Allow", 99, hosts{vm}, peerRule("egress", closed.ip))
-	scanner := s.addPolicy("Allow", 999, hosts{closed}, peerRule("ingress", vm.ip))
-	s.settle()
+	s.addPolicy("Allow", 100, hosts{vm}, peerRule("egress", near.Addr))
+	s.addPolicy("Allow", 99, hosts{vm}, peerRule("egress", closed.Addr))
+	scanner := s.addPolicy("Allow", 999, hosts{closed}, peerRule("ingress", vm.Addr))
+	s.Settle()
 
 	s.expectVerdict(vm, near, false, "firewall policy "+deny+" denies TCP 22")
 	s.expectVerdict(near, vm, true, "security group all allows it")
 	s.expectVerdict(vm, closed, true, "firewall policy "+scanner+" allows it")
 	s.expectVerdict(near, closed, false, "security group egress")
 	s.expectVerdict(vm, audited, true, "only audit group "+audit+" allows it")
-	if trace := s.asJSON(s.trace(http.MethodGet, near.mac, vm.ip)); strings.Contains(trace, "audit group") {
-		s.t.Errorf("an audit group decides although another group allows the connection: %s", trace)
+	if trace := s.asJSON(s.trace(http.MethodGet, near.MAC, vm.Addr)); strings.Contains(trace, "audit group") {
+		s.T.Errorf("an audit group decides although another group allows the connection: %s", trace)
 	}
-	s.expectDrop("from another's address, despite an Allow", vm.udpAs(endpoint{vm.mac, audited.ip}, near.endpoint()), near)
+	s.ExpectDrop("from another's address, despite an Allow", vm.UDPAs(endpoint{MAC: vm.MAC, IP: audited.Addr}, near.Endpoint()), near)
 
 	s.deletePolicy(deny)
-	s.expectReach(vm, near)
+	s.ExpectReach(vm, near)
 }
 
 func quarantine(s *site) {
-	n := s.addNetwork("red", vxlan, firstSubnet)
-	vm := s.addVM("vm", n, w1, 11)
-	peer := s.addVM("peer", n, w2, 12)
-	scanner := s.addVM("scanner", n, w2, 13)
-	s.settle()
-	open := map[*host]*probe.Connection{peer: s.openFrom(vm, 0, peer.ip), vm: s.openFrom(peer, 0, vm.ip)}
+	n := s.AddNetwork("red", testsite.VXLAN, testsite.FirstSubnet)
+	vm := s.AddVM("vm", n, w1, 11)
+	peer := s.AddVM("peer", n, w2, 12)
+	scanner := s.AddVM("scanner", n, w2, 13)
+	s.Settle()
+	open := map[*host]*probe.Connection{peer: s.openFrom(vm, 0, peer.Addr), vm: s.openFrom(peer, 0, vm.Addr)}
 	s.addPolicy("Deny", 10, hosts{vm}, allTraffic...)
-	s.addPolicy("Allow", 0, hosts{vm}, peerRule("ingress", scanner.ip))
-	s.settle()
+	s.addPolicy("Allow", 0, hosts{vm}, peerRule("ingress", scanner.Addr))
+	s.Settle()
 
 	for receiver, c := range open {
-		s.expectDrop("in an open connection", func(payload []byte) error {
+		s.ExpectDrop("in an open connection", func(payload []byte) error {
 			_ = c.Echo(string(payload), time.Millisecond) // it must fail
 			return nil
 		}, receiver)
 	}
-	s.expectDrop("from the server of an open connection", func(payload []byte) error {
-		peer.service.Say(string(payload))
+	s.ExpectDrop("from the server of an open connection", func(payload []byte) error {
+		peer.Service.Say(string(payload))
 		return nil
 	}, vm)
-	s.expectReach(scanner, vm) // its first contact, so it needs ARP or neighbour discovery
-	s.expectNoConnection(vm, scanner.ip)
-	s.expectOffer(cmp.Or(vm.v4, vm))
-	s.eventually("the drops count for the firewall", func() error {
+	s.ExpectReach(scanner, vm) // its first contact, so it needs ARP or neighbour discovery
+	s.ExpectNoConnection(vm, scanner.Addr)
+	s.expectOffer(cmp.Or(vm.V4, vm))
+	s.Eventually("the drops count for the firewall", func() error {
 		got := dropCounts{}
-		for _, d := range s.traffic("port", vm.mac).Drops {
+		for _, d := range s.traffic("port", vm.MAC).Drops {
 			got[d.Reason] = d.Packets
 		}
 		if got["firewallEgress"] == 0 || got["firewallIngress"] == 0 {
@@ -212,69 +213,69 @@ func quarantine(s *site) {
 }
 
 func errorsUnderDeny(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	vm := s.addVM("vm", n, w1, 11, inGroups(s.addGroup(s.newName("none"))))
-	peer := s.addVM("peer", n, w2, 12)
-	s.addPolicy("Allow", 1, hosts{vm}, portRule("ingress", "udp", udpPort), portRule("egress", "udp", udpPort))
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	vm := s.AddVM("vm", n, w1, 11, testsite.InGroups(s.AddGroup(s.NewName("none"))))
+	peer := s.AddVM("peer", n, w2, 12)
+	s.addPolicy("Allow", 1, hosts{vm}, portRule("ingress", "udp", testsite.UDPPort), portRule("egress", "udp", testsite.UDPPort))
 	s.addPolicy("Deny", 2, hosts{vm}, allTraffic...)
-	s.settle()
-	s.expectICMPError("a request", s.newDatagram(vm, peer.endpoint()), portUnreachableAt(peer.ip))
-	request := s.expectArrival("a request", s.newDatagram(peer, vm.endpoint()), vm)
-	s.expectICMPError("a reply", request.response(vm), portUnreachableAt(peer.ip))
+	s.Settle()
+	s.expectICMPError("a request", s.NewDatagram(vm, peer.Endpoint()), portUnreachableAt(peer.Addr))
+	request := s.expectArrival("a request", s.NewDatagram(peer, vm.Endpoint()), vm)
+	s.expectICMPError("a reply", request.response(vm), portUnreachableAt(peer.Addr))
 }
 
 func deniedFloods(s *site) {
-	n := s.addNetwork("red", vlan, firstSubnet)
-	everybody := broadcast
-	if s.ipv6 {
-		everybody = allNodes
+	n := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet)
+	everybody := testsite.Broadcast
+	if s.IPv6 {
+		everybody = testsite.AllNodes
 	}
-	sender := s.addVM("sender", n, w2, 11)
-	denied := s.addVM("denied", n, w1, 12)
-	later := s.addVM("later", n, w1, 13)
-	admitted := s.addVM("admit", n, w1, 14, inGroups(egressOnly))
-	loose := s.addVM("loose", n, w1, 15, unbound)
-	other := s.addVM("other", n, w1, 16, unbound)
-	s.addPolicy("Deny", 5, hosts{denied}, portRule("ingress", "udp", udpPort), portRule("egress", "udp", udpPort))
-	s.addPolicy("Allow", 1, hosts{admitted, other}, portRule("ingress", "udp", udpPort))
-	s.settle()
-	s.expectDelivery("a flood", sender.udpTo(everybody), hosts{later, admitted, loose, other}, hosts{denied})
-	s.expectDrop("a denied sender's flood", denied.udpTo(everybody), later, sender)
+	sender := s.AddVM("sender", n, w2, 11)
+	denied := s.AddVM("denied", n, w1, 12)
+	later := s.AddVM("later", n, w1, 13)
+	admitted := s.AddVM("admit", n, w1, 14, testsite.InGroups(testsite.EgressOnly))
+	loose := s.AddVM("loose", n, w1, 15, testsite.Unbound)
+	other := s.AddVM("other", n, w1, 16, testsite.Unbound)
+	s.addPolicy("Deny", 5, hosts{denied}, portRule("ingress", "udp", testsite.UDPPort), portRule("egress", "udp", testsite.UDPPort))
+	s.addPolicy("Allow", 1, hosts{admitted, other}, portRule("ingress", "udp", testsite.UDPPort))
+	s.Settle()
+	s.ExpectDelivery("a flood", sender.UDPTo(everybody), hosts{later, admitted, loose, other}, hosts{denied})
+	s.ExpectDrop("a denied sender's flood", denied.UDPTo(everybody), later, sender)
 
-	s.addPolicy("Deny", 5, hosts{loose}, portRule("ingress", "udp", udpPort))
-	s.settle()
-	s.expectDelivery("a flood that one unbound port may not get", sender.udpTo(everybody), hosts{later}, hosts{loose})
-	s.expectReach(sender, loose)
+	s.addPolicy("Deny", 5, hosts{loose}, portRule("ingress", "udp", testsite.UDPPort))
+	s.Settle()
+	s.ExpectDelivery("a flood that one unbound port may not get", sender.UDPTo(everybody), hosts{later}, hosts{loose})
+	s.ExpectReach(sender, loose)
 }
 
 func dhcpUnderDeny(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet, object{"dhcp": false})
-	dhcpServer := s.addVM("server", n, w1, 2, allowed("0.0.0.0/0"))
-	vm := s.addVM("vm", n, w2, 11, unconfigured, withoutIPAddress)
-	other := s.addVM("other", n, w2, 12, withoutIPAddress, inGroups(egressOnly))
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet, object{"dhcp": false})
+	dhcpServer := s.AddVM("server", n, w1, 2, testsite.Allowed("0.0.0.0/0"))
+	vm := s.AddVM("vm", n, w2, 11, testsite.Unconfigured, testsite.WithoutIPAddress)
+	other := s.AddVM("other", n, w2, 12, testsite.WithoutIPAddress, testsite.InGroups(testsite.EgressOnly))
 	s.addPolicy("Deny", 0, hosts{vm}, allTraffic...)
 	s.addPolicy("Deny", 0, hosts{other}, portRule("egress", "tcp", smtpPort))
 	s.startUdhcpd(dhcpServer, n, vm)
-	s.settle()
+	s.Settle()
 	s.expectLease(vm, foreignDomain)
-	outside := endpoint{dhcpServer.mac, internetIP}
-	responseTo := func(h *host) sender {
-		return func(payload []byte) error { return dhcpServer.sendUDP(outside, h.endpoint(), 67, 68, payload) }
+	outside := endpoint{MAC: dhcpServer.MAC, IP: internetIP}
+	responseTo := func(h *host) testsite.Sender {
+		return func(payload []byte) error { return dhcpServer.SendUDP(outside, h.Endpoint(), 67, 68, payload) }
 	}
-	s.expectDrop("a response from outside", responseTo(vm), vm)
-	s.expectDelivery("a response from outside that no policy denies", responseTo(other), hosts{other}, nil)
-	s.expectDrop("a request to the outside", func(payload []byte) error { return vm.sendUDP(vm.endpoint(), outside, 68, 67, payload) }, dhcpServer)
+	s.ExpectDrop("a response from outside", responseTo(vm), vm)
+	s.ExpectDelivery("a response from outside that no policy denies", responseTo(other), hosts{other}, nil)
+	s.ExpectDrop("a request to the outside", func(payload []byte) error { return vm.SendUDP(vm.Endpoint(), outside, 68, 67, payload) }, dhcpServer)
 }
 
 func deniedClusterIngress(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet, object{"clusterIngress": true})
-	l := s.addLauncher(s.addEmptyHost("pod"), n, w1, 11, s.addGroup(s.newName("published"), clusterRule("TCP", tcpPort)))
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet, object{"clusterIngress": true})
+	l := s.addLauncher(s.addEmptyHost("pod"), n, w1, 11, s.AddGroup(s.NewName("published"), clusterRule("TCP", testsite.TCPPort)))
 	deny := s.addPolicy("Deny", 2, hosts{l.guest}, allTraffic...)
 	allow := s.addPolicy("Allow", 1, hosts{l.guest}, allTraffic...)
-	s.settle()
+	s.Settle()
 	open := s.openFrom(l.client, 0, launcherIP)
-	s.expectDrop("to a port without a cluster rule", func(payload []byte) error {
-		return sendDatagram(s, l.client, netip.AddrPortFrom(launcherIP, udpPort), payload)
+	s.ExpectDrop("to a port without a cluster rule", func(payload []byte) error {
+		return sendDatagram(s, l.client, netip.AddrPortFrom(launcherIP, testsite.UDPPort), payload)
 	}, l.guest)
 	s.deletePolicy(allow)
 	s.expectClosed(l, open)
@@ -282,105 +283,105 @@ func deniedClusterIngress(s *site) {
 }
 
 func deniedVIP(s *site) {
-	red := s.addTenant("red", vxlanOnBrInt)
-	withoutVIP := s.addVM("client", red.first, w1, 11)
-	withoutMember := s.addVM("client", red.first, w1, 12)
-	member := s.addVM("member", red.second, w2, 21)
-	vip := s.balancerOf(red.second, member)
+	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	withoutVIP := s.AddVM("client", red.First, w1, 11)
+	withoutMember := s.AddVM("client", red.First, w1, 12)
+	member := s.AddVM("member", red.Second, w2, 21)
+	vip := s.balancerOf(red.Second, member)
 	s.addPolicy("Deny", 1, hosts{withoutVIP}, peerRule("egress", vip))
-	s.addPolicy("Deny", 1, hosts{withoutMember}, peerRule("egress", member.ip))
-	s.settle()
-	s.expectConnection(withoutMember, vip, member, withoutMember.ip)
-	s.expectNoConnection(withoutMember, member.ip)
-	s.expectReach(withoutVIP, member)
-	s.expectNoConnection(withoutVIP, vip)
+	s.addPolicy("Deny", 1, hosts{withoutMember}, peerRule("egress", member.Addr))
+	s.Settle()
+	s.ExpectConnection(withoutMember, vip, member, withoutMember.Addr)
+	s.ExpectNoConnection(withoutMember, member.Addr)
+	s.ExpectReach(withoutVIP, member)
+	s.ExpectNoConnection(withoutVIP, vip)
 }
 
 func deniedMigration(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	peer := s.addVM("peer", n, w2, 12)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	peer := s.AddVM("peer", n, w2, 12)
 	vm := s.addMobile(n, w1, 11)
-	s.addPolicy("Deny", 1, hosts{vm.host}, portRule("ingress", "udp", udpPort), portRule("egress", "udp", udpPort))
-	s.settle()
-	open := s.openFrom(vm.host, 0, peer.ip)
+	s.addPolicy("Deny", 1, hosts{vm.host}, portRule("ingress", "udp", testsite.UDPPort), portRule("egress", "udp", testsite.UDPPort))
+	s.Settle()
+	open := s.openFrom(vm.host, 0, peer.Addr)
 
-	token := s.newToken()
-	ctx, cancel := context.WithCancel(s.ctx)
+	token := s.NewToken()
+	ctx, cancel := context.WithCancel(s.Ctx)
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer cancel()
 	sending.Go(func() {
 		for pause.For(ctx, 5*time.Millisecond) {
-			_ = errors.Join(vm.udpTo(peer.endpoint())(token), peer.udpTo(vm.endpoint())(token)) // the VM's link may be down
+			_ = errors.Join(vm.UDPTo(peer.Endpoint())(token), peer.UDPTo(vm.Endpoint())(token)) // the VM's link may be down
 		}
 	})
 	s.migrate(vm, w2)
-	s.must(open.Echo("after the migration", timeout))
-	s.expectDrop("from the target", vm.udpTo(peer.endpoint()), peer)
-	if got := len(peer.received(token)) + len(vm.received(token)); got > 0 {
-		s.t.Errorf("%d denied packets arrived during the migration", got)
+	s.NoError(open.Echo("after the migration", timeout))
+	s.ExpectDrop("from the target", vm.UDPTo(peer.Endpoint()), peer)
+	if got := len(peer.Received(token)) + len(vm.Received(token)); got > 0 {
+		s.T.Errorf("%d denied packets arrived during the migration", got)
 	}
 }
 
 // awaitDrop waits until packets no longer arrive, where refused rules keep the site from settling.
-func (s *site) awaitDrop(what string, send sender, to *host) {
-	s.t.Helper()
-	s.eventually(what, func() error {
-		token := s.newToken()
-		s.must(send(token))
-		s.sendMarkers()
-		if len(to.received(token)) > 0 {
+func (s *site) awaitDrop(what string, send testsite.Sender, to *host) {
+	s.T.Helper()
+	s.Eventually(what, func() error {
+		token := s.NewToken()
+		s.NoError(send(token))
+		s.SendMarkers()
+		if len(to.Received(token)) > 0 {
 			return errors.New("the packet arrives")
 		}
 		return nil
 	})
-	s.FlushFlowCaches(s.ctx)
-	s.expectDrop(what, send, to)
+	s.FlushFlowCaches(s.Ctx)
+	s.ExpectDrop(what, send, to)
 }
 
 func refusedDeny(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	vm := s.addVM("vm", n, w1, 11)
-	other := s.addVM("other", n, w1, 12)
-	peer := s.addVM("peer", n, w2, 13)
-	s.t.Cleanup(func() { s.must(s.Node(w1).Vsctl(s.ctx, "clear", "bridge", n.bridge, "flow_tables")) })
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	vm := s.AddVM("vm", n, w1, 11)
+	other := s.AddVM("other", n, w1, 12)
+	peer := s.AddVM("peer", n, w2, 13)
+	s.T.Cleanup(func() { s.NoError(s.Node(w1).Vsctl(s.Ctx, "clear", "bridge", n.Bridge, "flow_tables")) })
 	for _, table := range []uint8{flow.TableFirewallRules, flow.TableFirewallPort} {
-		s.settle()
-		s.expectReach(vm, peer)
-		s.must(s.Node(w1).Vsctl(s.ctx, "--", "--id=@t", "create", "flow_table", "flow_limit=0", "overflow_policy=refuse",
-			"--", "set", "bridge", n.bridge, fmt.Sprintf("flow_tables={%d=@t}", table)))
-		deny := s.addPolicy("Deny", 1, hosts{vm}, portRule("egress", "udp", udpPort))
-		s.awaitDrop(fmt.Sprintf("table %d is full", table), vm.udpTo(peer.endpoint()), peer)
-		s.expectNoConnection(vm, peer.ip)
-		s.expectReach(other, peer)
+		s.Settle()
+		s.ExpectReach(vm, peer)
+		s.NoError(s.Node(w1).Vsctl(s.Ctx, "--", "--id=@t", "create", "flow_table", "flow_limit=0", "overflow_policy=refuse",
+			"--", "set", "bridge", n.Bridge, fmt.Sprintf("flow_tables={%d=@t}", table)))
+		deny := s.addPolicy("Deny", 1, hosts{vm}, portRule("egress", "udp", testsite.UDPPort))
+		s.awaitDrop(fmt.Sprintf("table %d is full", table), vm.UDPTo(peer.Endpoint()), peer)
+		s.ExpectNoConnection(vm, peer.Addr)
+		s.ExpectReach(other, peer)
 		s.deletePolicy(deny)
 	}
 }
 
 // oversizedGroups gives a port more lists than one rule can hold.
 func oversizedGroups(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	vm := s.addVM("vm", n, w1, 11)
-	peer := s.addVM("peer", n, w2, 12)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	vm := s.AddVM("vm", n, w1, 11)
+	peer := s.AddVM("peer", n, w2, 12)
 	var groups []string
 	for range 32 {
 		var rules []object
 		for last := range 128 {
-			rules = append(rules, peerRule("egress", n.address(last)))
+			rules = append(rules, peerRule("egress", n.Address(last)))
 		}
-		groups = append(groups, s.addGroup(s.newName("large"), rules...))
+		groups = append(groups, s.AddGroup(s.NewName("large"), rules...))
 	}
-	s.settle()
-	s.updatePort(vm, object{"securityGroups": groups})
-	defer s.updatePort(vm, object{"securityGroups": []string{allowAll}})
-	s.eventually("the port's rules are refused", func() error {
-		if r := s.request(http.MethodGet, "/kvnet/v1/describe/port/"+vm.mac.String(), nil); !strings.Contains(r.body, `"refused"`) {
+	s.Settle()
+	s.UpdatePort(vm, object{"securityGroups": groups})
+	defer s.UpdatePort(vm, object{"securityGroups": []string{testsite.AllowAll}})
+	s.Eventually("the port's rules are refused", func() error {
+		if r := s.Request(http.MethodGet, "/kvnet/v1/describe/port/"+vm.MAC.String(), nil); !strings.Contains(r.Body, `"refused"`) {
 			return errors.New("none is")
 		}
 		return nil
 	})
-	s.addPolicy("Deny", 1, hosts{vm}, portRule("egress", "udp", udpPort))
+	s.addPolicy("Deny", 1, hosts{vm}, portRule("egress", "udp", testsite.UDPPort))
 	s.addPolicy("Allow", 1, hosts{vm}, allTraffic...)
-	s.awaitDrop("the Deny", vm.udpTo(peer.endpoint()), peer)
-	s.expectReach(vm, peer)
+	s.awaitDrop("the Deny", vm.UDPTo(peer.Endpoint()), peer)
+	s.ExpectReach(vm, peer)
 }

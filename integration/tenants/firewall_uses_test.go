@@ -11,6 +11,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 	"kvnet/model"
@@ -20,79 +21,79 @@ import (
 var allIngress = object{"direction": "ingress"}
 
 func passedToGroups(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	open := s.addVM("open", n, w1, 11)
-	closed := s.addVM("closed", n, w1, 12, inGroups(egressOnly))
-	office := s.addVM("office", n, w2, 13)
-	stranger := s.addVM("other", n, w2, 14)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	open := s.AddVM("open", n, w1, 11)
+	closed := s.AddVM("closed", n, w1, 12, testsite.InGroups(testsite.EgressOnly))
+	office := s.AddVM("office", n, w2, 13)
+	stranger := s.AddVM("other", n, w2, 14)
 	vms := hosts{open, closed}
 	deny := s.addPolicy("Deny", 900, vms, allIngress)
-	s.addPolicy("Allow", 100, vms, peerRule("ingress", office.ip))
-	pass := s.addPolicy("Pass", 100, vms, peerRule("ingress", office.ip))
-	s.addPolicy("Deny", 100, vms, portRule("ingress", "udp", udpPort))
-	s.settle()
+	s.addPolicy("Allow", 100, vms, peerRule("ingress", office.Addr))
+	pass := s.addPolicy("Pass", 100, vms, peerRule("ingress", office.Addr))
+	s.addPolicy("Deny", 100, vms, portRule("ingress", "udp", testsite.UDPPort))
+	s.Settle()
 	s.expectVerdict(office, open, true, "firewall policy "+pass+" passes it to the security groups")
 	s.expectVerdict(office, closed, false, "security group egress")
 	s.expectVerdict(stranger, open, false, "firewall policy "+deny+" denies")
-	s.expectDrop("against a Deny of the same priority", office.udpTo(open.endpoint()), open)
-	s.expectReach(closed, stranger)
+	s.ExpectDrop("against a Deny of the same priority", office.UDPTo(open.Endpoint()), open)
+	s.ExpectReach(closed, stranger)
 }
 
 // allowedUDPServer has a client that sends from the server's port, as those of NTP do.
 func allowedUDPServer(s *site) {
 	const ntp = 123
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	vm := s.addVM("vm", n, w1, 11)
-	peer := s.addVM("peer", n, w2, 12)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	vm := s.AddVM("vm", n, w1, 11)
+	peer := s.AddVM("peer", n, w2, 12)
 	s.addPolicy("Deny", 100, hosts{vm}, portRule("egress", "udp", ntp))
 	s.addPolicy("Allow", 10, hosts{vm}, portRule("ingress", "udp", ntp))
-	s.settle()
-	send := func(from, to *host) sender {
-		return func(payload []byte) error { return from.sendUDP(from.endpoint(), to.endpoint(), ntp, ntp, payload) }
+	s.Settle()
+	send := func(from, to *host) testsite.Sender {
+		return func(payload []byte) error { return from.SendUDP(from.Endpoint(), to.Endpoint(), ntp, ntp, payload) }
 	}
-	s.expectDrop("the VM's request", send(vm, peer), peer)
-	s.expectDelivery("the client's request", send(peer, vm), hosts{vm}, nil)
-	s.expectDelivery("the response", send(vm, peer), hosts{peer}, nil)
+	s.ExpectDrop("the VM's request", send(vm, peer), peer)
+	s.ExpectDelivery("the client's request", send(peer, vm), hosts{vm}, nil)
+	s.ExpectDelivery("the response", send(vm, peer), hosts{peer}, nil)
 }
 
 func quarantinedStandby(s *site) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	virtual := endpoint{vrrpMAC(n), n.address(100)}
-	standby := s.addVM("b", n, w2, 12, virtualRouter(n), allowed(n.prefix())) // as the older one, it has the MAC at first
-	master := s.addVM("a", n, w1, 11, virtualRouter(n))
-	scanner := s.addVM("scanner", n, w1, 13)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	virtual := endpoint{MAC: vrrpMAC(n), IP: n.Address(100)}
+	standby := s.AddVM("b", n, w2, 12, virtualRouter(n), testsite.Allowed(n.Prefix())) // as the older one, it has the MAC at first
+	master := s.AddVM("a", n, w1, 11, virtualRouter(n))
+	scanner := s.AddVM("scanner", n, w1, 13)
 	s.addPolicy("Deny", 10, hosts{standby}, allTraffic...)
-	s.addPolicy("Allow", 5, hosts{standby}, peerRule("ingress", scanner.ip))
+	s.addPolicy("Allow", 5, hosts{standby}, peerRule("ingress", scanner.Addr))
 	s.addPolicy("Pass", 10, hosts{standby}, allTraffic...)
-	s.settle()
-	s.expectDrop("a claim to the address", standby.gratuitousARP(virtual.ip), scanner, master)
-	s.expectDrop("from the virtual MAC", standby.udpAs(virtual, scanner.endpoint()), scanner)
-	s.settle()
-	s.expectDelivery("to the virtual MAC", scanner.udpTo(virtual), hosts{master}, hosts{standby})
-	s.expectReach(scanner, standby)
+	s.Settle()
+	s.ExpectDrop("a claim to the address", standby.GratuitousARP(virtual.IP), scanner, master)
+	s.ExpectDrop("from the virtual MAC", standby.UDPAs(virtual, scanner.Endpoint()), scanner)
+	s.Settle()
+	s.ExpectDelivery("to the virtual MAC", scanner.UDPTo(virtual), hosts{master}, hosts{standby})
+	s.ExpectReach(scanner, standby)
 
 	s.addPolicy("Pass", 9, hosts{standby}, object{"direction": "egress", "protocol": "vrrp"})
-	s.settle()
-	s.expectDelivery("a claim beside an exception", standby.gratuitousARP(virtual.ip), hosts{scanner}, nil)
+	s.Settle()
+	s.ExpectDelivery("a claim beside an exception", standby.GratuitousARP(virtual.IP), hosts{scanner}, nil)
 }
 
 func pairUnderPolicies(s *site) {
 	for name, options := range map[string]string{"own MACs": "", "a virtual MAC": "use_vmac vmac"} {
 		s.run(name, true, func(s *site) {
-			p := s.addFirewallPair(s.addTenant("red", vxlanOnBrInt))
+			p := s.addFirewallPair(s.AddTenant("red", testsite.VXLANOnBrInt))
 			awaitAddress := func(vm *host, want bool) {
-				s.t.Helper()
-				s.eventually(vm.name+"'s role", func() error {
-					if out := s.output(vm, "ip", "addr"); strings.Contains(out, p.address.String()+"/") != want {
+				s.T.Helper()
+				s.Eventually(vm.Name+"'s role", func() error {
+					if out := s.Output(vm, "ip", "addr"); strings.Contains(out, p.address.String()+"/") != want {
 						return fmt.Errorf("want master: %t, but it has %s", want, out)
 					}
 					return nil
 				})
-				s.settle()
+				s.Settle()
 			}
 			s.addPolicy("Deny", 900, hosts{p.a, p.b}, allIngress)
-			s.addPolicy("Pass", 100, hosts{p.a, p.b}, portRule("ingress", "tcp", tcpPort), object{"direction": "ingress", "protocol": "vrrp"})
-			s.settle()
+			s.addPolicy("Pass", 100, hosts{p.a, p.b}, portRule("ingress", "tcp", testsite.TCPPort), object{"direction": "ingress", "protocol": "vrrp"})
+			s.Settle()
 			killMaster := p.startKeepalived(p.a, 200, options)
 			awaitAddress(p.a, true)
 			p.startKeepalived(p.b, 100, options)
@@ -108,7 +109,7 @@ func pairUnderPolicies(s *site) {
 			}
 
 			killMaster()
-			s.ip(p.a, "addr", "flush", "scope", "global")
+			s.RunIP(p.a, "addr", "flush", "scope", "global")
 			awaitAddress(p.b, true)
 			p.expectOwner(p.b)
 		})
@@ -117,18 +118,18 @@ func pairUnderPolicies(s *site) {
 
 // awaitUp waits until exactly some members are up, and the others down.
 func (s *site) awaitUp(b *balancer, up ...*host) {
-	s.t.Helper()
-	s.eventually("the members' states", func() error {
+	s.T.Helper()
+	s.Eventually("the members' states", func() error {
 		var lb api.LoadBalancer
-		s.must(s.Read(s.ctx, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), &lb))
+		s.NoError(s.Read(s.Ctx, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), &lb))
 		all := s.asJSON(lb.MemberStates)
-		isMissing := func(vm *host) bool { return !strings.Contains(all, fmt.Sprintf(`%q,"state":"UP"`, vm.ip)) }
+		isMissing := func(vm *host) bool { return !strings.Contains(all, fmt.Sprintf(`%q,"state":"UP"`, vm.Addr)) }
 		if slices.ContainsFunc(up, isMissing) || strings.Count(all, `"DOWN"`) != len(lb.MemberStates)-len(up) {
 			return fmt.Errorf("they are %s", all)
 		}
 		return nil
 	})
-	s.settle()
+	s.Settle()
 }
 
 func checksUnderDefaultDeny(s *site) {
@@ -139,17 +140,17 @@ func checksUnderDefaultDeny(s *site) {
 	}
 	var teams []team
 	for _, name := range []string{"red", "blue"} {
-		x := team{balancer: s.newBalancer(name, layoutPair{vxlanOnBrInt, vxlanOnBrInt})}
-		x.office = s.addVM("office", x.clients, w1, 11)
-		x.healthy = s.addVM("member", x.members, w2, 21)
-		x.forger = s.addVM("dead", x.members, w1, 22, allowed(x.members.prefix()))
-		quarantined := s.addVM("member", x.members, w1, 23)
+		x := team{balancer: s.newBalancer(name, layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt})}
+		x.office = s.AddVM("office", x.clients, w1, 11)
+		x.healthy = s.AddVM("member", x.members, w2, 21)
+		x.forger = s.AddVM("dead", x.members, w1, 22, testsite.Allowed(x.members.Prefix()))
+		quarantined := s.AddVM("member", x.members, w1, 23)
 		for _, vm := range (hosts{x.healthy, quarantined}) {
-			harness.ServeTCP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, https))
+			harness.ServeTCP(s.T, vm.NS, netip.AddrPortFrom(vm.Addr, https))
 		}
 		members := hosts{x.healthy, x.forger, quarantined}
 		fromOffice := portRule("ingress", "tcp", https)
-		fromOffice["remoteIpPrefix"] = x.clients.prefix()
+		fromOffice["remoteIpPrefix"] = x.clients.Prefix()
 		s.addPolicy("Deny", 900, members, allIngress)
 		s.addPolicy("Pass", 100, members, fromOffice)
 		s.addPolicy("Deny", 0, hosts{quarantined}, allTraffic...)
@@ -163,8 +164,8 @@ func checksUnderDefaultDeny(s *site) {
 		for range 10 {
 			s.hold(x.office, 0, x.at(https))
 		}
-		gateway := endpoint{x.forger.mac, x.members.address(1)}
-		s.expectDrop("a neighbour's imitation of a check", x.forger.segmentAs(gateway, x.healthy.endpoint(), layers.TCP{SrcPort: 600, DstPort: https, SYN: true}), x.healthy)
+		gateway := endpoint{MAC: x.forger.MAC, IP: x.members.Address(1)}
+		s.ExpectDrop("a neighbour's imitation of a check", segmentAs(x.forger, gateway, x.healthy.Endpoint(), layers.TCP{SrcPort: 600, DstPort: https, SYN: true}), x.healthy)
 	}
 }
 
@@ -183,7 +184,7 @@ func listLength() int {
 func (s *site) blocklist(length int) (rules []object) {
 	for i := range length {
 		prefix := netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(11 + i%80), byte(i / 80)}), 24+i%9)
-		if s.ipv6 {
+		if s.IPv6 {
 			prefix = netip.PrefixFrom(netip.AddrFrom16([16]byte{0x2a, byte(i), byte(i >> 8)}), 32+8*(i%9))
 		}
 		rules = append(rules, object{"direction": []string{"ingress", "egress"}[i%2], "remoteIpPrefix": prefix})
@@ -205,28 +206,28 @@ func TestTheLongestList(t *testing.T) {
 func longList(s *site) { deniesOnlyListed(s, shortestLongList) }
 
 func deniesOnlyListed(s *site, prefixes int) {
-	n := s.addNetwork("red", vxlanOnBrInt, firstSubnet)
-	vm := s.addVM("vm", n, w1, 11)
-	first := s.addVM("first", n, w1, 12)
-	second := s.addVM("second", n, w2, 14)
+	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	vm := s.AddVM("vm", n, w1, 11)
+	first := s.AddVM("first", n, w1, 12)
+	second := s.AddVM("second", n, w2, 14)
 	listOf := func(length int, peer *host) []object {
-		return append(s.blocklist(length-2), peerRule("ingress", peer.ip), peerRule("egress", peer.ip))
+		return append(s.blocklist(length-2), peerRule("ingress", peer.Addr), peerRule("egress", peer.Addr))
 	}
 	name := s.addPolicy("Deny", 1, hosts{vm}, listOf(prefixes, first)...)
 	expect := func(listed, other *host) {
-		s.t.Helper()
-		s.settle()
-		s.expectReach(vm, other)
-		s.expectReach(other, vm)
-		s.expectDrop("from a listed peer", listed.udpTo(vm.endpoint()), vm)
-		s.expectDrop("to a listed peer", vm.udpTo(listed.endpoint()), listed)
+		s.T.Helper()
+		s.Settle()
+		s.ExpectReach(vm, other)
+		s.ExpectReach(other, vm)
+		s.ExpectDrop("from a listed peer", listed.UDPTo(vm.Endpoint()), vm)
+		s.ExpectDrop("to a listed peer", vm.UDPTo(listed.Endpoint()), listed)
 	}
 	expect(first, second)
 	s.expectVerdict(vm, first, false, "firewall policy "+name+" denies")
 	for _, length := range []int{prefixes, 10} {
 		first, second = second, first
-		s.write(http.MethodPut, server.ObjectPath(policyKind, name),
-			object{"name": name, "action": "Deny", "priority": 1, "ports": []string{vm.mac.String()}, "rules": listOf(length, first)})
+		s.Send(http.MethodPut, server.ObjectPath(policyKind, name),
+			object{"name": name, "action": "Deny", "priority": 1, "ports": []string{vm.MAC.String()}, "rules": listOf(length, first)})
 		expect(first, second)
 	}
 }

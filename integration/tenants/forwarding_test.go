@@ -12,10 +12,10 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 )
 
 // TestPortForwarding runs each case on a dedicated gateway and on a combined node. The short suite runs the first
@@ -23,7 +23,7 @@ import (
 func TestPortForwarding(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
-	layouts := []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, vlan}}
+	layouts := []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLAN}, {testsite.VLAN, testsite.VLAN}}
 	for _, nodes := range []struct {
 		name    string
 		hosts   lab.BareConfig
@@ -35,8 +35,8 @@ func TestPortForwarding(t *testing.T) {
 		t.Run(nodes.name, func(t *testing.T) {
 			harness.LongUnless(t, nodes.hosts.Combined == 0)
 			s := newSiteOf(t, nodes.hosts)
-			s.setIPv4Option(s.ext.NS, "ip_forward", "0")
-			s.setIPv4Option(s.ext.NS, "icmp_ratemask", "0")
+			s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
+			s.setIPv4Option(s.Upstream.NS, "icmp_ratemask", "0")
 			s.drain(nodes.standby)
 			for _, c := range []struct {
 				name  string
@@ -70,65 +70,65 @@ type forward struct {
 }
 
 // addForward creates a forward whose VIP ends in last. member may be nil.
-func (s *site) addForward(t *tenant, n *network, last int, at netip.AddrPort, member *host) forward {
-	s.t.Helper()
-	name, members := s.newName("lb"), []netip.Addr{}
+func (s *site) addForward(t *testsite.Tenant, n *testsite.Network, last int, at netip.AddrPort, member *host) forward {
+	s.T.Helper()
+	name, members := s.NewName("lb"), []netip.Addr{}
 	if member != nil {
-		members = append(members, member.ip)
+		members = append(members, member.Addr)
 	}
-	f := forward{id: s.newName("fip"), at: at, member: member, balancer: object{
-		"name": name, "vip": n.address(last), "networkId": n.id, "members": members, "rules": []object{
-			{"protocol": "TCP", "portRangeMin": at.Port(), "portRangeMax": at.Port(), "targetPort": tcpPort},
-			{"protocol": "UDP", "portRangeMin": at.Port(), "portRangeMax": at.Port(), "targetPort": udpPort},
+	f := forward{id: s.NewName("fip"), at: at, member: member, balancer: object{
+		"name": name, "vip": n.Address(last), "networkId": n.ID, "members": members, "rules": []object{
+			{"protocol": "TCP", "portRangeMin": at.Port(), "portRangeMax": at.Port(), "targetPort": testsite.TCPPort},
+			{"protocol": "UDP", "portRangeMin": at.Port(), "portRangeMax": at.Port(), "targetPort": testsite.UDPPort},
 		},
 	}}
-	s.create("loadbalancer", name, f.balancer)
-	f.warnings = s.shareAddress(f.id, t.router, at.Addr(), n.address(last))
+	s.Add("loadbalancer", name, f.balancer)
+	f.warnings = s.shareAddress(f.id, t.Router, at.Addr(), n.Address(last))
 	return f
 }
 
-func (s *site) shareAddress(id string, r *router, address, vip netip.Addr) (warnings []string) {
-	s.t.Helper()
-	return s.create("floating-ip", id, object{
-		"id": id, "routerName": r.name, "networkName": "external", "floatingIp": address, "fixedIp": vip, "shareAddress": true,
+func (s *site) shareAddress(id string, r *testsite.Router, address, vip netip.Addr) (warnings []string) {
+	s.T.Helper()
+	return s.Add("floating-ip", id, object{
+		"id": id, "routerName": r.Name, "networkName": "external", "floatingIp": address, "fixedIp": vip, "shareAddress": true,
 	})
 }
 
-func (s *site) addServer(n *network, worker string, last int) *host {
-	s.t.Helper()
-	vm := s.addVM("server", n, worker, last)
-	harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+func (s *site) addServer(n *testsite.Network, worker string, last int) *host {
+	s.T.Helper()
+	vm := s.AddVM("server", n, worker, last)
+	harness.ServeUDP(s.T, vm.NS, netip.AddrPortFrom(vm.Addr, testsite.UDPPort))
 	return vm
 }
 
 // expectForwarded checks that a client reaches the member by TCP and UDP, which must see it as source.
 func (s *site) expectForwarded(client *host, f forward, source netip.Addr) {
-	s.t.Helper()
-	before := len(f.member.service.Peers())
-	seen, err := probe.AskTCP(s.within(timeout), client.NS, 0, f.at)
-	if err != nil || seen.Addr() != source || !slices.Contains(f.member.service.Peers()[before:], seen) {
-		s.t.Errorf("TCP from %s to %s: seen as %s, error %v; want %s at %s", client.name, f.at, seen, err, source, f.member.name)
+	s.T.Helper()
+	before := len(f.member.Service.Peers())
+	seen, err := probe.AskTCP(s.Within(timeout), client.NS, 0, f.at)
+	if err != nil || seen.Addr() != source || !slices.Contains(f.member.Service.Peers()[before:], seen) {
+		s.T.Errorf("TCP from %s to %s: seen as %s, error %v; want %s at %s", client.Name, f.at, seen, err, source, f.member.Name)
 	}
-	if err := probe.AskUDP(s.within(timeout), client.NS, 0, f.at); err != nil {
-		s.t.Errorf("UDP from %s to %s: %v", client.name, f.at, err)
+	if err := probe.AskUDP(s.Within(timeout), client.NS, 0, f.at); err != nil {
+		s.T.Errorf("UDP from %s to %s: %v", client.Name, f.at, err)
 	}
 }
 
 // forwardingTenant forwards two ports of its SNAT address, and the same two of another address, each to a VM of its own.
 type forwardingTenant struct {
-	*tenant
+	*testsite.Tenant
 	client   *host
 	forwards []forward
 }
 
 func (s *site) addForwardingTenant(name string, l layoutPair) forwardingTenant {
-	s.t.Helper()
-	t := forwardingTenant{tenant: s.addMixedTenant(name, l)}
-	t.client = s.addVM("client", t.first, w1, 11, inGroups(egressOnly))
-	for i, address := range []netip.Addr{t.snat, s.newExternalIP()} {
+	s.T.Helper()
+	t := forwardingTenant{Tenant: s.addMixedTenant(name, l)}
+	t.client = s.AddVM("client", t.First, w1, 11, testsite.InGroups(testsite.EgressOnly))
+	for i, address := range []netip.Addr{t.SNAT, s.NewExternalIP()} {
 		for j, worker := range []string{w1, w2} {
-			f := s.addForward(t.tenant, t.second, 200+2*i+j, netip.AddrPortFrom(address, uint16(2221+j)), s.addServer(t.second, worker, 21+2*i+j))
-			s.expectNoWarning("the floating IP for "+f.at.String(), f.warnings)
+			f := s.addForward(t.Tenant, t.Second, 200+2*i+j, netip.AddrPortFrom(address, uint16(2221+j)), s.addServer(t.Second, worker, 21+2*i+j))
+			s.ExpectNoWarning("the floating IP for "+f.at.String(), f.warnings)
 			t.forwards = append(t.forwards, f)
 		}
 	}
@@ -137,60 +137,60 @@ func (s *site) addForwardingTenant(name string, l layoutPair) forwardingTenant {
 
 func forwardedPorts(s *site, l layoutPair) {
 	red, blue := s.addForwardingTenant("red", l), s.addForwardingTenant("blue", l)
-	empty := s.addForward(red.tenant, red.second, 210, netip.AddrPortFrom(red.snat, 2230), nil)
-	public := s.addVM("public", red.first, w2, 12)
-	floating, machine := s.floatingIPOf(red.tenant, public), s.addExternalMachine()
-	s.settle()
+	empty := s.addForward(red.Tenant, red.Second, 210, netip.AddrPortFrom(red.SNAT, 2230), nil)
+	public := s.AddVM("public", red.First, w2, 12)
+	floating, machine := s.floatingIPOf(red.Tenant, public), s.addExternalMachine()
+	s.Settle()
 
 	for _, pair := range [][2]forwardingTenant{{red, blue}, {blue, red}} {
 		own, other := pair[0], pair[1]
 		for _, f := range own.forwards {
-			s.expectForwarded(machine, f, machine.ip)
-			s.expectForwarded(own.client, f, own.snat)
-			s.expectForwarded(f.member, f, own.snat)
-			s.expectForwarded(other.client, f, other.snat)
-			s.expectSNAT(f.member, own.router)
+			s.expectForwarded(machine, f, machine.Addr)
+			s.expectForwarded(own.client, f, own.SNAT)
+			s.expectForwarded(f.member, f, own.SNAT)
+			s.expectForwarded(other.client, f, other.SNAT)
+			s.ExpectSNAT(f.member, own.Router)
 		}
-		s.expectSNAT(own.client, own.router)
-		s.must(probe.Ping(s.within(timeout), own.client.NS, internetIP))
-		s.expectConnection(own.client, floating, public, own.snat)
+		s.ExpectSNAT(own.client, own.Router)
+		s.NoError(probe.Ping(s.Within(timeout), own.client.NS, internetIP))
+		s.ExpectConnection(own.client, floating, public, own.SNAT)
 	}
 
 	a, b := red.forwards[0], red.forwards[1]
 	everybody := hosts{a.member, b.member, red.client, blue.forwards[0].member, blue.forwards[1].member, blue.client}
-	d := s.fromOutside(red.snat)
-	s.expectDrop("to a port that is not forwarded", d.send, everybody...)
-	s.expectNoConnection(machine, red.snat)
-	s.expectNoConnection(machine, red.forwards[2].at.Addr())
-	d.dstPort = a.at.Port()
-	s.expectDelivery("to a forwarded port", d.send, everybody[:1], everybody[1:])
-	if _, err := probe.AskTCP(s.within(timeout), machine.NS, 0, empty.at); !errors.Is(err, syscall.ECONNREFUSED) {
-		s.t.Errorf("to a port without members: %v, want a refusal", err)
+	d := s.fromOutside(red.SNAT)
+	s.ExpectDrop("to a port that is not forwarded", d.Send, everybody...)
+	s.ExpectNoConnection(machine, red.SNAT)
+	s.ExpectNoConnection(machine, red.forwards[2].at.Addr())
+	d.DstPort = a.at.Port()
+	s.ExpectDelivery("to a forwarded port", d.Send, everybody[:1], everybody[1:])
+	if _, err := probe.AskTCP(s.Within(timeout), machine.NS, 0, empty.at); !errors.Is(err, syscall.ECONNREFUSED) {
+		s.T.Errorf("to a port without members: %v, want a refusal", err)
 	}
 
-	s.write(http.MethodDelete, server.ObjectPath("floating-ip", a.id), nil)
-	s.settle()
-	s.expectDrop("to a port that is forwarded no more", d.send, everybody...)
-	s.expectForwarded(machine, b, machine.ip)
-	s.expectSNAT(red.client, red.router)
+	s.Delete("floating-ip", a.id)
+	s.Settle()
+	s.ExpectDrop("to a port that is forwarded no more", d.Send, everybody...)
+	s.expectForwarded(machine, b, machine.Addr)
+	s.ExpectSNAT(red.client, red.Router)
 }
 
 // snatAvoidsForwardedPorts forwards all ports that conntrack would pick by itself, but for those that SNAT keeps in reserve.
 func snatAvoidsForwardedPorts(s *site, l layoutPair) {
 	const firstFree, lastFree, forwarded = 30000, 31999, 2222
 	red := s.addMixedTenant("red", l)
-	clients := hosts{s.addVM("a", red.first, w1, 11, inGroups(egressOnly)), s.addVM("b", red.first, w2, 12, inGroups(egressOnly))}
-	member, name, vip := s.addServer(red.second, w2, 21), s.newName("lb"), red.second.address(200)
+	clients := hosts{s.AddVM("a", red.First, w1, 11, testsite.InGroups(testsite.EgressOnly)), s.AddVM("b", red.First, w2, 12, testsite.InGroups(testsite.EgressOnly))}
+	member, name, vip := s.addServer(red.Second, w2, 21), s.NewName("lb"), red.Second.Address(200)
 	var rules []object
 	for _, protocol := range []string{"TCP", "UDP"} {
 		rules = append(rules, object{"protocol": protocol, "portRangeMin": 1024, "portRangeMax": firstFree - 1},
 			object{"protocol": protocol, "portRangeMin": lastFree + 1, "portRangeMax": 65535})
 	}
-	s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": red.second.id, "members": []netip.Addr{member.ip}, "rules": rules})
-	s.expectNoWarning("the floating IP", s.shareAddress(s.newName("fip"), red.router, red.snat, vip))
-	s.settle()
+	s.Add("loadbalancer", name, object{"name": name, "vip": vip, "networkId": red.Second.ID, "members": []netip.Addr{member.Addr}, "rules": rules})
+	s.ExpectNoWarning("the floating IP", s.shareAddress(s.NewName("fip"), red.Router, red.SNAT, vip))
+	s.Settle()
 
-	remote := s.openUDP(s.ext, udpPort)
+	remote := s.openUDP(s.Upstream, testsite.UDPPort)
 	for _, c := range []struct {
 		what   string
 		client *host
@@ -202,152 +202,152 @@ func snatAvoidsForwardedPorts(s *site, l layoutPair) {
 		{"a forwarded port", clients[0], forwarded, false},
 	} {
 		check := func(protocol string, seen netip.AddrPort) {
-			s.t.Helper()
-			if p := seen.Port(); seen.Addr() != red.snat || p < firstFree || p > lastFree || (p == c.port) != c.kept {
-				s.t.Errorf("%s from %s, %d, leaves from %s", protocol, c.what, c.port, seen)
+			s.T.Helper()
+			if p := seen.Port(); seen.Addr() != red.SNAT || p < firstFree || p > lastFree || (p == c.port) != c.kept {
+				s.T.Errorf("%s from %s, %d, leaves from %s", protocol, c.what, c.port, seen)
 			}
 		}
-		check("TCP", s.openFrom(c.client, c.port, s.ext.ip).Seen)
+		check("TCP", s.openFrom(c.client, c.port, s.Upstream.Addr).Seen)
 		local := s.openUDP(c.client, c.port)
-		seen := s.expectDatagram("from "+c.what, local, netip.AddrPortFrom(s.ext.ip, udpPort), remote, []byte("request"))
+		seen := s.expectDatagram("from "+c.what, local, netip.AddrPortFrom(s.Upstream.Addr, testsite.UDPPort), remote, []byte("request"))
 		check("UDP", seen)
 		s.expectDatagram("to "+c.what, remote, seen, local, []byte("response"))
-		if again := s.expectDatagram("again from "+c.what, local, netip.AddrPortFrom(s.ext.ip, udpPort), remote, make([]byte, 2000)); again != seen {
-			s.t.Errorf("UDP from %s leaves from %s, and then from %s", c.what, seen, again)
+		if again := s.expectDatagram("again from "+c.what, local, netip.AddrPortFrom(s.Upstream.Addr, testsite.UDPPort), remote, make([]byte, 2000)); again != seen {
+			s.T.Errorf("UDP from %s leaves from %s, and then from %s", c.what, seen, again)
 		}
 	}
-	large := s.expectDatagram("fragments from a forwarded port", s.openUDP(clients[1], forwarded), netip.AddrPortFrom(s.ext.ip, udpPort), remote, make([]byte, 2001))
+	large := s.expectDatagram("fragments from a forwarded port", s.openUDP(clients[1], forwarded), netip.AddrPortFrom(s.Upstream.Addr, testsite.UDPPort), remote, make([]byte, 2001))
 	if large.Port() < firstFree || large.Port() > lastFree {
-		s.t.Errorf("fragments from a forwarded port leave from %s", large)
+		s.T.Errorf("fragments from a forwarded port leave from %s", large)
 	}
-	if err := probe.AskUDPAtLength(s.within(timeout), s.ext.NS, netip.AddrPortFrom(red.snat, udpPort), 5, 2000); err != nil {
-		s.t.Errorf("to a forwarded port: %v", err)
+	if err := probe.AskUDPAtLength(s.Within(timeout), s.Upstream.NS, netip.AddrPortFrom(red.SNAT, testsite.UDPPort), 5, 2000); err != nil {
+		s.T.Errorf("to a forwarded port: %v", err)
 	}
 
 	if !ovs.InKernel() {
 		return // the TFTP helper in userspace expects data at the VM's port, also if SNAT has chosen another
 	}
-	client, listener := s.openUDP(clients[0], forwarded+1), s.openUDP(s.ext, tftpPort)
-	seen := s.expectDatagram("TFTP request", client, netip.AddrPortFrom(s.ext.ip, tftpPort), listener, []byte("\x00\x01file\x00octet\x00"))
-	transfer := s.openUDP(s.ext, 0)
+	client, listener := s.openUDP(clients[0], forwarded+1), s.openUDP(s.Upstream, tftpPort)
+	seen := s.expectDatagram("TFTP request", client, netip.AddrPortFrom(s.Upstream.Addr, tftpPort), listener, []byte("\x00\x01file\x00octet\x00"))
+	transfer := s.openUDP(s.Upstream, 0)
 	source := s.expectDatagram("TFTP data", transfer, seen, client, []byte{0, 3, 0, 1})
 	if from := s.expectDatagram("TFTP acknowledgement", client, source, transfer, []byte{0, 4, 0, 1}); from != seen {
-		s.t.Errorf("TFTP: the request came from %s, the acknowledgement from %s", seen, from)
+		s.T.Errorf("TFTP: the request came from %s, the acknowledgement from %s", seen, from)
 	}
 }
 
 func errorsOnSharedAddress(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	client := s.addVM("client", red.first, w1, 11, inGroups(egressOnly))
-	f := s.addForward(red, red.second, 200, netip.AddrPortFrom(red.snat, 2222), s.addVM("member", red.second, w2, 21))
+	client := s.AddVM("client", red.First, w1, 11, testsite.InGroups(testsite.EgressOnly))
+	f := s.addForward(red, red.Second, 200, netip.AddrPortFrom(red.SNAT, 2222), s.AddVM("member", red.Second, w2, 21))
 	remote, hop := s.addRemoteHost()
-	s.settle()
+	s.Settle()
 
 	// Both need "fragmentation needed" from the hop.
 	large := strings.Repeat("0123456789", 6000)
 	if err := s.hold(remote, 0, f.at).Echo(large, timeout); err != nil {
-		s.t.Errorf("download from the forwarded port: %v", err)
+		s.T.Errorf("download from the forwarded port: %v", err)
 	}
-	if err := s.openFrom(client, 0, remote.ip).Echo(large, timeout); err != nil {
-		s.t.Errorf("upload through SNAT: %v", err)
+	if err := s.openFrom(client, 0, remote.Addr).Echo(large, timeout); err != nil {
+		s.T.Errorf("upload through SNAT: %v", err)
 	}
-	s.expectICMPError("traceroute through SNAT", s.newDatagram(client, endpoint{red.mac, remote.ip}).withTTL(3), ttlExceededAt(hop))
-	closed := s.fromOutside(red.snat)
-	closed.dstPort = f.at.Port()
-	s.expectICMPError("to a closed port of the member", closed, portUnreachableAt(red.snat))
+	s.expectICMPError("traceroute through SNAT", s.NewDatagram(client, endpoint{MAC: red.MAC, IP: remote.Addr}).WithTTL(3), ttlExceededAt(hop))
+	closed := s.fromOutside(red.SNAT)
+	closed.DstPort = f.at.Port()
+	s.expectICMPError("to a closed port of the member", closed, portUnreachableAt(red.SNAT))
 
-	harness.ServeUDP(s.t, f.member.NS, netip.AddrPortFrom(f.member.ip, udpPort))
-	echo := harness.ServeUDP(s.t, s.ext.NS, netip.AddrPortFrom(internetIP, udpPort)).Address
+	harness.ServeUDP(s.T, f.member.NS, netip.AddrPortFrom(f.member.Addr, testsite.UDPPort))
+	echo := harness.ServeUDP(s.T, s.Upstream.NS, netip.AddrPortFrom(internetIP, testsite.UDPPort)).Address
 	for _, path := range []struct {
 		from *host
 		to   netip.AddrPort
-	}{{s.ext, f.at}, {client, f.at}, {client, echo}, {f.member, echo}} {
-		if err := probe.AskUDPAtLength(s.within(timeout), path.from.NS, path.to, 5, 2000); err != nil {
-			s.t.Errorf("fragments from %s to %s: %v", path.from.name, path.to, err)
+	}{{s.Upstream, f.at}, {client, f.at}, {client, echo}, {f.member, echo}} {
+		if err := probe.AskUDPAtLength(s.Within(timeout), path.from.NS, path.to, 5, 2000); err != nil {
+			s.T.Errorf("fragments from %s to %s: %v", path.from.Name, path.to, err)
 		}
 	}
 }
 
 func forwardingConflicts(s *site, l layoutPair) {
 	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
-	first, second, stranger := s.addServer(red.first, w1, 21), s.addServer(red.first, w2, 22), s.addServer(blue.first, w2, 21)
-	for i, address := range []netip.Addr{red.snat, s.newExternalIP()} {
+	first, second, stranger := s.addServer(red.First, w1, 21), s.addServer(red.First, w2, 22), s.addServer(blue.First, w2, 21)
+	for i, address := range []netip.Addr{red.SNAT, s.NewExternalIP()} {
 		at := netip.AddrPortFrom(address, 2222)
-		older, newer := s.addForward(red, red.first, 200+2*i, at, first), s.addForward(red, red.first, 201+2*i, at, second)
-		s.expectWarning("the newer floating IP", newer.warnings, fmt.Sprintf("TCP port 2222 of %s, which the older floating IP %s forwards", address, older.id))
-		foreign := s.addForward(blue, blue.first, 200+i, netip.AddrPortFrom(address, 2223), stranger)
-		s.expectWarning("another router's floating IP", foreign.warnings, "no effect")
-		s.settle()
-		s.expectForwarded(s.ext, older, s.ext.ip)
+		older, newer := s.addForward(red, red.First, 200+2*i, at, first), s.addForward(red, red.First, 201+2*i, at, second)
+		s.ExpectWarning("the newer floating IP", newer.warnings, fmt.Sprintf("TCP port 2222 of %s, which the older floating IP %s forwards", address, older.id))
+		foreign := s.addForward(blue, blue.First, 200+i, netip.AddrPortFrom(address, 2223), stranger)
+		s.ExpectWarning("another router's floating IP", foreign.warnings, "no effect")
+		s.Settle()
+		s.expectForwarded(s.Upstream, older, s.Upstream.Addr)
 		d := s.fromOutside(address)
-		d.dstPort = foreign.at.Port()
-		s.expectDrop("to another router's port", d.send, first, second, stranger)
+		d.DstPort = foreign.at.Port()
+		s.ExpectDrop("to another router's port", d.Send, first, second, stranger)
 
-		s.write(http.MethodDelete, server.ObjectPath("floating-ip", foreign.id), nil)
-		s.write(http.MethodDelete, server.ObjectPath("floating-ip", older.id), nil)
-		s.settle()
-		s.expectForwarded(s.ext, newer, s.ext.ip)
-		if address != red.snat {
-			s.expectWarning("a router that takes the address", s.updateRouter(blue, object{"external": object{"network": "external", "ip": address}}), newer.id)
+		s.Delete("floating-ip", foreign.id)
+		s.Delete("floating-ip", older.id)
+		s.Settle()
+		s.expectForwarded(s.Upstream, newer, s.Upstream.Addr)
+		if address != red.SNAT {
+			s.ExpectWarning("a router that takes the address", s.UpdateRouter(blue, object{"external": object{"network": "external", "ip": address}}), newer.id)
 		}
 	}
 }
 
 func changedSNATAddress(s *site, l layoutPair) {
 	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
-	vm, bystander := s.addVM("client", red.first, w1, 11), s.addVM("client", blue.first, w1, 11)
-	s.settle()
-	local, remote, to := s.openUDP(vm, 0), s.openUDP(s.ext, udpPort), netip.AddrPortFrom(s.ext.ip, udpPort)
-	s.expectDatagram("before the change", local, to, remote, s.newToken())
+	vm, bystander := s.AddVM("client", red.First, w1, 11), s.AddVM("client", blue.First, w1, 11)
+	s.Settle()
+	local, remote, to := s.openUDP(vm, 0), s.openUDP(s.Upstream, testsite.UDPPort), netip.AddrPortFrom(s.Upstream.Addr, testsite.UDPPort)
+	s.expectDatagram("before the change", local, to, remote, s.NewToken())
 	idle := s.openUDP(bystander, 0)
-	other := s.expectDatagram("of another router", idle, to, remote, s.newToken())
+	other := s.expectDatagram("of another router", idle, to, remote, s.NewToken())
 
-	address := s.newExternalIP()
-	s.write(http.MethodPut, server.ObjectPath("router", red.name), testbed.RouterBody(red.name, red.mac.String(), "external", address.String(), red.first.id, red.second.id))
-	s.eventually("the flow works with the new address", func() error {
-		seen, response := s.expectDatagram("after the change", local, to, remote, s.newToken()), s.newToken()
+	address := s.NewExternalIP()
+	s.Update("router", red.Name, testbed.RouterBody(red.Name, red.MAC.String(), "external", address.String(), red.First.ID, red.Second.ID))
+	s.Eventually("the flow works with the new address", func() error {
+		seen, response := s.expectDatagram("after the change", local, to, remote, s.NewToken()), s.NewToken()
 		if seen.Addr() != address {
 			return fmt.Errorf("it leaves from %s", seen)
 		}
 		_, err := remote.WriteToUDPAddrPort(response, seen)
-		s.must(err)
-		if s.sendMarkers(); len(vm.received(response)) == 0 {
+		s.NoError(err)
+		if s.SendMarkers(); len(vm.Received(response)) == 0 {
 			return errors.New("the response does not arrive")
 		}
 		return nil
 	})
-	s.expectDatagram("a response to the other router", remote, other, idle, s.newToken())
+	s.expectDatagram("a response to the other router", remote, other, idle, s.NewToken())
 }
 
 func forwardingFailover(s *site, l layoutPair, standby string) {
 	red, blue := s.addForwardingTenant("red", l), s.addForwardingTenant("blue", l)
 	machine := s.addExternalMachine()
-	s.settle()
-	active := s.gatewayOf(red.router)
+	s.Settle()
+	active := s.gatewayOf(red.Router)
 	held := map[string]*probe.Connection{}
 	for _, t := range []forwardingTenant{red, blue} {
-		held["SNAT of "+t.name] = s.openFrom(t.client, 0, internetIP)
-		held["SNAT of "+t.name+" from a forwarded port"] = s.openFrom(t.client, t.forwards[0].at.Port(), internetIP)
+		held["SNAT of "+t.Name] = s.openFrom(t.client, 0, internetIP)
+		held["SNAT of "+t.Name+" from a forwarded port"] = s.openFrom(t.client, t.forwards[0].at.Port(), internetIP)
 		for _, f := range t.forwards {
 			held["from outside to "+f.at.String()] = s.hold(machine, 0, f.at)
 			held["from inside to "+f.at.String()] = s.hold(t.client, 0, f.at)
 		}
 	}
-	s.settle() // the leader stores the remapped ports
+	s.Settle() // the leader stores the remapped ports
 
 	for _, move := range [][2]string{{active, standby}, {standby, active}} {
-		s.write(http.MethodPost, "/kvnet/v1/gateways/"+move[1]+"/undrain", nil)
+		s.Send(http.MethodPost, "/kvnet/v1/gateways/"+move[1]+"/undrain", nil)
 		s.drain(move[0])
-		s.expectGateway(red.router, move[1])
-		s.expectGateway(blue.router, move[1])
-		s.settle()
+		s.expectGateway(red.Router, move[1])
+		s.expectGateway(blue.Router, move[1])
+		s.Settle()
 		for name, c := range held {
 			if err := c.Echo("on "+move[1], timeout); err != nil {
-				s.t.Errorf("on %s, the connection %s: %v", move[1], name, err)
+				s.T.Errorf("on %s, the connection %s: %v", move[1], name, err)
 			}
 		}
 		for _, f := range slices.Concat(red.forwards, blue.forwards) {
-			s.expectForwarded(machine, f, machine.ip)
+			s.expectForwarded(machine, f, machine.Addr)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -12,7 +11,7 @@ import (
 	"testing"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/server"
+	"kvnet/integration/internal/testsite"
 	"kvnet/model"
 )
 
@@ -27,7 +26,7 @@ func TestIPv6Clients(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t, "--dhcp-renew-time=10s").overIPv6()
-	for _, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+	for _, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
 		s.run(l.String(), true, func(s *site) {
 			for _, mode := range []model.IPv6Mode{model.ModeDHCPv6, model.ModeSLAAC} {
 				s.run(string(mode), true, func(s *site) { clientsAndGuest6(s, l, mode) })
@@ -49,7 +48,7 @@ func clientsAndGuest6(s *site, l layoutPair, mode model.IPv6Mode) {
 
 	guest := s.addGuest6(red)
 	defer guest.stop()
-	peers := hosts{s.ext}
+	peers := hosts{s.Upstream}
 	for _, c := range clients {
 		peers = append(peers, c.host)
 	}
@@ -62,22 +61,22 @@ func renewal6(s *site, l layoutPair) {
 	red := s.addClientTenant(l, model.ModeDHCPv6)
 	clients := s.addClients(red, startDhclient, startDhcpcd, startNetworkd)
 	const newDNS = "2001:db8:53::3"
-	red.first.body["dnses"] = []string{newDNS}
-	s.write(http.MethodPut, server.ObjectPath("network", red.first.id), red.first.body)
+	red.First.Body["dnses"] = []string{newDNS}
+	s.Update("network", red.First.ID, red.First.Body)
 	for i, c := range clients {
-		c.ip = red.first.address(31 + i)
-		s.updatePort(c.host, object{"ipAddress6": c.ip})
+		c.Addr = red.First.Address(31 + i)
+		s.UpdatePort(c.host, object{"ipAddress6": c.Addr})
 	}
 	for _, c := range clients {
 		s.expectConfigured(c, newDNS)
 	}
-	s.settle()
+	s.Settle()
 	s.expectClientsConnect(red, clients)
 }
 
 // clientTenant is routed to the outside. Its first network is for clients, and its second has a load balancer.
 type clientTenant struct {
-	*tenant
+	*testsite.Tenant
 	mode   model.IPv6Mode
 	member *host
 	vip    netip.Addr
@@ -86,20 +85,20 @@ type clientTenant struct {
 const memberHost = 21 // the end of the member's address
 
 func (s *site) addClientTenant(l layoutPair, mode model.IPv6Mode) clientTenant {
-	s.t.Helper()
-	first := s.addNetwork("red", l.first, firstSubnet, object{"ipv6Mode": mode, "mtu": clientMTU, "dnses": []string{firstDNS6, secondDNS6}})
-	second := s.addNetwork("red", l.second, secondSubnet, object{"mtu": clientMTU})
-	red, member := &tenant{s.addRouter("red", s.newMAC(), first, second), first, second}, s.addVM("member", second, w2, memberHost)
-	s.routeExternal6(red)
+	s.T.Helper()
+	first := s.AddNetwork("red", l.first, testsite.FirstSubnet, object{"ipv6Mode": mode, "mtu": clientMTU, "dnses": []string{firstDNS6, secondDNS6}})
+	second := s.AddNetwork("red", l.second, testsite.SecondSubnet, object{"mtu": clientMTU})
+	red, member := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), first, second), First: first, Second: second}, s.AddVM("member", second, w2, memberHost)
+	s.RouteExternal6(red)
 	return clientTenant{red, mode, member, s.balancerOf(second, member)}
 }
 
 // addressOf returns the IPv6 address of a port in the clients' network.
 func (t clientTenant) addressOf(mac net.HardwareAddr, ip4 netip.Addr) netip.Addr {
 	if t.mode == model.ModeSLAAC {
-		return model.WithMAC(netip.MustParsePrefix(t.first.prefix()), model.MAC(mac))
+		return model.WithMAC(netip.MustParsePrefix(t.First.Prefix()), model.MAC(mac))
 	}
-	return ipv6Of(ip4)
+	return testsite.IPv6Of(ip4)
 }
 
 // client6 is a VM that a real client configures.
@@ -113,10 +112,10 @@ type clientStarter func(*site, *host, model.IPv6Mode) (dnsFile string)
 
 // startDhclient leaves router advertisements to the kernel. With SLAAC it asks only for options.
 func startDhclient(s *site, vm *host, mode model.IPv6Mode) string {
-	s.setIPv6Option(vm, "conf/eth0/accept_ra", "1")
-	s.ip(vm, "link", "set", "eth0", "up")
-	s.eventually("the link-local address that dhclient needs", func() error {
-		return containsAll(s.output(vm, "ip", "-6", "addr", "show", "-tentative"), vm.linkLocal().String())
+	s.SetIPv6Option(vm, "conf/eth0/accept_ra", "1")
+	s.RunIP(vm, "link", "set", "eth0", "up")
+	s.Eventually("the link-local address that dhclient needs", func() error {
+		return testsite.Contains(s.Output(vm, "ip", "-6", "addr", "show", "-tentative"), vm.LinkLocal().String())
 	})
 	command := []string{"dhclient", "-6", "-d", "--no-pid", "-lf", "/run/dhclient.leases", "eth0"}
 	if mode == model.ModeSLAAC {
@@ -136,7 +135,7 @@ func dhcpcdArgs(mode model.IPv6Mode, script string) []string {
 
 func startDhcpcd(s *site, vm *host, mode model.IPv6Mode) string {
 	script, err := os.ReadFile("../guest/lease6")
-	s.must(err)
+	s.NoError(err)
 	root := s.startConfined(vm, map[string]string{"lease6": string(script)}, append([]string{guestImage + "/dhcpcd"}, dhcpcdArgs(mode, "/etc/lease6")...)...)
 	return filepath.Join(root, "run/lease6")
 }
@@ -146,26 +145,26 @@ func startNetworkd(s *site, vm *host, mode model.IPv6Mode) string {
 	slaac := mode == model.ModeSLAAC
 	root := s.startConfined(vm, map[string]string{
 		"passwd":     "systemd-network:x:998:998::/:/bin/false\n",
-		"machine-id": fmt.Sprintf("%032x\n", s.next()),
+		"machine-id": fmt.Sprintf("%032x\n", s.Next()),
 
 		"systemd/network/10-eth0.network": fmt.Sprintf("[Match]\nName=eth0\n[IPv6AcceptRA]\nUseDNS=%t\n[DHCPv6]\nUseDNS=%t\n", slaac, !slaac),
 	}, "env", "SYSTEMD_LOG_TARGET=console", "/lib/systemd/systemd-networkd")
-	return filepath.Join(root, "run/systemd/netif/links", strings.TrimSpace(s.output(vm, "cat", "/sys/class/net/eth0/ifindex")))
+	return filepath.Join(root, "run/systemd/netif/links", strings.TrimSpace(s.Output(vm, "cat", "/sys/class/net/eth0/ifindex")))
 }
 
 // addClients starts each client in a new VM, on alternating workers, and waits until all are configured.
 func (s *site) addClients(t clientTenant, starters ...clientStarter) []client6 {
-	s.t.Helper()
+	s.T.Helper()
 	clients := make([]client6, len(starters))
 	for i := range clients {
-		vm := s.addVM("client", t.first, []string{w1, w2}[i%2], 12+i, unconfigured)
-		clients[i].host = s.servingIPv6(vm, t.addressOf(vm.mac, vm.ip))
+		vm := s.AddVM("client", t.First, []string{w1, w2}[i%2], 12+i, testsite.Unconfigured)
+		clients[i].host = s.ServingIPv6(vm, t.addressOf(vm.MAC, vm.Addr))
 	}
-	s.settle()
+	s.Settle()
 	for i, c := range clients {
 		// The kernel forgets the advertisement that came with the port, so that the client has to solicit one.
-		s.setIPv6Option(c.host, "conf/eth0/accept_ra", "0")
-		s.must(c.Batch(s.ctx, "link set eth0 down\nlink set eth0 mtu 1500 addrgenmode eui64\n"))
+		s.SetIPv6Option(c.host, "conf/eth0/accept_ra", "0")
+		s.NoError(c.Batch(s.Ctx, "link set eth0 down\nlink set eth0 mtu 1500 addrgenmode eui64\n"))
 		clients[i].dnsFile = starters[i](s, c.host, t.mode)
 	}
 	for _, c := range clients {
@@ -176,39 +175,30 @@ func (s *site) addClients(t clientTenant, starters ...clientStarter) []client6 {
 
 // expectConfigured waits until a client has its address and no other, a default route with the network's MTU, and DNS servers.
 func (s *site) expectConfigured(c client6, dnses ...string) {
-	s.t.Helper()
-	harness.Eventually(s.t, 2*timeout, "the configuration of "+c.name, func() error {
-		addresses := s.output(c.host, "ip", "-6", "addr", "show", "scope", "global", "-tentative", "-deprecated")
+	s.T.Helper()
+	harness.Eventually(s.T, 2*timeout, "the configuration of "+c.Name, func() error {
+		addresses := s.Output(c.host, "ip", "-6", "addr", "show", "scope", "global", "-tentative", "-deprecated")
 		if strings.Count(addresses, "inet6") != 1 {
 			return fmt.Errorf("want one address, got:\n%s", addresses)
 		}
 		servers, err := os.ReadFile(c.dnsFile)
 		// A client sets the MTU of either the route or the link.
-		route := s.output(c.host, "sh", "-c", "ip -6 route show default; echo mtu $(cat /proc/sys/net/ipv6/conf/eth0/mtu)")
-		return errors.Join(err, containsAll(addresses, c.ip.String()+"/"), containsAll(string(servers), dnses...),
-			containsAll(route, "via fe80::", fmt.Sprint("mtu ", clientMTU)))
+		route := s.Output(c.host, "sh", "-c", "ip -6 route show default; echo mtu $(cat /proc/sys/net/ipv6/conf/eth0/mtu)")
+		return errors.Join(err, testsite.Contains(addresses, c.Addr.String()+"/"), testsite.Contains(string(servers), dnses...),
+			testsite.Contains(route, "via fe80::", fmt.Sprint("mtu ", clientMTU)))
 	})
 }
 
 func (s *site) expectClientsConnect(t clientTenant, clients []client6) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, c := range clients {
-		s.expectConnection(c.host, t.vip, t.member, c.ip)
-		s.expectConnection(c.host, internetIP6, s.ext, c.ip)
-		s.expectReach(s.ext, c.host)
+		s.ExpectConnection(c.host, t.vip, t.member, c.Addr)
+		s.ExpectConnection(c.host, testsite.InternetIP6, s.Upstream, c.Addr)
+		s.ExpectReach(s.Upstream, c.host)
 		for _, other := range clients {
 			if other != c {
-				s.expectReach(c.host, other.host)
+				s.ExpectReach(c.host, other.host)
 			}
 		}
 	}
-}
-
-func containsAll(text string, parts ...string) error {
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			return fmt.Errorf("%q is not in:\n%s", part, text)
-		}
-	}
-	return nil
 }

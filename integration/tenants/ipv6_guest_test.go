@@ -10,6 +10,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/qemu"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/model"
 )
@@ -18,20 +19,20 @@ import (
 func TestIPv6GuestKeepsConnections(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	for _, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+	for _, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
 		t.Run(l.String(), func(t *testing.T) {
 			s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2}).overIPv6()
 			red := s.addClientTenant(l, model.ModeDHCPv6)
-			peers := hosts{s.ext, s.addVM("peer", red.first, w1, 12), s.addVM("peer", red.first, w2, 13), s.addVM("routed", red.second, w1, 22)}
+			peers := hosts{s.Upstream, s.AddVM("peer", red.First, w1, 12), s.AddVM("peer", red.First, w2, 13), s.AddVM("routed", red.Second, w1, 22)}
 			guest := s.addGuest6(red)
 			held := s.connectGuest6(red, guest, peers)
-			s.migrateGuest(guest.Process, guest.stop, red.first, guest.mac, held)
+			s.migrateGuest(guest.Process, guest.stop, red.First, guest.MAC, held)
 
-			dead, gw2 := s.Node(s.gatewayOf(red.router)), lab.GatewayName(2)
+			dead, gw2 := s.Node(s.gatewayOf(red.Router)), lab.GatewayName(2)
 			// The kernel datapath forwards without its daemons, so the cables go too.
-			s.must(errors.Join(dead.KillSwitch(), dead.KillDatabase(), dead.Unplug(s.ctx)))
+			s.NoError(errors.Join(dead.KillSwitch(), dead.KillDatabase(), dead.Unplug(s.Ctx)))
 			s.expectEchoes("after the gateway's death", held)
-			s.expectGateway(red.router, map[string]string{gw1: gw2, gw2: gw1}[dead.Name])
+			s.expectGateway(red.Router, map[string]string{gw1: gw2, gw2: gw1}[dead.Name])
 		})
 	}
 }
@@ -47,18 +48,18 @@ const guestHost = 11 // the end of its IPv4 address
 
 // addGuest6 boots a guest on w1, and waits until dhcpcd has configured it.
 func (s *site) addGuest6(t clientTenant) guest6 {
-	s.t.Helper()
-	mac, ip4 := s.newMAC(), t.first.address4(guestHost)
-	s.create("port", mac.String(), portBody("guest", t.first, mac, ip4))
-	s.settle()
-	g := guest6{endpoint: endpoint{mac, t.addressOf(mac, ip4)}}
-	g.Process, g.stop = s.bootGuest(w1, t.first, mac)
+	s.T.Helper()
+	mac, ip4 := s.NewMAC(), t.First.Address4(guestHost)
+	s.Add("port", mac.String(), testsite.PortBody("guest", t.First, mac, ip4))
+	s.Settle()
+	g := guest6{endpoint: endpoint{MAC: mac, IP: t.addressOf(mac, ip4)}}
+	g.Process, g.stop = s.bootGuest(w1, t.First, mac)
 	_, err := g.Exec("dhcpcd " + strings.Join(dhcpcdArgs(t.mode, "/lease6"), " ") + " >/dev/console 2>&1 &")
-	s.must(err)
+	s.NoError(err)
 	const servers = firstDNS6 + " " + secondDNS6
-	harness.Eventually(s.t, guestTimeout, "the guest's IPv6 configuration", func() error {
+	harness.Eventually(s.T, guestTimeout, "the guest's IPv6 configuration", func() error {
 		got, err := g.Exec("ip -6 addr | grep -v tentative; ip -6 route; cat /run/advertisement /run/lease6")
-		return errors.Join(err, containsAll(got, "inet6 "+g.ip.String()+"/", "default via fe80::", fmt.Sprint("nd1_mtu=", clientMTU),
+		return errors.Join(err, testsite.Contains(got, "inet6 "+g.IP.String()+"/", "default via fe80::", fmt.Sprint("nd1_mtu=", clientMTU),
 			"nd1_rdnss1_servers="+servers, "new_dhcp6_name_servers="+servers))
 	})
 	return g
@@ -66,16 +67,16 @@ func (s *site) addGuest6(t clientTenant) guest6 {
 
 // connectGuest6 opens connections from and to each peer, and through load balancers with the guest as client and as member.
 func (s *site) connectGuest6(t clientTenant, g guest6, peers hosts) map[string]net.Conn {
-	s.t.Helper()
-	guestVIP, memberVIP := s.balanceEcho(t.first, guestHost), s.balanceEcho(t.second, memberHost)
-	s.settle()
+	s.T.Helper()
+	guestVIP, memberVIP := s.balanceEcho(t.First, guestHost), s.balanceEcho(t.Second, memberHost)
+	s.Settle()
 	held := map[string]net.Conn{
-		"to a VIP":                s.acceptFromGuest(g.Process, g.ip, t.member, memberVIP),
-		"from outside to its VIP": s.dialGuest(s.ext, guestVIP),
+		"to a VIP":                s.acceptFromGuest(g.Process, g.IP, t.member, memberVIP),
+		"from outside to its VIP": s.dialGuest(s.Upstream, guestVIP),
 	}
 	for _, peer := range peers {
-		held["from "+peer.name] = s.dialGuest(peer, netip.AddrPortFrom(g.ip, echoPort))
-		held["to "+peer.name] = s.acceptFromGuest(g.Process, g.ip, peer, netip.AddrPortFrom(peer.ip, echoPort))
+		held["from "+peer.Name] = s.dialGuest(peer, netip.AddrPortFrom(g.IP, echoPort))
+		held["to "+peer.Name] = s.acceptFromGuest(g.Process, g.IP, peer, netip.AddrPortFrom(peer.Addr, echoPort))
 	}
 	return held
 }

@@ -10,24 +10,25 @@ import (
 
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/model"
 )
 
 // behindOptions sends a message after a destination options header.
-func (h *host) behindOptions(m message6) sender {
+func behindOptions(h *host, m testsite.Message6) testsite.Sender {
 	return func(payload []byte) error {
 		padding := []byte{byte(layers.IPProtocolICMPv6), 0, 1, 4, 0, 0, 0, 0}
-		return h.sendIPv6(m.from, m.to, layers.IPProtocolIPv6Destination, slices.Concat(padding, m.serialize(payload)))
+		return h.SendIPv6(m.From, m.To, layers.IPProtocolIPv6Destination, slices.Concat(padding, m.Serialize(payload)))
 	}
 }
 
-// inFragments sends a packet as two fragments, of which the first has so many bytes.
-func (h *host) inFragments(from, to endpoint, id uint32, next layers.IPProtocol, data []byte, first int) error {
+// sendFragments6 sends a packet as two fragments, of which the first has so many bytes.
+func sendFragments6(h *host, from, to endpoint, id uint32, next layers.IPProtocol, data []byte, first int) error {
 	fragment := func(offsetAndMore int, part []byte) error {
 		header := binary.BigEndian.AppendUint16([]byte{byte(next), 0}, uint16(offsetAndMore))
-		return h.sendIPv6(from, to, layers.IPProtocolIPv6Fragment, slices.Concat(binary.BigEndian.AppendUint32(header, id), part))
+		return h.SendIPv6(from, to, layers.IPProtocolIPv6Fragment, slices.Concat(binary.BigEndian.AppendUint32(header, id), part))
 	}
 	if first >= len(data) {
 		return fragment(0, data)
@@ -37,22 +38,22 @@ func (h *host) inFragments(from, to endpoint, id uint32, next layers.IPProtocol,
 
 // disguises returns the ways in which a guest can send a message. Each has the payload in its first packet, without
 // which no receiver reassembles it.
-func (s *site) disguises(h *host, m message6) map[string]sender {
-	return map[string]sender{
-		"plainly":        h.icmp6(m),
-		"behind options": h.behindOptions(m),
+func (s *site) disguises(h *host, m testsite.Message6) map[string]testsite.Sender {
+	return map[string]testsite.Sender{
+		"plainly":        h.ICMP6(m),
+		"behind options": behindOptions(h, m),
 		"with another code": func(payload []byte) error {
-			data := m.serialize(payload)
+			data := m.Serialize(payload)
 			data[1] = 1 // no switch verifies the checksum
-			return h.sendIPv6(m.from, m.to, layers.IPProtocolICMPv6, data)
+			return h.SendIPv6(m.From, m.To, layers.IPProtocolICMPv6, data)
 		},
 		"as an atomic fragment": func(payload []byte) error {
-			data := m.serialize(payload)
-			return h.inFragments(m.from, m.to, uint32(s.next()), layers.IPProtocolICMPv6, data, len(data))
+			data := m.Serialize(payload)
+			return sendFragments6(h, m.From, m.To, uint32(s.Next()), layers.IPProtocolICMPv6, data, len(data))
 		},
 		"in fragments": func(payload []byte) error {
-			data := m.serialize(slices.Concat(payload, make([]byte, 1300)))
-			return h.inFragments(m.from, m.to, uint32(s.next()), layers.IPProtocolICMPv6, data, 1280)
+			data := m.Serialize(slices.Concat(payload, make([]byte, 1300)))
+			return sendFragments6(h, m.From, m.To, uint32(s.Next()), layers.IPProtocolICMPv6, data, 1280)
 		},
 		"with its header in the second fragment": func(payload []byte) error {
 			const length = 1288
@@ -60,80 +61,80 @@ func (s *site) disguises(h *host, m message6) map[string]sender {
 			options[0], options[1] = byte(layers.IPProtocolICMPv6), length/8-1
 			options[2], options[3] = 0x1e, byte(len(payload)) // an option that receivers skip (RFC 4727)
 			copy(options[4:], payload)
-			return h.inFragments(m.from, m.to, uint32(s.next()), layers.IPProtocolIPv6Destination, slices.Concat(options, m.serialize(nil)), length-8)
+			return sendFragments6(h, m.From, m.To, uint32(s.Next()), layers.IPProtocolIPv6Destination, slices.Concat(options, m.Serialize(nil)), length-8)
 		},
 	}
 }
 
-func routerAdvertisement(from endpoint, prefix netip.Prefix) message6 {
+func routerAdvertisement(from endpoint, prefix netip.Prefix) testsite.Message6 {
 	const lifetime, onLinkAndAutonomous = 1800, 0xc0
 	body := append(binary.BigEndian.AppendUint16([]byte{64, 0}, lifetime), make([]byte, 8)...)
 	body = append(body, 3, 4, byte(prefix.Bits()), onLinkAndAutonomous, 0, 0, 0xff, 0, 0, 0, 0xff, 0, 0, 0, 0, 0)
-	return message6{from, allNodes, layers.ICMPv6TypeRouterAdvertisement, append(body, prefix.Addr().AsSlice()...)}
+	return testsite.Message6{From: from, To: testsite.AllNodes, Kind: layers.ICMPv6TypeRouterAdvertisement, Body: append(body, prefix.Addr().AsSlice()...)}
 }
 
 // solicitation asks all nodes for a target, and tells them the MAC of its source.
-func solicitation(from endpoint, told endpoint, target netip.Addr) message6 {
+func solicitation(from endpoint, told endpoint, target netip.Addr) testsite.Message6 {
 	const sourceLinkAddress = 1
-	return message6{from, allNodes, layers.ICMPv6TypeNeighborSolicitation,
-		slices.Concat(make([]byte, 4), target.AsSlice(), []byte{sourceLinkAddress, 1}, told.mac)}
+	return testsite.Message6{From: from, To: testsite.AllNodes, Kind: layers.ICMPv6TypeNeighborSolicitation,
+		Body: slices.Concat(make([]byte, 4), target.AsSlice(), []byte{sourceLinkAddress, 1}, told.MAC)}
 }
 
 func portSecurity6(s *site, l layoutPair) {
 	red, blue := s.addMixedTenant("red", l), s.otherTenant(l)
-	rogue := s.addVM("rogue", red.first, w1, 11)
-	victims := hosts{s.addVM("near", red.first, w1, 12), s.addVM("far", red.first, w2, 13)}
-	strangers := hosts{s.addVM("blue", blue.first, w1, 12), s.addVM("blue", blue.first, w2, 13)}
-	s.settle()
-	own, local, victim := rogue.endpoint(), endpoint{rogue.mac, rogue.linkLocal()}, victims[0]
-	s.expectDelivery("an advertisement of its own address", rogue.advertise(own, own), victims, strangers)
-	s.expectDelivery("of its link-local address", rogue.advertise(local, local), victims, strangers)
-	s.expectDelivery("a solicitation", rogue.icmp6(solicitation(own, own, victims[1].ip)), victims, strangers)
-	s.expectDelivery("multicast", rogue.udpTo(allNodes), victims, strangers)
+	rogue := s.AddVM("rogue", red.First, w1, 11)
+	victims := hosts{s.AddVM("near", red.First, w1, 12), s.AddVM("far", red.First, w2, 13)}
+	strangers := hosts{s.AddVM("blue", blue.First, w1, 12), s.AddVM("blue", blue.First, w2, 13)}
+	s.Settle()
+	own, local, victim := rogue.Endpoint(), endpoint{MAC: rogue.MAC, IP: rogue.LinkLocal()}, victims[0]
+	s.ExpectDelivery("an advertisement of its own address", rogue.Advertise(own, own), victims, strangers)
+	s.ExpectDelivery("of its link-local address", rogue.Advertise(local, local), victims, strangers)
+	s.ExpectDelivery("a solicitation", rogue.ICMP6(solicitation(own, own, victims[1].Addr)), victims, strangers)
+	s.ExpectDelivery("multicast", rogue.UDPTo(testsite.AllNodes), victims, strangers)
 
-	gateway := model.WithIPv4(model.LinkLocal, red.first.address4(1))
-	forged := map[string]message6{
+	gateway := model.WithIPv4(model.LinkLocal, red.First.Address4(1))
+	forged := map[string]testsite.Message6{
 		"a router advertisement": routerAdvertisement(local, netip.MustParsePrefix("2001:db8:bad::/64")),
-		"a redirect": {local, victim.endpoint(), layers.ICMPv6TypeRedirect,
-			slices.Concat(make([]byte, 4), local.ip.AsSlice(), internetIP6.AsSlice())},
-		"an advertisement of a VM's address":            advertisement(own, endpoint{rogue.mac, victims[1].ip}),
-		"an advertisement of the gateway":               advertisement(local, endpoint{rogue.mac, red.first.address(1)}),
-		"an advertisement of the link-local gateway":    advertisement(local, endpoint{rogue.mac, gateway}),
-		"an advertisement with another MAC":             advertisement(own, endpoint{victim.mac, rogue.ip}),
-		"a solicitation with another MAC":               solicitation(own, victim.endpoint(), victims[1].ip),
-		"a solicitation from a VM's address":            solicitation(endpoint{rogue.mac, victims[1].ip}, own, victim.ip),
-		"an advertisement of a VM's link-local address": advertisement(local, endpoint{rogue.mac, victims[1].linkLocal()}),
+		"a redirect": {From: local, To: victim.Endpoint(), Kind: layers.ICMPv6TypeRedirect,
+			Body: slices.Concat(make([]byte, 4), local.IP.AsSlice(), testsite.InternetIP6.AsSlice())},
+		"an advertisement of a VM's address":            testsite.Advertisement(own, endpoint{MAC: rogue.MAC, IP: victims[1].Addr}),
+		"an advertisement of the gateway":               testsite.Advertisement(local, endpoint{MAC: rogue.MAC, IP: red.First.Address(1)}),
+		"an advertisement of the link-local gateway":    testsite.Advertisement(local, endpoint{MAC: rogue.MAC, IP: gateway}),
+		"an advertisement with another MAC":             testsite.Advertisement(own, endpoint{MAC: victim.MAC, IP: rogue.Addr}),
+		"a solicitation with another MAC":               solicitation(own, victim.Endpoint(), victims[1].Addr),
+		"a solicitation from a VM's address":            solicitation(endpoint{MAC: rogue.MAC, IP: victims[1].Addr}, own, victim.Addr),
+		"an advertisement of a VM's link-local address": testsite.Advertisement(local, endpoint{MAC: rogue.MAC, IP: victims[1].LinkLocal()}),
 	}
-	series, everybody := s.newToken(), slices.Concat(victims, strangers)
+	series, everybody := s.NewToken(), slices.Concat(victims, strangers)
 	var sent []string
 	for what, m := range forged {
 		for how, send := range s.disguises(rogue, m) {
 			sent = append(sent, fmt.Sprintf("%s %s %s.", series, what, how))
 			for range 2 { // the second takes a cached flow
-				s.must(send([]byte(sent[len(sent)-1])))
+				s.NoError(send([]byte(sent[len(sent)-1])))
 			}
 		}
-		s.sendMarkers()
+		s.SendMarkers()
 	}
 	for _, h := range everybody {
 		for _, text := range sent {
-			if len(h.received([]byte(text))) > 0 {
-				s.t.Errorf("%s got %s", h.name, text)
+			if len(h.Received([]byte(text))) > 0 {
+				s.T.Errorf("%s got %s", h.Name, text)
 			}
 		}
 	}
-	for _, source := range []netip.Addr{victims[1].ip, red.first.address(1), gateway, victims[1].linkLocal(), internetIP6} {
-		s.expectDrop("UDP from "+source.String(), rogue.udpAs(endpoint{rogue.mac, source}, victim.endpoint()), everybody...)
+	for _, source := range []netip.Addr{victims[1].Addr, red.First.Address(1), gateway, victims[1].LinkLocal(), testsite.InternetIP6} {
+		s.ExpectDrop("UDP from "+source.String(), rogue.UDPAs(endpoint{MAC: rogue.MAC, IP: source}, victim.Endpoint()), everybody...)
 	}
-	s.expectDrop("a DHCPv6 reply", func(payload []byte) error {
-		return rogue.sendUDP(local, endpoint{victim.mac, victim.linkLocal()}, 547, 546, payload)
+	s.ExpectDrop("a DHCPv6 reply", func(payload []byte) error {
+		return rogue.SendUDP(local, endpoint{MAC: victim.MAC, IP: victim.LinkLocal()}, 547, 546, payload)
 	}, everybody...)
-	s.expectDrop("a DHCPv6 reply in fragments", func(payload []byte) error {
+	s.ExpectDrop("a DHCPv6 reply in fragments", func(payload []byte) error {
 		const length = 1400
 		data := append([]byte{547 >> 8, 547 & 0xff, 546 >> 8, 546 & 0xff, length >> 8, length & 0xff, 1, 1}, payload...)
-		return rogue.inFragments(own, victim.endpoint(), uint32(s.next()), layers.IPProtocolUDP, append(data, make([]byte, length-len(data))...), 1280)
+		return sendFragments6(rogue, own, victim.Endpoint(), uint32(s.Next()), layers.IPProtocolUDP, append(data, make([]byte, length-len(data))...), 1280)
 	}, everybody...)
-	s.expectReach(victim, victims[1])
+	s.ExpectReach(victim, victims[1])
 }
 
 func securityGroups6(s *site, l layoutPair) {
@@ -143,57 +144,57 @@ func securityGroups6(s *site, l layoutPair) {
 		return rule
 	}
 	ssh := func(field string, remote string) object {
-		return ipv6("ingress", object{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort, field: remote})
+		return ipv6("ingress", object{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort, field: remote})
 	}
-	clients := s.addGroup(s.newName("clients"), ipv6("egress", object{}), object{"direction": "egress"})
-	servers := s.addGroup(s.newName("servers"), ssh("remoteGroupId", clients), ssh("remoteIpPrefix", hostPrefix(red.second.address(22))),
+	clients := s.AddGroup(s.NewName("clients"), ipv6("egress", object{}), object{"direction": "egress"})
+	servers := s.AddGroup(s.NewName("servers"), ssh("remoteGroupId", clients), ssh("remoteIpPrefix", testsite.HostPrefix(red.Second.Address(22))),
 		ipv6("ingress", object{"protocol": "ICMP"}))
-	server := s.addVM("server", red.first, w1, 11, inGroups(servers))
-	members := hosts{s.addVM("member", red.first, w2, 12, inGroups(clients)), s.addVM("member", red.second, w1, 21, inGroups(clients))}
-	listed, other := s.addVM("listed", red.second, w2, 22), s.addVM("other", red.first, w2, 13)
-	s.settle()
+	server := s.AddVM("server", red.First, w1, 11, testsite.InGroups(servers))
+	members := hosts{s.AddVM("member", red.First, w2, 12, testsite.InGroups(clients)), s.AddVM("member", red.Second, w1, 21, testsite.InGroups(clients))}
+	listed, other := s.AddVM("listed", red.Second, w2, 22), s.AddVM("other", red.First, w2, 13)
+	s.Settle()
 	for _, client := range append(hosts{listed}, members...) {
-		s.expectReach(client, server)
-		s.expectNoConnection(client.v4, server.v4.ip)
+		s.ExpectReach(client, server)
+		s.ExpectNoConnection(client.V4, server.V4.Addr)
 	}
-	s.must(probe.Ping(s.within(timeout), other.NS, server.ip))
-	s.expectNoConnection(other, server.ip)
-	s.expectNoConnection(server, other.ip)
-	s.expectDrop("to a port that is not open", members[0].udpTo(server.endpoint()), server)
-	s.expectDelivery("multicast", members[0].udpTo(allNodes), hosts{other}, hosts{server})
+	s.NoError(probe.Ping(s.Within(timeout), other.NS, server.Addr))
+	s.ExpectNoConnection(other, server.Addr)
+	s.ExpectNoConnection(server, other.Addr)
+	s.ExpectDrop("to a port that is not open", members[0].UDPTo(server.Endpoint()), server)
+	s.ExpectDelivery("multicast", members[0].UDPTo(testsite.AllNodes), hosts{other}, hosts{server})
 
-	s.updatePort(members[0], object{"securityGroups": []string{allowAll}})
-	s.settle()
-	s.expectNoConnection(members[0], server.ip)
+	s.UpdatePort(members[0], object{"securityGroups": []string{testsite.AllowAll}})
+	s.Settle()
+	s.ExpectNoConnection(members[0], server.Addr)
 }
 
 // lanRouter6 has a router that is no VM advertise a prefix, from which the guests' kernels form their addresses.
 func lanRouter6(s *site, l layoutPair) {
-	n := s.addNetwork("lan", l.first, firstSubnet, object{"ipv6Mode": model.ModeExternal})
-	router, prefix := s.addMachine("router", lab.SegmentProvider, n.address4(1)), netip.MustParsePrefix(n.prefix())
-	s.addBehind(router, internetIP6)
-	s.setIPv6Option(router, "conf/eth0/forwarding", "1")
-	vms := hosts{s.addVM("open", n, w1, 11, unconfigured), s.addVM("closed", n, w2, 12, unconfigured, inGroups(egressOnly))}
-	s.settle()
+	n := s.AddNetwork("lan", l.first, testsite.FirstSubnet, object{"ipv6Mode": model.ModeExternal})
+	router, prefix := s.AddMachine("router", lab.SegmentProvider, n.Address4(1)), netip.MustParsePrefix(n.Prefix())
+	s.AddBehind(router, testsite.InternetIP6)
+	s.SetIPv6Option(router, "conf/eth0/forwarding", "1")
+	vms := hosts{s.AddVM("open", n, w1, 11, testsite.Unconfigured), s.AddVM("closed", n, w2, 12, testsite.Unconfigured, testsite.InGroups(testsite.EgressOnly))}
+	s.Settle()
 	for i, vm := range vms {
-		s.ip(vm, "link", "set", "eth0", "addrgenmode", "eui64", "down")
-		s.ip(vm, "link", "set", "eth0", "up")
-		address := model.WithMAC(prefix, model.MAC(vm.mac))
-		s.eventually("SLAAC in "+vm.name, func() error {
-			s.must(router.icmp6(routerAdvertisement(endpoint{router.mac, router.linkLocal()}, prefix))(nil))
-			if got := s.output(vm, "ip", "-6", "addr", "show", "-tentative"); !strings.Contains(got, address.String()) {
+		s.RunIP(vm, "link", "set", "eth0", "addrgenmode", "eui64", "down")
+		s.RunIP(vm, "link", "set", "eth0", "up")
+		address := model.WithMAC(prefix, model.MAC(vm.MAC))
+		s.Eventually("SLAAC in "+vm.Name, func() error {
+			s.NoError(router.ICMP6(routerAdvertisement(endpoint{MAC: router.MAC, IP: router.LinkLocal()}, prefix))(nil))
+			if got := s.Output(vm, "ip", "-6", "addr", "show", "-tentative"); !strings.Contains(got, address.String()) {
 				return errors.New(got)
 			}
 			return nil
 		})
-		vms[i] = s.servingIPv6(vm, address)
-		s.expectConnection(vms[i], internetIP6, router, address)
+		vms[i] = s.ServingIPv6(vm, address)
+		s.ExpectConnection(vms[i], testsite.InternetIP6, router, address)
 	}
-	s.expectReach(router, vms[0])
-	s.expectReach(vms[1], vms[0])
-	s.expectNoConnection(router, vms[1].ip)
-	for how, send := range s.disguises(vms[0], routerAdvertisement(endpoint{vms[0].mac, vms[0].linkLocal()}, prefix)) {
-		s.expectDrop("a VM's router advertisement, "+how, send, vms[1], router)
+	s.ExpectReach(router, vms[0])
+	s.ExpectReach(vms[1], vms[0])
+	s.ExpectNoConnection(router, vms[1].Addr)
+	for how, send := range s.disguises(vms[0], routerAdvertisement(endpoint{MAC: vms[0].MAC, IP: vms[0].LinkLocal()}, prefix)) {
+		s.ExpectDrop("a VM's router advertisement, "+how, send, vms[1], router)
 	}
-	s.expectDrop("an advertisement of the router", vms[0].advertise(vms[0].endpoint(), endpoint{vms[0].mac, router.linkLocal()}), vms[1], router)
+	s.ExpectDrop("an advertisement of the router", vms[0].Advertise(vms[0].Endpoint(), endpoint{MAC: vms[0].MAC, IP: router.LinkLocal()}), vms[1], router)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/internal/pause"
@@ -19,8 +20,8 @@ import (
 )
 
 // requestsFor counts the ARP requests and neighbour solicitations for an address that a host has seen.
-func (h *host) requestsFor(ip netip.Addr) int {
-	return len(h.capture.Matching(func(p gopacket.Packet) bool {
+func requestsFor(h *host, ip netip.Addr) int {
+	return len(h.Capture.Matching(func(p gopacket.Packet) bool {
 		if m, ok := p.Layer(layers.LayerTypeICMPv6NeighborSolicitation).(*layers.ICMPv6NeighborSolicitation); ok {
 			return m.TargetAddress.Equal(ip.AsSlice())
 		}
@@ -32,20 +33,20 @@ func (h *host) requestsFor(ip netip.Addr) int {
 // deadNeighbour has one VM send 500 datagrams a second to a log server that is down, while another uses silent hosts.
 func deadNeighbour(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	logger := s.addVM("logger", red.first, w1, 11)
-	client := s.addVM("client", red.first, w2, 12)
+	logger := s.AddVM("logger", red.First, w1, 11)
+	client := s.AddVM("client", red.First, w2, 12)
 	machine := s.addExternalMachine()
-	newAddress := s.newExternalIP
-	if s.ipv6 {
-		s.routeExternal6(red)
-		newAddress = func() netip.Addr { return ipv6Of(s.newExternalIP()) }
+	newAddress := s.NewExternalIP
+	if s.IPv6 {
+		s.RouteExternal6(red)
+		newAddress = func() netip.Addr { return testsite.IPv6Of(s.NewExternalIP()) }
 	}
 	dead := newAddress()
-	s.settle()
+	s.Settle()
 
-	flood := logger.udpTo(endpoint{red.mac, dead})
-	logLine := s.newToken()
-	flooding, stop := context.WithCancel(s.ctx)
+	flood := logger.UDPTo(endpoint{MAC: red.MAC, IP: dead})
+	logLine := s.NewToken()
+	flooding, stop := context.WithCancel(s.Ctx)
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	defer stop()
@@ -55,43 +56,43 @@ func deadNeighbour(s *site, l layoutPair) {
 			_ = flood(logLine) // the last step needs one to arrive
 		}
 	})
-	s.eventually("the requests are repeated", func() error {
-		if n := machine.requestsFor(dead); n < 3 {
+	s.Eventually("the requests are repeated", func() error {
+		if n := requestsFor(machine, dead); n < 3 {
 			return fmt.Errorf("there were %d", n)
 		}
 		return nil
 	})
 	for range 10 {
 		silent := newAddress()
-		s.addAddress(machine, silent)
-		token := s.newToken()
-		s.must(client.udpTo(endpoint{red.mac, silent})(token))
+		s.AddAddress(machine, silent)
+		token := s.NewToken()
+		s.NoError(client.UDPTo(endpoint{MAC: red.MAC, IP: silent})(token))
 		s.waitReceived("the only packet for "+silent.String(), machine, token)
 	}
-	requests := machine.requestsFor(dead)
+	requests := requestsFor(machine, dead)
 	took := time.Since(start)
-	s.t.Logf("%d requests for the dead host in %s", requests, took.Round(time.Millisecond))
+	s.T.Logf("%d requests for the dead host in %s", requests, took.Round(time.Millisecond))
 	if requests > 1+int(took.Seconds()) {
-		s.t.Error("that is more than one a second")
+		s.T.Error("that is more than one a second")
 	}
-	s.addAddress(machine, dead)
+	s.AddAddress(machine, dead)
 	s.waitReceived("a packet for the host that is back", machine, logLine)
 }
 
 func (s *site) waitReceived(what string, h *host, token []byte) {
-	s.t.Helper()
-	s.eventually(what, func() error {
-		if len(h.received(token)) == 0 {
-			return fmt.Errorf("%s has not got it", h.name)
+	s.T.Helper()
+	s.Eventually(what, func() error {
+		if len(h.Received(token)) == 0 {
+			return fmt.Errorf("%s has not got it", h.Name)
 		}
 		return nil
 	})
 }
 
 func (s *site) hasLearned(mac net.HardwareAddr) bool {
-	s.t.Helper()
-	s.sendMarkers()
-	return strings.Contains(s.dumpTable(gw1, lab.BrInt, flow.TableGwLearned), fmt.Sprintf("load:%#x->", []byte(mac)))
+	s.T.Helper()
+	s.SendMarkers()
+	return strings.Contains(s.DumpTable(gw1, lab.BrInt, flow.TableGwLearned), fmt.Sprintf("load:%#x->", []byte(mac)))
 }
 
 // neighbourLearning sends the frames of hosts in the external network, and checks to which MAC the router then sends.
@@ -100,32 +101,32 @@ func neighbourLearning(s *site, l layoutPair) {
 	machine := s.addExternalMachine()
 	member := s.addExternalMachine()
 	s.discardUDP(red.public, machine)
-	s.settle()
-	floating := s.fromOutside(red.floating).to
-	expectAfter := func(what string, send sender, ip netip.Addr, to, not *host) {
-		s.t.Helper()
-		s.must(send(nil))
-		s.sendMarkers()
-		s.FlushFlowCaches(s.ctx)
-		s.expectArrival("after "+what, s.newDatagram(red.public, endpoint{red.mac, ip}), to, not)
+	s.Settle()
+	floating := s.fromOutside(red.floating).To
+	expectAfter := func(what string, send testsite.Sender, ip netip.Addr, to, not *host) {
+		s.T.Helper()
+		s.NoError(send(nil))
+		s.SendMarkers()
+		s.FlushFlowCaches(s.Ctx)
+		s.expectArrival("after "+what, s.NewDatagram(red.public, endpoint{MAC: red.MAC, IP: ip}), to, not)
 	}
-	s.expectExternalReach(red, machine.ip, machine)
+	s.expectExternalReach(red, machine.Addr, machine)
 	// That is what LVS with direct routing does, and a bond in mode balance-tlb.
-	expectAfter("a packet with another source MAC", member.udpAs(endpoint{member.mac, machine.ip}, floating), machine.ip, machine, member)
-	expectAfter("ARP with another source MAC", member.arpAs(machine.endpoint(), red.floating), machine.ip, machine, member)
+	expectAfter("a packet with another source MAC", member.UDPAs(endpoint{MAC: member.MAC, IP: machine.Addr}, floating), machine.Addr, machine, member)
+	expectAfter("ARP with another source MAC", member.ARPAs(machine.Endpoint(), red.floating), machine.Addr, machine, member)
 
 	// Nobody answers ARP for these addresses.
-	asking := endpoint{machine.mac, s.newExternalIP()}
-	expectAfter("a request for the floating IP", machine.arpAs(asking, red.floating), asking.ip, machine, s.ext)
-	expectAfter("gratuitous ARP of a known host", member.gratuitousARP(asking.ip), asking.ip, member, machine)
-	static := endpoint{machine.mac, s.newExternalIP()}
-	expectAfter("a packet of a host without ARP", machine.udpAs(static, floating), static.ip, machine, s.ext)
+	asking := endpoint{MAC: machine.MAC, IP: s.NewExternalIP()}
+	expectAfter("a request for the floating IP", machine.ARPAs(asking, red.floating), asking.IP, machine, s.Upstream)
+	expectAfter("gratuitous ARP of a known host", member.GratuitousARP(asking.IP), asking.IP, member, machine)
+	static := endpoint{MAC: machine.MAC, IP: s.NewExternalIP()}
+	expectAfter("a packet of a host without ARP", machine.UDPAs(static, floating), static.IP, machine, s.Upstream)
 
-	stranger := endpoint{s.newMAC(), s.newExternalIP()}
-	for _, send := range []sender{machine.arpAs(stranger, member.ip), machine.arpAs(stranger, stranger.ip), machine.udpAs(stranger, broadcast), machine.udpAs(stranger, multicast)} {
-		s.must(send(nil))
+	stranger := endpoint{MAC: s.NewMAC(), IP: s.NewExternalIP()}
+	for _, send := range []testsite.Sender{machine.ARPAs(stranger, member.Addr), machine.ARPAs(stranger, stranger.IP), machine.UDPAs(stranger, testsite.Broadcast), machine.UDPAs(stranger, testsite.Multicast)} {
+		s.NoError(send(nil))
 	}
-	if s.hasLearned(stranger.mac) || !s.hasLearned(machine.mac) {
-		s.t.Errorf("the gateway must know %s and not %s:\n%s", machine.mac, stranger.mac, s.dumpTable(gw1, lab.BrInt, flow.TableGwLearned))
+	if s.hasLearned(stranger.MAC) || !s.hasLearned(machine.MAC) {
+		s.T.Errorf("the gateway must know %s and not %s:\n%s", machine.MAC, stranger.MAC, s.DumpTable(gw1, lab.BrInt, flow.TableGwLearned))
 	}
 }

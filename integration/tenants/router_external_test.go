@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -12,63 +13,63 @@ import (
 
 // publicTenant has a VM with a floating IP, and one that uses SNAT.
 type publicTenant struct {
-	*tenant
+	*testsite.Tenant
 	public, private *host
 	floating        netip.Addr
 }
 
-func (s *site) publish(t *tenant) publicTenant {
-	s.t.Helper()
-	public := s.addVM("public", t.first, w1, 11)
-	return publicTenant{t, public, s.addVM("private", t.first, w2, 12, inGroups(egressOnly)), s.floatingIPOf(t, public)}
+func (s *site) publish(t *testsite.Tenant) publicTenant {
+	s.T.Helper()
+	public := s.AddVM("public", t.First, w1, 11)
+	return publicTenant{t, public, s.AddVM("private", t.First, w2, 12, testsite.InGroups(testsite.EgressOnly)), s.floatingIPOf(t, public)}
 }
 
 // expectExternalReach checks that both VMs of a tenant reach a host, from their external addresses.
 func (s *site) expectExternalReach(from publicTenant, address netip.Addr, to *host) {
-	s.t.Helper()
-	s.expectConnection(from.private, address, to, from.snat)
-	s.expectConnection(from.public, address, to, from.floating)
+	s.T.Helper()
+	s.ExpectConnection(from.private, address, to, from.SNAT)
+	s.ExpectConnection(from.public, address, to, from.floating)
 }
 
 // addExternalMachine adds a host of the external network.
 func (s *site) addExternalMachine() *host {
-	s.t.Helper()
-	return s.addMachine("lan", lab.SegmentExternal, s.newExternalIP())
+	s.T.Helper()
+	return s.AddMachine("lan", lab.SegmentExternal, s.NewExternalIP())
 }
 
 func externalOnLink(s *site, l layoutPair) {
 	red, blue := s.publish(s.addMixedTenant("red", l)), s.publish(s.addMixedTenant("blue", l))
-	member := s.addVM("member", red.second, w2, 21)
-	floatingVIP, _ := s.addFloatingIP("fip", red.router, "", s.balancerOf(red.second, member))
+	member := s.AddVM("member", red.Second, w2, 21)
+	floatingVIP, _ := s.AddFloatingIP("fip", red.Router, "", s.balancerOf(red.Second, member))
 	machine := s.addExternalMachine()
-	s.settle()
+	s.Settle()
 
 	s.expectExternalReach(red, red.floating, red.public)
-	s.expectConnection(member, red.floating, red.public, red.snat)
+	s.ExpectConnection(member, red.floating, red.public, red.SNAT)
 	s.expectExternalReach(blue, red.floating, red.public)
 	s.expectExternalReach(blue, floatingVIP, member)
-	s.must(probe.Ping(s.within(timeout), blue.private.NS, red.floating))
+	s.NoError(probe.Ping(s.Within(timeout), blue.private.NS, red.floating))
 
-	s.expectConnection(machine, red.floating, red.public, machine.ip)
-	s.expectConnection(machine, floatingVIP, member, machine.ip)
-	s.must(probe.Ping(s.within(timeout), machine.NS, red.floating))
-	s.expectExternalReach(blue, machine.ip, machine)
-	s.expectArrival("to a known host of the external network", s.newDatagram(blue.private, endpoint{blue.mac, machine.ip}), machine, s.ext)
-	s.expectSNAT(red.private, red.router)
+	s.ExpectConnection(machine, red.floating, red.public, machine.Addr)
+	s.ExpectConnection(machine, floatingVIP, member, machine.Addr)
+	s.NoError(probe.Ping(s.Within(timeout), machine.NS, red.floating))
+	s.expectExternalReach(blue, machine.Addr, machine)
+	s.expectArrival("to a known host of the external network", s.NewDatagram(blue.private, endpoint{MAC: blue.MAC, IP: machine.Addr}), machine, s.Upstream)
+	s.ExpectSNAT(red.private, red.Router)
 	for _, vm := range (hosts{red.private, red.public}) {
-		s.expectDrop("a limited broadcast for the router's MAC", vm.udpTo(endpoint{red.mac, broadcastIP}), s.ext, machine)
-		s.expectDrop("a multicast for the router's MAC", vm.udpTo(endpoint{red.mac, multicastIP}), s.ext, machine)
+		s.ExpectDrop("a limited broadcast for the router's MAC", vm.UDPTo(endpoint{MAC: red.MAC, IP: testsite.BroadcastIP}), s.Upstream, machine)
+		s.ExpectDrop("a multicast for the router's MAC", vm.UDPTo(endpoint{MAC: red.MAC, IP: testsite.MulticastIP}), s.Upstream, machine)
 	}
 
-	s.ip(machine, "link", "set", "eth0", "address", s.newMAC().String())
-	s.expectConnection(machine, red.floating, red.public, machine.ip)
-	s.expectExternalReach(blue, machine.ip, machine)
+	s.RunIP(machine, "link", "set", "eth0", "address", s.NewMAC().String())
+	s.ExpectConnection(machine, red.floating, red.public, machine.Addr)
+	s.expectExternalReach(blue, machine.Addr, machine)
 }
 
-func (s *site) gatewayOf(r *router) (gateway string) {
-	s.t.Helper()
-	s.eventually("the gateway of "+r.name, func() error {
-		read, err := s.Router(s.ctx, r.name)
+func (s *site) gatewayOf(r *testsite.Router) (gateway string) {
+	s.T.Helper()
+	s.Eventually("the gateway of "+r.Name, func() error {
+		read, err := s.Router(s.Ctx, r.Name)
 		if gateway = read.Gateway; err == nil && gateway == "" {
 			err = errors.New("it has none")
 		}
@@ -78,40 +79,40 @@ func (s *site) gatewayOf(r *router) (gateway string) {
 }
 
 func externalAcrossGateways(s *site) {
-	red := s.publish(s.addTenant("red", vxlan))
+	red := s.publish(s.AddTenant("red", testsite.VXLAN))
 	gw2 := lab.GatewayName(2)
-	body, err := s.AddGateway(s.ctx, gw2)
-	s.must(err)
-	s.write(http.MethodPost, server.NodePath, body)
-	s.WaitNode(s.ctx, gw2, "COMPLETE", "")
-	var other *tenant
-	s.eventually("a router on the second gateway", func() error {
-		if other = s.addTenant("blue", vxlanOnBrInt); s.gatewayOf(other.router) != gw2 {
+	body, err := s.AddGateway(s.Ctx, gw2)
+	s.NoError(err)
+	s.Send(http.MethodPost, server.NodePath, body)
+	s.WaitNode(s.Ctx, gw2, "COMPLETE", "")
+	var other *testsite.Tenant
+	s.Eventually("a router on the second gateway", func() error {
+		if other = s.AddTenant("blue", testsite.VXLANOnBrInt); s.gatewayOf(other.Router) != gw2 {
 			return errors.New("all are on the first")
 		}
 		return nil
 	})
 	blue := s.publish(other)
-	s.settle()
-	if gateway := s.gatewayOf(red.router); gateway != gw1 {
-		s.t.Fatalf("the first router moved to %s", gateway)
+	s.Settle()
+	if gateway := s.gatewayOf(red.Router); gateway != gw1 {
+		s.T.Fatalf("the first router moved to %s", gateway)
 	}
 	expectBothWays := func() {
-		s.t.Helper()
+		s.T.Helper()
 		s.expectExternalReach(red, blue.floating, blue.public)
 		s.expectExternalReach(blue, red.floating, red.public)
 	}
 	expectBothWays()
 
 	held := s.openFrom(red.public, 0, blue.floating)
-	s.write(http.MethodPost, "/kvnet/v1/gateways/"+gw2+"/drain", nil)
-	s.eventually("both routers on the first gateway", func() error {
-		if s.gatewayOf(blue.router) != gw1 {
+	s.Send(http.MethodPost, "/kvnet/v1/gateways/"+gw2+"/drain", nil)
+	s.Eventually("both routers on the first gateway", func() error {
+		if s.gatewayOf(blue.Router) != gw1 {
 			return errors.New("one is on the second")
 		}
 		return nil
 	})
-	s.settle()
+	s.Settle()
 	expectBothWays()
-	s.must(held.Echo("ping", timeout))
+	s.NoError(held.Echo("ping", timeout))
 }

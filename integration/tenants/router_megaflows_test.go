@@ -3,6 +3,7 @@ package tenants
 import (
 	"net/netip"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 )
@@ -11,23 +12,23 @@ import (
 func snatMegaflows(s *site, l layoutPair) {
 	const connections, goal = 100, 24
 	red := s.addMixedTenant("red", l)
-	vm := s.addVM("vm", red.first, w1, 11)
-	s.settle()
-	s.expectSNAT(vm, red.router)
+	vm := s.AddVM("vm", red.First, w1, 11)
+	s.Settle()
+	s.ExpectSNAT(vm, red.Router)
 	s.takeMegaflows()
 
 	for i := range uint16(connections) {
 		const step = 283 // varies the low and the high bits of the port
-		c, err := probe.OpenTCPFrom(s.within(timeout), vm.NS, 32768+i*step, netip.AddrPortFrom(netip.MustParseAddr(lab.InternetIP), tcpPort))
-		s.must(err)
-		s.must(c.Shutdown(s.within(timeout)))
+		c, err := probe.OpenTCPFrom(s.Within(timeout), vm.NS, 32768+i*step, netip.AddrPortFrom(netip.MustParseAddr(lab.InternetIP), testsite.TCPPort))
+		s.NoError(err)
+		s.NoError(c.Shutdown(s.Within(timeout)))
 	}
 	flows, total := s.takeMegaflows(), 0
 	for _, node := range s.Nodes() {
 		total += len(flows[node])
-		s.t.Logf("%d megaflows on %s", len(flows[node]), node)
+		s.T.Logf("%d megaflows on %s", len(flows[node]), node)
 	}
 	if total == 0 || total > goal {
-		s.t.Errorf("%d connections leave %d megaflows, want 1 to %d:\n%s", connections, total, goal, flows)
+		s.T.Errorf("%d connections leave %d megaflows, want 1 to %d:\n%s", connections, total, goal, flows)
 	}
 }

@@ -4,25 +4,26 @@ import (
 	"fmt"
 	"net/netip"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/probe"
 )
 
 // silentHolder has a machine inside a VM that only listens. No object names its address.
 func silentHolder(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	n := red.first
-	hypervisor := s.addVM("hyper", n, w2, 11, allowed(pairPrefix(n.address(100))))
-	client := s.addVM("client", red.second, w1, 21)
-	nested := s.addNested(hypervisor, n, s.newMAC(), 100)
-	s.addAddress(hypervisor, n.address(101))
-	s.updatePort(hypervisor, allowedMACs(nested.mac))
-	s.settle()
-	s.expectReach(client, nested)
-	s.expectConnection(client, n.address(101), hypervisor, client.ip)
+	n := red.First
+	hypervisor := s.AddVM("hyper", n, w2, 11, testsite.Allowed(pairPrefix(n.Address(100))))
+	client := s.AddVM("client", red.Second, w1, 21)
+	nested := s.addNested(hypervisor, n, s.NewMAC(), 100)
+	s.AddAddress(hypervisor, n.Address(101))
+	s.UpdatePort(hypervisor, allowedMACs(nested.MAC))
+	s.Settle()
+	s.ExpectReach(client, nested)
+	s.ExpectConnection(client, n.Address(101), hypervisor, client.Addr)
 	isProbe := probe.IsARP(func(a probe.ARP) bool { return a.SenderIP.IsUnspecified() })
-	for _, f := range hypervisor.capture.Frames() {
+	for _, f := range hypervisor.Capture.Frames() {
 		if isProbe(f.Packet()) {
-			s.t.Errorf("the VM got a probe, which Windows can take for a conflict: %s", f)
+			s.T.Errorf("the VM got a probe, which Windows can take for a conflict: %s", f)
 		}
 	}
 }
@@ -30,32 +31,32 @@ func silentHolder(s *site, l layoutPair) {
 // silentMove moves an address and a next hop between two VMs, which never announce them.
 func silentMove(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	virtual, nextHop := red.first.address(100), red.first.address(101)
-	both := func(v *vmSpec) { v.port["allowedAddresses"] = []string{pairPrefix(virtual), widePrefix} }
-	a, b := s.addVM("a", red.first, w1, 11, both), s.addVM("b", red.first, w2, 12, both)
-	routed := s.addVM("client", red.second, w1, 21)
-	s.addAddress(a, virtual)
-	s.addAddress(a, nextHop)
+	virtual, nextHop := red.First.Address(100), red.First.Address(101)
+	both := func(v *testsite.VMSpec) { v.Port["allowedAddresses"] = []string{pairPrefix(virtual), widePrefix} }
+	a, b := s.AddVM("a", red.First, w1, 11, both), s.AddVM("b", red.First, w2, 12, both)
+	routed := s.AddVM("client", red.Second, w1, 21)
+	s.AddAddress(a, virtual)
+	s.AddAddress(a, nextHop)
 	clients := []client{{"through the router", routed, virtual}}
-	if !s.ipv6 {
-		floating, _ := s.addFloatingIP("fip", red.router, b.name, virtual)
+	if !s.IPv6 {
+		floating, _ := s.AddFloatingIP("fip", red.Router, b.Name, virtual)
 		s.setRoutes(red, staticRoute(widePrefix, nextHop))
-		s.addAddress(a, inWidePrefix)
-		clients = append(clients, client{"through the floating IP", s.ext, floating}, client{"by a static route", routed, inWidePrefix})
+		s.AddAddress(a, inWidePrefix)
+		clients = append(clients, client{"through the floating IP", s.Upstream, floating}, client{"by a static route", routed, inWidePrefix})
 	}
 	expectOwner := func(owner *host) {
-		s.t.Helper()
+		s.T.Helper()
 		for _, c := range clients {
-			if err := probe.Ping(s.within(2*timeout), c.NS, c.target); err != nil {
-				s.t.Fatalf("%s %s: %v", owner.name, c.path, err)
+			if err := probe.Ping(s.Within(2*timeout), c.NS, c.target); err != nil {
+				s.T.Fatalf("%s %s: %v", owner.Name, c.path, err)
 			}
-			s.expectConnection(c.host, c.target, owner, c.ip)
+			s.ExpectConnection(c.host, c.target, owner, c.Addr)
 		}
 	}
 	expectOwner(a)
-	s.ip(a, "addr", "flush", "dev", "eth0")
+	s.RunIP(a, "addr", "flush", "dev", "eth0")
 	for _, ip := range []netip.Addr{virtual, nextHop, inWidePrefix} {
-		s.addAddress(b, ip)
+		s.AddAddress(b, ip)
 	}
 	expectOwner(b)
 }
@@ -63,32 +64,32 @@ func silentMove(s *site, l layoutPair) {
 // firstPacketToLAN sends one datagram to each of some hosts that the gateway has never heard.
 func firstPacketToLAN(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	vm := s.addVM("vm", red.first, w1, 11)
-	sources := map[*host]netip.Addr{vm: vm.ip}
-	if s.ipv6 {
-		s.routeExternal6(red)
+	vm := s.AddVM("vm", red.First, w1, 11)
+	sources := map[*host]netip.Addr{vm: vm.Addr}
+	if s.IPv6 {
+		s.RouteExternal6(red)
 	} else {
-		public := s.addVM("public", red.first, w2, 12)
-		sources = map[*host]netip.Addr{vm: red.snat, public: s.floatingIPOf(red, public)}
+		public := s.AddVM("public", red.First, w2, 12)
+		sources = map[*host]netip.Addr{vm: red.SNAT, public: s.floatingIPOf(red, public)}
 	}
 	for from, source := range sources {
 		machine := s.addExternalMachine()
-		s.settle()
-		s.expectArrival("to the upstream router", s.newDatagram(from, endpoint{red.mac, s.ext.ip}), s.ext)
-		token := s.newToken()
-		s.must(s.newDatagram(from, endpoint{red.mac, machine.ip}).send(token))
-		s.eventually("the first packet of "+from.name, func() error {
-			s.sendMarkers()
-			if n := len(machine.received(token)); n != 1 {
+		s.Settle()
+		s.expectArrival("to the upstream router", s.NewDatagram(from, endpoint{MAC: red.MAC, IP: s.Upstream.Addr}), s.Upstream)
+		token := s.NewToken()
+		s.NoError(s.NewDatagram(from, endpoint{MAC: red.MAC, IP: machine.Addr}).Send(token))
+		s.Eventually("the first packet of "+from.Name, func() error {
+			s.SendMarkers()
+			if n := len(machine.Received(token)); n != 1 {
 				return fmt.Errorf("%d copies have arrived", n)
 			}
 			return nil
 		})
-		if ip := ipHeaderOf(machine.received(token)[0].Packet()); !ip.SrcIP.Equal(source.AsSlice()) || ip.TTL != initialTTL-1 {
-			s.t.Errorf("the first packet of %s arrives with %+v, want source %s after one hop", from.name, ip, source)
+		if ip := ipHeaderOf(machine.Received(token)[0].Packet()); !ip.SrcIP.Equal(source.AsSlice()) || ip.TTL != testsite.InitialTTL-1 {
+			s.T.Errorf("the first packet of %s arrives with %+v, want source %s after one hop", from.Name, ip, source)
 		}
-		if len(s.ext.received(token)) != 1 {
-			s.t.Error("the upstream router did not get the packet, which is its only path without a leader")
+		if len(s.Upstream.Received(token)) != 1 {
+			s.T.Error("the upstream router did not get the packet, which is its only path without a leader")
 		}
 	}
 }

@@ -12,56 +12,9 @@ import (
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/probe"
 )
-
-const (
-	initialTTL  = 64
-	headersLen  = 28 // IPv4 and UDP
-	headers6Len = 48
-)
-
-// datagram is a UDP packet with a chosen IP header.
-type datagram struct {
-	from             *host
-	to               endpoint
-	srcPort, dstPort uint16
-	ttl              uint8
-	length           int // of the IP packet; 0: as short as possible
-	flags            layers.IPv4Flag
-}
-
-// newDatagram returns a datagram of a new connection.
-func (s *site) newDatagram(from *host, to endpoint) datagram {
-	return datagram{from: from, to: to, srcPort: uint16(10000 + s.next()), dstPort: udpPort, ttl: initialTTL}
-}
-
-func (d datagram) withTTL(ttl uint8) datagram {
-	d.ttl = ttl
-	return d
-}
-
-func (d datagram) withDF(length int) datagram {
-	d.length, d.flags = length, layers.IPv4DontFragment
-	return d
-}
-
-func (d datagram) send(payload []byte) error { return d.sendAs(d.from.endpoint(), payload) }
-
-func (d datagram) sendAs(from endpoint, payload []byte) error {
-	udp := &layers.UDP{SrcPort: layers.UDPPort(d.srcPort), DstPort: layers.UDPPort(d.dstPort)}
-	padded := func(headers int) gopacket.Payload {
-		return slices.Concat(payload, make([]byte, max(0, d.length-headers-len(payload))))
-	}
-	if d.to.ip.Is6() {
-		ethernet, ip := headers6(from, d.to, layers.IPProtocolUDP)
-		ip.HopLimit = d.ttl
-		return errors.Join(udp.SetNetworkLayerForChecksum(ip), d.from.sendLayers(ethernet, ip, udp, padded(headers6Len)))
-	}
-	ethernet, ip := headers(from, d.to, layers.IPProtocolUDP)
-	ip.TTL, ip.Flags = d.ttl, d.flags
-	return errors.Join(udp.SetNetworkLayerForChecksum(ip), d.from.sendLayers(ethernet, ip, udp, padded(headersLen)))
-}
 
 // arrival is a datagram as its receiver got it.
 type arrival struct {
@@ -88,27 +41,27 @@ func ipHeaderOf(p gopacket.Packet) ipHeader {
 }
 
 // expectArrival is expectDelivery to one host.
-func (s *site) expectArrival(what string, d datagram, to *host, not ...*host) arrival {
-	s.t.Helper()
+func (s *site) expectArrival(what string, d testsite.Datagram, to *host, not ...*host) arrival {
+	s.T.Helper()
 	var a arrival
-	s.expectDelivery(what, func(payload []byte) error {
+	s.ExpectDelivery(what, func(payload []byte) error {
 		a.payload = payload
-		return d.send(payload)
+		return d.Send(payload)
 	}, hosts{to}, not)
-	packet := to.received(a.payload)[0].Packet()
+	packet := to.Received(a.payload)[0].Packet()
 	a.ethernet, _ = packet.LinkLayer().(*layers.Ethernet)
 	a.ip = ipHeaderOf(packet)
 	a.udp, _ = packet.TransportLayer().(*layers.UDP)
 	if a.udp == nil {
-		s.t.Fatalf("%s: %s got %s, want a whole datagram", what, to.name, packet)
+		s.T.Fatalf("%s: %s got %s, want a whole datagram", what, to.Name, packet)
 	}
 	return a
 }
 
 // response returns the datagram with which the receiver responds.
-func (a arrival) response(from *host) datagram {
+func (a arrival) response(from *host) testsite.Datagram {
 	source, _ := netip.AddrFromSlice(a.ip.SrcIP)
-	return datagram{from: from, to: endpoint{a.ethernet.SrcMAC, source}, srcPort: uint16(a.udp.DstPort), dstPort: uint16(a.udp.SrcPort), ttl: initialTTL}
+	return testsite.Datagram{From: from, To: endpoint{MAC: a.ethernet.SrcMAC, IP: source}, SrcPort: uint16(a.udp.DstPort), DstPort: uint16(a.udp.SrcPort), TTL: testsite.InitialTTL}
 }
 
 // icmpError is what an ICMP error tells its receiver.
@@ -136,20 +89,20 @@ func (e icmpError) String() string {
 
 // icmpErrors returns the errors that the sender has got, and could match with its socket: they quote
 // the addresses and ports as it sent them, and their checksums are right.
-func (d datagram) icmpErrors() (found []icmpError) {
-	quote := slices.Concat(d.from.ip.AsSlice(), d.to.ip.AsSlice())
-	quote = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(quote, d.srcPort), d.dstPort)
-	for _, f := range d.from.capture.Frames() {
+func icmpErrors(d testsite.Datagram) (found []icmpError) {
+	quote := slices.Concat(d.From.Addr.AsSlice(), d.To.IP.AsSlice())
+	quote = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(quote, d.SrcPort), d.DstPort)
+	for _, f := range d.From.Capture.Frames() {
 		if !bytes.Contains(f.Data, quote) {
 			continue
 		}
 		packet := f.Packet()
-		if e, ok := icmpv6Error(packet, d.from.ip, quote); ok {
+		if e, ok := icmpv6Error(packet, d.From.Addr, quote); ok {
 			found = append(found, e)
 		}
 		ip, _ := packet.NetworkLayer().(*layers.IPv4)
 		icmp, ok := packet.Layer(layers.LayerTypeICMPv4).(*layers.ICMPv4)
-		if !ok || !bytes.Equal(ip.DstIP, d.from.ip.AsSlice()) || bytes.Index(icmp.Payload, quote) != 12 {
+		if !ok || !bytes.Equal(ip.DstIP, d.From.Addr.AsSlice()) || bytes.Index(icmp.Payload, quote) != 12 {
 			continue
 		}
 		if checksumIsRight(ip.Contents) && checksumIsRight(ip.Payload) && checksumIsRight(icmp.Payload[:20]) {
@@ -184,20 +137,20 @@ func checksumIsRight(data []byte) bool {
 }
 
 // expectICMPError sends a datagram until its sender gets an error. None of the hosts may get the datagram.
-func (s *site) expectICMPError(what string, d datagram, want icmpError, not ...*host) {
-	s.t.Helper()
-	token, before := s.newToken(), len(d.icmpErrors())
-	s.eventually(what, func() error {
-		s.must(d.send(token))
-		s.sendMarkers()
+func (s *site) expectICMPError(what string, d testsite.Datagram, want icmpError, not ...*host) {
+	s.T.Helper()
+	token, before := s.NewToken(), len(icmpErrors(d))
+	s.Eventually(what, func() error {
+		s.NoError(d.Send(token))
+		s.SendMarkers()
 		for _, h := range not {
-			if len(h.received(token)) > 0 {
-				s.t.Fatalf("%s: %s got the packet, want %s", what, h.name, want)
+			if len(h.Received(token)) > 0 {
+				s.T.Fatalf("%s: %s got the packet, want %s", what, h.Name, want)
 			}
 		}
-		got := d.icmpErrors()[before:]
+		got := icmpErrors(d)[before:]
 		if len(got) == 0 {
-			return errors.New("no ICMP error quotes the packet; the last one is " + lastICMP(d.from.capture))
+			return errors.New("no ICMP error quotes the packet; the last one is " + lastICMP(d.From.Capture))
 		}
 		if !slices.Contains(got, want) {
 			return fmt.Errorf("got %s, want %s", got[len(got)-1], want)

@@ -12,6 +12,7 @@ import (
 	"text/tabwriter"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -51,8 +52,8 @@ type placement struct{ clients, servers string }
 // serverPlace is where a destination's VM is, as the clients see it.
 type serverPlace struct {
 	where   string
-	tenant  *tenant
-	network *network
+	tenant  *testsite.Tenant
+	network *testsite.Network
 	worker  string
 }
 
@@ -62,31 +63,31 @@ type serverPlace struct {
 func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestination) {
 	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
 	rules := []object{
-		{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
+		{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort},
 		{"protocol": "TCP", "portRangeMin": servedPorts, "portRangeMax": servedPorts + 1023},
-		{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+		{"protocol": "UDP", "portRangeMin": testsite.UDPPort, "portRangeMax": testsite.UDPPort},
 		{"protocol": "ICMP"},
 	}
-	balance := func(t *tenant, n *network, last int, members ...*host) (vip, floating netip.Addr) {
-		name, vip := s.newName("lb"), n.address(last)
+	balance := func(t *testsite.Tenant, n *testsite.Network, last int, members ...*host) (vip, floating netip.Addr) {
+		name, vip := s.NewName("lb"), n.Address(last)
 		var addresses []netip.Addr
 		for _, m := range members {
-			addresses = append(addresses, m.ip)
+			addresses = append(addresses, m.Addr)
 		}
-		s.create("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.id, "members": addresses, "rules": rules})
-		floating, _ = s.addFloatingIP("fip", t.router, "", vip)
+		s.Add("loadbalancer", name, object{"name": name, "vip": vip, "networkId": n.ID, "members": addresses, "rules": rules})
+		floating, _ = s.AddFloatingIP("fip", t.Router, "", vip)
 		return vip, floating
 	}
 
-	plain, public := s.addVM("plain", red.first, on.clients, 11), s.addVM("public", red.first, on.clients, 12)
-	member, publicMember := s.addVM("member", red.first, on.clients, 13), s.addVM("both", red.first, on.clients, 14)
+	plain, public := s.AddVM("plain", red.First, on.clients, 11), s.AddVM("public", red.First, on.clients, 12)
+	member, publicMember := s.AddVM("member", red.First, on.clients, 13), s.AddVM("both", red.First, on.clients, 14)
 	s.floatingIPOf(red, public)
 	s.floatingIPOf(red, publicMember)
-	balance(red, red.first, 200, member, publicMember)
-	preserving, seesClients := s.newName("lb"), s.addVM("member", red.first, on.clients, 15)
-	s.create("loadbalancer", preserving, object{"name": preserving, "vip": red.first.address(199), "networkId": red.first.id,
-		"members": []netip.Addr{seesClients.ip}, "rules": rules, "preserveClientAddress": true})
-	harness.ServeUDP(s.t, seesClients.NS, netip.AddrPortFrom(seesClients.ip, udpPort))
+	balance(red, red.First, 200, member, publicMember)
+	preserving, seesClients := s.NewName("lb"), s.AddVM("member", red.First, on.clients, 15)
+	s.Add("loadbalancer", preserving, object{"name": preserving, "vip": red.First.Address(199), "networkId": red.First.ID,
+		"members": []netip.Addr{seesClients.Addr}, "rules": rules, "preserveClientAddress": true})
+	harness.ServeUDP(s.T, seesClients.NS, netip.AddrPortFrom(seesClients.Addr, testsite.UDPPort))
 	sources := []pathSource{
 		{name: "VM", host: plain},
 		{name: "VM with a floating IP", host: public, floating: true},
@@ -99,30 +100,30 @@ func (s *site) pathEnds(l layoutPair, on placement) ([]pathSource, []pathDestina
 	}
 
 	internet := netip.MustParseAddr(lab.InternetIP)
-	harness.ServeUDP(s.t, s.ext.NS, netip.AddrPortFrom(internet, udpPort))
+	harness.ServeUDP(s.T, s.Upstream.NS, netip.AddrPortFrom(internet, testsite.UDPPort))
 	destinations := []pathDestination{{name: "internet", address: internet, short: true}}
-	if l.first.isTunnel() {
-		destinations = append(destinations, pathDestination{name: "VIP that preserves client addresses", address: red.first.address(199), short: true})
+	if l.first.IsTunnel() {
+		destinations = append(destinations, pathDestination{name: "VIP that preserves client addresses", address: red.First.Address(199), short: true})
 	}
 	for i, d := range slices.CompactFunc([]serverPlace{
-		{"in the same network", red, red.first, on.servers},
-		{"routed", red, red.second, on.servers},
-		{"routed, on the same worker", red, red.second, on.clients},
-		{"behind another router", blue, blue.first, on.servers},
+		{"in the same network", red, red.First, on.servers},
+		{"routed", red, red.Second, on.servers},
+		{"routed, on the same worker", red, red.Second, on.clients},
+		{"behind another router", blue, blue.First, on.servers},
 	}, func(a, b serverPlace) bool { return a.network == b.network && a.worker == b.worker }) {
-		vm := s.addVM("server", d.network, d.worker, 21+i)
-		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+		vm := s.AddVM("server", d.network, d.worker, 21+i)
+		harness.ServeUDP(s.T, vm.NS, netip.AddrPortFrom(vm.Addr, testsite.UDPPort))
 		vip, floatingVIP := balance(d.tenant, d.network, 201+i, vm)
 		if d.tenant == red {
 			destinations = append(destinations,
-				pathDestination{name: "VM " + d.where, address: vm.ip, short: d.network == red.second && d.worker == on.servers},
+				pathDestination{name: "VM " + d.where, address: vm.Addr, short: d.network == red.Second && d.worker == on.servers},
 				pathDestination{name: "VIP " + d.where, address: vip, short: true})
 		}
 		destinations = append(destinations,
 			pathDestination{name: "floating IP of a VM " + d.where, address: s.floatingIPOf(d.tenant, vm), external: true, short: d.tenant == blue},
 			pathDestination{name: "floating IP of a VIP " + d.where, address: floatingVIP, external: true, short: d.tenant == blue})
 		// So all SNAT paths are those of a router that forwards ports.
-		forwarded := s.addForward(d.tenant, d.network, 211+i, netip.AddrPortFrom(d.tenant.snat, uint16(2221+i)), s.addServer(d.network, d.worker, 31+i)).at
+		forwarded := s.addForward(d.tenant, d.network, 211+i, netip.AddrPortFrom(d.tenant.SNAT, uint16(2221+i)), s.addServer(d.network, d.worker, 31+i)).at
 		destinations = append(destinations,
 			pathDestination{name: "forwarded port " + d.where, address: forwarded.Addr(), port: forwarded.Port(), external: true, ownSNAT: d.tenant == red, short: i == 0 || d.tenant == blue})
 	}
@@ -150,7 +151,7 @@ func (t *pathTrial) at(port uint16) netip.AddrPort {
 // open connects from each of the ports.
 func (t *pathTrial) open(ctx context.Context, connect func(context.Context, *netns.NS, uint16, netip.AddrPort) (*probe.Connection, error)) (err error) {
 	for i, port := range t.ports {
-		if t.tcp[i], err = connect(ctx, t.from.NS, port, t.at(tcpPort)); err != nil {
+		if t.tcp[i], err = connect(ctx, t.from.NS, port, t.at(testsite.TCPPort)); err != nil {
 			return err
 		}
 	}
@@ -174,7 +175,7 @@ var pathSteps = []struct {
 		return errors.Join(t.tcp[0].Shutdown(ctx), t.tcp[1].Shutdown(ctx))
 	}},
 	{"UDP", func(ctx context.Context, t *pathTrial) error {
-		return probe.AskUDP(ctx, t.from.NS, 0, t.at(udpPort))
+		return probe.AskUDP(ctx, t.from.NS, 0, t.at(testsite.UDPPort))
 	}},
 	{"fragments", func(ctx context.Context, t *pathTrial) error {
 		lengths := []int{5, 2000} // in userspace, the first datagram to a load balancer must fit in one packet
@@ -183,7 +184,7 @@ var pathSteps = []struct {
 		} else if t.fragmentsAreNew {
 			return nil
 		}
-		return probe.AskUDPAtLength(ctx, t.from.NS, t.at(udpPort), lengths...)
+		return probe.AskUDPAtLength(ctx, t.from.NS, t.at(testsite.UDPPort), lengths...)
 	}},
 	{"ping", func(ctx context.Context, t *pathTrial) error {
 		if t.to.port != 0 {
@@ -195,14 +196,14 @@ var pathSteps = []struct {
 
 // takeMegaflows returns what each node has cached since the last call.
 func (s *site) takeMegaflows() map[string]ovs.Megaflows {
-	s.t.Helper()
+	s.T.Helper()
 	ovs.WaitForUpcalls()
 	all := map[string]ovs.Megaflows{}
 	for _, node := range s.Nodes() {
-		flows, err := s.Node(node).Megaflows(s.ctx)
-		s.must(err)
+		flows, err := s.Node(node).Megaflows(s.Ctx)
+		s.NoError(err)
 		if all[node] = flows; len(flows) > 0 {
-			s.must(s.Node(node).PurgeMegaflows(s.ctx))
+			s.NoError(s.Node(node).PurgeMegaflows(s.Ctx))
 		}
 	}
 	return all
@@ -215,7 +216,7 @@ func TestRouterRecirculationsOnCombinedNode(t *testing.T) {
 	t.Parallel()
 	harness.LongUnless(t, ovs.InKernel())
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
-	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
+	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
 	for i, c := range []struct {
 		name string
 		placement
@@ -233,7 +234,7 @@ func TestRouterRecirculationsOnCombinedNode(t *testing.T) {
 	}
 }
 
-var recirculationLayouts = []layoutPair{{vxlanOnBrInt, vxlanOnBrInt}, {vxlan, vxlan}, {vlan, vlan}, {vxlanOnBrInt, vlan}}
+var recirculationLayouts = []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}, {testsite.VXLAN, testsite.VXLAN}, {testsite.VLAN, testsite.VLAN}, {testsite.VXLANOnBrInt, testsite.VLAN}}
 
 // checkRecirculations sends each kind of packet from each source to each destination, and counts the
 // recirculations in the flows that the datapaths have cached. With -v it prints the counts.
@@ -242,7 +243,7 @@ func (s *site) checkRecirculations(l layoutPair, on placement) {
 }
 
 func (s *site) checkPaths(sources []pathSource, destinations []pathDestination) {
-	s.settle()
+	s.Settle()
 	s.takeMegaflows()
 
 	var report strings.Builder
@@ -271,23 +272,23 @@ func (s *site) checkPaths(sources []pathSource, destinations []pathDestination) 
 			}
 		}
 	}
-	s.must(table.Flush())
-	s.t.Logf("recirculations on %v:\n%s", s.Nodes(), &report)
+	s.NoError(table.Flush())
+	s.T.Logf("recirculations on %v:\n%s", s.Nodes(), &report)
 	if most < 3 { // a load balancer alone looks up, hashes and translates
-		s.t.Errorf("no path has more than %d recirculations, so they are not counted", most)
+		s.T.Errorf("no path has more than %d recirculations, so they are not counted", most)
 	}
 }
 
 // countRecirculations returns the count on each node for each of pathSteps, up to the first that fails.
 func (s *site) countRecirculations(path string, trial *pathTrial) (all [][]int) {
-	s.t.Helper()
+	s.T.Helper()
 	trial.ports = cmp.Or(trial.ports, [2]uint16{s.newSourcePort(), s.newSourcePort()})
 	trial.serviceOf = s.serviceOf
 	if ovs.InKernel() && !testing.Short() && !trial.uncounted {
 		s.takeMegaflows() // those of uncounted paths
 	}
 	for _, step := range pathSteps {
-		ctx, cancel := context.WithTimeout(s.ctx, timeout)
+		ctx, cancel := context.WithTimeout(s.Ctx, timeout)
 		err := step.send(ctx, trial)
 		cancel()
 		var flows map[string]ovs.Megaflows
@@ -300,11 +301,11 @@ func (s *site) countRecirculations(path string, trial *pathTrial) (all [][]int) 
 		for _, node := range s.Nodes() {
 			n := flows[node].Recirculations()
 			if counts = append(counts, n); n > maxRecirculations {
-				s.t.Errorf("%s, %s: %d recirculations on %s, want at most %d:\n%s", path, step.name, n, node, maxRecirculations, flows[node])
+				s.T.Errorf("%s, %s: %d recirculations on %s, want at most %d:\n%s", path, step.name, n, node, maxRecirculations, flows[node])
 			}
 		}
 		if all = append(all, counts); err != nil {
-			s.t.Errorf("%s, %s: %v", path, step.name, err)
+			s.T.Errorf("%s, %s: %v", path, step.name, err)
 			break
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/probe"
 )
 
@@ -17,52 +18,52 @@ func upstreamRelearns(s *site, l layoutPair) {
 	b := s.newBalancer("red", l)
 	member := s.addMember(b, w1, 11)
 	s.setMembers(b, member)
-	public := s.addVM("public", b.clients, w2, 12)
-	ofVM := s.floatingIPOf(b.tenant, public)
-	ofBalancer, _ := s.addFloatingIP("fip", b.router, "", b.vip)
-	addresses := []netip.Addr{b.snat, ofVM, ofBalancer}
+	public := s.AddVM("public", b.clients, w2, 12)
+	ofVM := s.floatingIPOf(b.Tenant, public)
+	ofBalancer, _ := s.AddFloatingIP("fip", b.Router, "", b.vip)
+	addresses := []netip.Addr{b.SNAT, ofVM, ofBalancer}
 	bystander := s.addExternalMachine()
-	s.settle()
+	s.Settle()
 
 	announced := map[netip.Addr]string{}
 	for _, ip := range addresses {
 		const transmissions = 3
-		frames, err := s.ext.capture.Wait(s.within(timeout), transmissions, probe.IsARP(func(a probe.ARP) bool { return a.SenderIP == ip && a.TargetIP == ip }))
-		s.must(err)
+		frames, err := s.Upstream.Capture.Wait(s.Within(timeout), transmissions, probe.IsARP(func(a probe.ARP) bool { return a.SenderIP == ip && a.TargetIP == ip }))
+		s.NoError(err)
 		last, _ := probe.ParseARP(frames[len(frames)-1].Packet())
 		announced[ip] = last.SenderMAC.String()
 		// Linux does not verify such an entry while it sends nothing there.
-		s.ip(s.ext, "neigh", "replace", ip.String(), "dev", "eth0", "lladdr", formerGateway, "nud", "stale")
+		s.RunIP(s.Upstream, "neigh", "replace", ip.String(), "dev", "eth0", "lladdr", formerGateway, "nud", "stale")
 	}
 	for _, ip := range addresses {
-		harness.Eventually(s.t, 30*time.Second+timeout, "the upstream router's entry", func() error {
-			return containsAll(s.output(s.ext, "ip", "neigh", "show", ip.String()), announced[ip])
+		harness.Eventually(s.T, 30*time.Second+timeout, "the upstream router's entry", func() error {
+			return testsite.Contains(s.Output(s.Upstream, "ip", "neigh", "show", ip.String()), announced[ip])
 		})
 	}
 	isRefresh := probe.IsARP(func(a probe.ARP) bool {
-		return a.TargetIP == s.ext.ip && (a.SenderIP == ofVM || a.SenderIP == ofBalancer)
+		return a.TargetIP == s.Upstream.Addr && (a.SenderIP == ofVM || a.SenderIP == ofBalancer)
 	})
-	if frames := bystander.capture.Matching(isRefresh); len(frames) > 0 {
-		s.t.Errorf("another host gets the requests too: %s", frames)
+	if frames := bystander.Capture.Matching(isRefresh); len(frames) > 0 {
+		s.T.Errorf("another host gets the requests too: %s", frames)
 	}
-	s.expectConnection(s.ext, ofVM, public, s.ext.ip)
-	s.expectConnection(s.ext, ofBalancer, member, s.ext.ip)
-	s.expectSNAT(member, b.router)
+	s.ExpectConnection(s.Upstream, ofVM, public, s.Upstream.Addr)
+	s.ExpectConnection(s.Upstream, ofBalancer, member, s.Upstream.Addr)
+	s.ExpectSNAT(member, b.Router)
 }
 
 // silentFixedAddress adds a floating IP for a machine inside a VM that only listens.
 func silentFixedAddress(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	hypervisor := s.addVM("hyper", red.first, w2, 11, allowed(pairPrefix(red.first.address(100))))
-	nested := s.addNested(hypervisor, red.first, s.newMAC(), 100)
-	s.updatePort(hypervisor, allowedMACs(nested.mac))
-	s.settle()
-	floating, _ := s.addFloatingIP("fip", red.router, hypervisor.name, nested.ip)
-	s.expectConnection(s.ext, floating, nested, s.ext.ip)
-	requests, err := hypervisor.capture.Wait(s.within(timeout), 1, probe.IsARP(func(a probe.ARP) bool { return a.TargetIP == nested.ip }))
-	s.must(err)
+	hypervisor := s.AddVM("hyper", red.First, w2, 11, testsite.Allowed(pairPrefix(red.First.Address(100))))
+	nested := s.addNested(hypervisor, red.First, s.NewMAC(), 100)
+	s.UpdatePort(hypervisor, allowedMACs(nested.MAC))
+	s.Settle()
+	floating, _ := s.AddFloatingIP("fip", red.Router, hypervisor.Name, nested.Addr)
+	s.ExpectConnection(s.Upstream, floating, nested, s.Upstream.Addr)
+	requests, err := hypervisor.Capture.Wait(s.Within(timeout), 1, probe.IsARP(func(a probe.ARP) bool { return a.TargetIP == nested.Addr }))
+	s.NoError(err)
 	if to := requests[0].Packet().LinkLayer().LinkFlow().Dst(); to.String() != "ff:ff:ff:ff:ff:ff" {
-		s.t.Errorf("the first request goes to %s, which the machine does not receive", to)
+		s.T.Errorf("the first request goes to %s, which the machine does not receive", to)
 	}
 }
 
@@ -74,20 +75,20 @@ func manyAddresses(s *site, l layoutPair) {
 		count = 40
 	}
 	red := s.addMixedTenant("red", l)
-	vm := s.addVM("vm", red.first, w2, 11, allowed(red.first.prefix()))
-	client := s.addVM("client", red.second, w1, 21)
+	vm := s.AddVM("vm", red.First, w2, 11, testsite.Allowed(red.First.Prefix()))
+	client := s.AddVM("client", red.Second, w1, 21)
 	var batch strings.Builder
 	for i := range count {
-		fmt.Fprintf(&batch, "address add %s dev eth0\n", hostPrefix(red.first.address(first+i)))
+		fmt.Fprintf(&batch, "address add %s dev eth0\n", testsite.HostPrefix(red.First.Address(first+i)))
 	}
-	s.must(vm.Batch(s.ctx, batch.String()))
-	s.settle()
+	s.NoError(vm.Batch(s.Ctx, batch.String()))
+	s.Settle()
 	for i := range count {
-		s.must(probe.Ping(s.within(timeout), client.NS, red.first.address(first+i)))
+		s.NoError(probe.Ping(s.Within(timeout), client.NS, red.First.Address(first+i)))
 	}
-	s.settle()
+	s.Settle()
 	for i := range count {
-		to := red.first.address(first + i)
-		s.expectArrival("one datagram to "+to.String(), s.newDatagram(client, endpoint{red.mac, to}), vm)
+		to := red.First.Address(first + i)
+		s.expectArrival("one datagram to "+to.String(), s.NewDatagram(client, endpoint{MAC: red.MAC, IP: to}), vm)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"testing"
 
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
@@ -20,22 +21,22 @@ var (
 
 // hashValues asks Open vSwitch how many hash values of the gateway's select group lead to each member.
 func (s *site) hashValues() (values map[netip.Addr]int, total int) {
-	s.t.Helper()
-	groups, err := s.Node(gw1).Selecting(s.ctx, lab.BrInt)
-	s.must(err)
+	s.T.Helper()
+	groups, err := s.Node(gw1).Selecting(s.Ctx, lab.BrInt)
+	s.NoError(err)
 	if len(groups) != 1 {
-		s.t.Fatalf("the gateway has the select groups %v, want one", groups)
+		s.T.Fatalf("the gateway has the select groups %v, want one", groups)
 	}
 	number := func(pattern *regexp.Regexp, hash int) uint32 {
 		// The high bit keeps the hash from being 0, which means that there is none yet.
-		trace, err := s.Node(gw1).Appctl(s.ctx, "ofproto/trace-packet-out", lab.BrInt, fmt.Sprintf("tcp,dp_hash=%#x", 1<<30|hash), "group:"+groups[0].ID)
-		s.must(err)
+		trace, err := s.Node(gw1).Appctl(s.Ctx, "ofproto/trace-packet-out", lab.BrInt, fmt.Sprintf("tcp,dp_hash=%#x", 1<<30|hash), "group:"+groups[0].ID)
+		s.NoError(err)
 		match := pattern.FindStringSubmatch(trace)
 		if match == nil {
-			s.t.Fatalf("no %s in the trace:\n%s", pattern, trace)
+			s.T.Fatalf("no %s in the trace:\n%s", pattern, trace)
 		}
 		n, err := strconv.ParseUint(match[1], 0, 32)
-		s.must(err)
+		s.NoError(err)
 		return uint32(n)
 	}
 	values, total = map[netip.Addr]int{}, int(number(tracedHashMask, 0))+1
@@ -48,33 +49,33 @@ func (s *site) hashValues() (values map[netip.Addr]int, total int) {
 
 func evenShares(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	client := s.addVM("client", red.first, w1, 11)
+	client := s.AddVM("client", red.First, w1, 11)
 	var members hosts
 	for i := range 10 {
-		members = append(members, s.addVM("member", red.second, lab.Worker(1+i%2), 21+i))
+		members = append(members, s.AddVM("member", red.Second, lab.Worker(1+i%2), 21+i))
 	}
-	vip := s.balancerOf(red.second, members...)
-	s.settle()
+	vip := s.balancerOf(red.Second, members...)
+	s.Settle()
 
 	for _, m := range members {
-		s.eventually(m.name+" gets a connection", func() error {
+		s.Eventually(m.Name+" gets a connection", func() error {
 			for range 20 {
-				if len(m.service.Peers()) > 0 {
+				if len(m.Service.Peers()) > 0 {
 					return nil
 				}
-				_, err := probe.AskTCP(s.within(timeout), client.NS, 0, netip.AddrPortFrom(vip, tcpPort))
-				s.must(err)
+				_, err := probe.AskTCP(s.Within(timeout), client.NS, 0, netip.AddrPortFrom(vip, testsite.TCPPort))
+				s.NoError(err)
 			}
-			return fmt.Errorf("none came from %s", client.name)
+			return fmt.Errorf("none came from %s", client.Name)
 		})
 	}
 	values, total := s.hashValues()
 	least, most := total, 0
 	for _, m := range members {
-		least, most = min(least, values[m.ip]), max(most, values[m.ip])
+		least, most = min(least, values[m.Addr]), max(most, values[m.Addr])
 	}
 	if 10*most > 11*least {
-		s.t.Errorf("the members' shares of %d hash values differ by more than 10%%: %v", total, values)
+		s.T.Errorf("the members' shares of %d hash values differ by more than 10%%: %v", total, values)
 	}
 }
 
@@ -85,10 +86,10 @@ func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
 	}
 	s := newRouterSite(t)
 	restartWith := func(binary string) {
-		s.must(s.Stop())
+		s.NoError(s.Stop())
 		s.Binary = binary
-		s.must(s.Start(s.ctx))
-		s.WaitSettled(s.ctx, func(flows []server.Flow) error {
+		s.NoError(s.Start(s.Ctx))
+		s.WaitSettled(s.Ctx, func(flows []server.Flow) error {
 			if len(flows) == 0 {
 				return errors.New("the server does not lead yet")
 			}
@@ -97,23 +98,23 @@ func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
 	}
 	current := s.Binary
 	restartWith(server.EarlierBinary())
-	red := s.addTenant("red", vxlanOnBrInt)
-	client := s.addVM("client", red.first, w1, 11)
+	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	client := s.AddVM("client", red.First, w1, 11)
 	var members hosts
 	for i := range 24 {
-		members = append(members, s.addVM("member", red.second, w2, 21+i))
+		members = append(members, s.AddVM("member", red.Second, w2, 21+i))
 	}
-	vip := s.balancerOf(red.second, members...)
-	public, _ := s.addFloatingIP("fip", red.router, "", vip)
-	s.settle()
+	vip := s.balancerOf(red.Second, members...)
+	public, _ := s.AddFloatingIP("fip", red.Router, "", vip)
+	s.Settle()
 	var open []*probe.Connection
 	for range 20 {
-		open = append(open, s.openFrom(client, 0, vip), s.openFrom(s.ext, 0, public))
+		open = append(open, s.openFrom(client, 0, vip), s.openFrom(s.Upstream, 0, public))
 	}
 
 	restartWith(current)
-	s.settle()
+	s.Settle()
 	for _, c := range open {
-		s.must(c.Echo("still there", timeout))
+		s.NoError(c.Echo("still there", timeout))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
@@ -15,7 +16,7 @@ import (
 )
 
 // layoutPair is the layouts of a tenant's two networks.
-type layoutPair struct{ first, second layout }
+type layoutPair struct{ first, second testsite.Layout }
 
 func (p layoutPair) String() string {
 	if p.first == p.second {
@@ -30,14 +31,14 @@ func TestRouter(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
 	var (
-		dedicated  = layoutPair{vxlan, vxlan}
-		onBrInt    = layoutPair{vxlanOnBrInt, vxlanOnBrInt}
-		mixed      = layoutPair{vxlan, geneveBrInt}
-		vlans      = layoutPair{vlan, vlan}
-		fromTunnel = layoutPair{vxlanOnBrInt, vlan}
-		tunnels    = []layoutPair{mixed, dedicated, onBrInt, {geneveBrInt, gre}}
+		dedicated  = layoutPair{testsite.VXLAN, testsite.VXLAN}
+		onBrInt    = layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}
+		mixed      = layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
+		vlans      = layoutPair{testsite.VLAN, testsite.VLAN}
+		fromTunnel = layoutPair{testsite.VXLANOnBrInt, testsite.VLAN}
+		tunnels    = []layoutPair{mixed, dedicated, onBrInt, {testsite.GeneveOnBrInt, testsite.GRE}}
 		common     = []layoutPair{dedicated, onBrInt, vlans}
-		all        = []layoutPair{mixed, dedicated, onBrInt, vlans, fromTunnel, {flat, vxlan}}
+		all        = []layoutPair{mixed, dedicated, onBrInt, vlans, fromTunnel, {testsite.Flat, testsite.VXLAN}}
 	)
 	type testCase struct {
 		name    string
@@ -105,8 +106,8 @@ func TestRouter(t *testing.T) {
 func newRouterSite(t *testing.T) *site {
 	t.Helper()
 	s := newSite(t)
-	s.setIPv4Option(s.ext.NS, "ip_forward", "0")
-	s.setIPv4Option(s.ext.NS, "icmp_ratemask", "0")
+	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
+	s.setIPv4Option(s.Upstream.NS, "icmp_ratemask", "0")
 	return s
 }
 
@@ -124,46 +125,46 @@ func TestRouterWithoutHelpers(t *testing.T) {
 
 // setIPv4Option sets a sysctl of net.ipv4 in a namespace.
 func (s *site) setIPv4Option(ns *netns.NS, name, value string) {
-	s.t.Helper()
-	s.must(ns.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/"+name, []byte(value), 0o600) }))
+	s.T.Helper()
+	s.NoError(ns.Do(func() error { return os.WriteFile("/proc/sys/net/ipv4/"+name, []byte(value), 0o600) }))
 }
 
 // addMixedTenant is addTenant with a layout for each network.
-func (s *site) addMixedTenant(prefix string, l layoutPair) *tenant {
-	s.t.Helper()
-	first, second := s.addNetwork(prefix, l.first, firstSubnet), s.addNetwork(prefix, l.second, secondSubnet)
-	return &tenant{s.addRouter(prefix, s.newMAC(), first, second), first, second}
+func (s *site) addMixedTenant(prefix string, l layoutPair) *testsite.Tenant {
+	s.T.Helper()
+	first, second := s.AddNetwork(prefix, l.first, testsite.FirstSubnet), s.AddNetwork(prefix, l.second, testsite.SecondSubnet)
+	return &testsite.Tenant{Router: s.AddRouter(prefix, s.NewMAC(), first, second), First: first, Second: second}
 }
 
 // floatingIPOf creates a floating IP for a VM.
-func (s *site) floatingIPOf(t *tenant, vm *host) netip.Addr {
-	s.t.Helper()
-	address, warnings := s.addFloatingIP("fip", t.router, vm.name, vm.ip)
-	s.expectNoWarning("the floating IP of "+vm.name, warnings)
+func (s *site) floatingIPOf(t *testsite.Tenant, vm *host) netip.Addr {
+	s.T.Helper()
+	address, warnings := s.AddFloatingIP("fip", t.Router, vm.Name, vm.Addr)
+	s.ExpectNoWarning("the floating IP of "+vm.Name, warnings)
 	return address
 }
 
 // balancerOf creates a load balancer for tcpPort and udpPort, and returns its VIP.
-func (s *site) balancerOf(n *network, members ...*host) netip.Addr {
-	s.t.Helper()
+func (s *site) balancerOf(n *testsite.Network, members ...*host) netip.Addr {
+	s.T.Helper()
 	var addresses []netip.Addr
 	for _, m := range members {
-		addresses = append(addresses, m.ip)
+		addresses = append(addresses, m.Addr)
 	}
-	name := s.newName("lb")
-	body := object{"name": name, "networkId": n.id, "members": addresses, "rules": []object{
-		{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort},
-		{"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort},
+	name := s.NewName("lb")
+	body := object{"name": name, "networkId": n.ID, "members": addresses, "rules": []object{
+		{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort},
+		{"protocol": "UDP", "portRangeMin": testsite.UDPPort, "portRangeMax": testsite.UDPPort},
 	}}
-	maps.Copy(body, n.vipFields(200))
-	s.create("loadbalancer", name, body)
-	return n.address(200)
+	maps.Copy(body, n.VIPFields(200))
+	s.Add("loadbalancer", name, body)
+	return n.Address(200)
 }
 
 // putRoutes replaces the static routes of a tenant's router.
-func (s *site) putRoutes(t *tenant, routes ...object) response {
-	s.t.Helper()
-	body := t.body()
+func (s *site) putRoutes(t *testsite.Tenant, routes ...object) testsite.Response {
+	s.T.Helper()
+	body := t.Body()
 	body["routes"] = append([]object{}, routes...)
-	return s.request(http.MethodPut, server.ObjectPath("router", t.name), body)
+	return s.Request(http.MethodPut, server.ObjectPath("router", t.Name), body)
 }

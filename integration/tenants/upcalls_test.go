@@ -11,6 +11,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/peers"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 )
@@ -26,7 +27,7 @@ func TestNewPeersAndSourcePortsCostNoUpcalls(t *testing.T) {
 	t.Parallel()
 	s := newRouterSite(t)
 	run := func(family string) {
-		for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, geneveBrInt}} {
+		for i, l := range []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLAN}, {testsite.VLAN, testsite.GeneveOnBrInt}} {
 			s.run(family+", "+l.String(), i == 0, func(s *site) { newPeers(s, l) })
 		}
 	}
@@ -39,7 +40,7 @@ func TestNewPeersCostACombinedNodeNoUpcalls(t *testing.T) {
 	harness.Long(t)
 	needShippedStack(t)
 	t.Parallel()
-	newPeers(newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}), layoutPair{vxlanOnBrInt, vxlanOnBrInt})
+	newPeers(newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}), layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt})
 }
 
 // peerPath is a kind of connection. Each one has a new source port, and a new peer if one end is outside.
@@ -55,7 +56,7 @@ type peerPath struct {
 }
 
 func (s *site) peerPrefix() netip.Prefix {
-	if s.ipv6 {
+	if s.IPv6 {
 		return peers.Prefix6
 	}
 	return peers.Prefix4
@@ -63,7 +64,7 @@ func (s *site) peerPrefix() netip.Prefix {
 
 // otherPrefixes are a host and a network that rules can name. No peer is in them.
 func (s *site) otherPrefixes() (single, subnet string) {
-	if s.ipv6 {
+	if s.IPv6 {
 		return "2001:db8:ffff::25/128", "2001:db8:fffe::/64"
 	}
 	return "203.0.113.25/32", "198.18.7.0/24"
@@ -71,21 +72,21 @@ func (s *site) otherPrefixes() (single, subnet string) {
 
 // addBusyGroup adds a logged group that names a prefix in every way.
 func (s *site) addBusyGroup() string {
-	id := s.newName("group")
+	id := s.NewName("group")
 	single, subnet := s.otherPrefixes()
 	rules := []object{
-		portRule("ingress", "tcp", tcpPort), portRule("ingress", "udp", udpPort), {"direction": "egress"},
+		portRule("ingress", "tcp", testsite.TCPPort), portRule("ingress", "udp", testsite.UDPPort), {"direction": "egress"},
 		{"direction": "ingress", "protocol": "icmp", "portRangeMin": 8},
 		{"direction": "ingress", "remoteGroupId": id},
 		{"direction": "ingress", "remoteIpPrefix": subnet},
 		{"direction": "egress", "remoteIpPrefix": single},
 	}
 	for _, r := range rules {
-		r["etherType"] = etherType(s.ext.ip)
+		r["etherType"] = etherType(s.Upstream.Addr)
 	}
 	body := testbed.GroupBody(id, rules...)
 	body["log"] = "All"
-	s.create("security-group", id, body)
+	s.Add("security-group", id, body)
 	return id
 }
 
@@ -98,76 +99,76 @@ func (s *site) addBusyPolicies(vms hosts) {
 	s.addPolicy("Deny", 10, vms, rules...)
 	s.addPolicy("Deny", 20, vms, object{"direction": "ingress", "remoteIpPrefix": subnet}, object{"direction": "egress", "remoteIpPrefix": subnet})
 	s.addPolicy("Deny", 1, vms, s.blocklist(listLength())...)
-	s.addPolicy("Pass", 15, vms, portRule("ingress", "udp", udpPort))
+	s.addPolicy("Pass", 15, vms, portRule("ingress", "udp", testsite.UDPPort))
 	s.addPolicy("Allow", 5, vms, object{"direction": "ingress", "remoteIpPrefix": single})
 }
 
 func newPeers(s *site, l layoutPair) {
-	s.must(peers.Host(s.ctx, s.ext.NS, s.peerPrefix()))
+	s.NoError(peers.Host(s.Ctx, s.Upstream.NS, s.peerPrefix()))
 	single, subnet := s.otherPrefixes()
 	limit := object{"bandwidth": object{ingressKbps: 1e6, egressKbps: 1e6}}
-	first := s.addNetwork("red", l.first, firstSubnet, limit, object{"dhcp": false})
-	second := s.addNetwork("red", l.second, secondSubnet, limit, object{"dnsDomain": "internal"})
-	red := &tenant{s.addRouter("red", s.newMAC(), first, second), first, second}
-	group := inGroups(s.addBusyGroup())
-	client := s.addVM("client", first, w1, 11, group)
-	public := s.addVM("public", first, w2, 12, group, allowed(pairPrefix(first.address(100))))
+	first := s.AddNetwork("red", l.first, testsite.FirstSubnet, limit, object{"dhcp": false})
+	second := s.AddNetwork("red", l.second, testsite.SecondSubnet, limit, object{"dnsDomain": "internal"})
+	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), first, second), First: first, Second: second}
+	group := testsite.InGroups(s.addBusyGroup())
+	client := s.AddVM("client", first, w1, 11, group)
+	public := s.AddVM("public", first, w2, 12, group, testsite.Allowed(pairPrefix(first.Address(100))))
 	vms := hosts{client, public}
 	size := 24 // too many for twelve hash values each
-	if s.ipv6 && testing.Short() {
+	if s.IPv6 && testing.Short() {
 		size = 2
 	}
 	for i := range size {
-		vms = append(vms, s.addVM("member", second, lab.Worker(1+i%2), 21+i, group))
+		vms = append(vms, s.AddVM("member", second, lab.Worker(1+i%2), 21+i, group))
 	}
 	for _, vm := range vms {
-		harness.ServeUDP(s.t, vm.NS, netip.AddrPortFrom(vm.ip, udpPort))
+		harness.ServeUDP(s.T, vm.NS, netip.AddrPortFrom(vm.Addr, testsite.UDPPort))
 	}
 	members := vms[2:]
 	s.addBusyPolicies(vms)
 
-	b := &balancer{body: second.vipFields(200)}
+	b := &balancer{body: second.VIPFields(200)}
 	s.writeBalancer(b, object{
-		"name": s.newName("lb"), "networkId": second.id, "members": []netip.Addr{members[0].ip, members[1].ip},
-		"rules":        []object{{"protocol": "TCP", "portRangeMin": tcpPort, "portRangeMax": tcpPort}, {"protocol": "UDP", "portRangeMin": udpPort, "portRangeMax": udpPort}},
-		"sourceRanges": []string{single, subnet, first.prefix(), "192.0.2.0/24", s.peerPrefix().String()},
-		"healthCheck":  object{"type": "TCP", "port": tcpPort, "interval": 60},
+		"name": s.NewName("lb"), "networkId": second.ID, "members": []netip.Addr{members[0].Addr, members[1].Addr},
+		"rules":        []object{{"protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort}, {"protocol": "UDP", "portRangeMin": testsite.UDPPort, "portRangeMax": testsite.UDPPort}},
+		"sourceRanges": []string{single, subnet, first.Prefix(), "192.0.2.0/24", s.peerPrefix().String()},
+		"healthCheck":  object{"type": "TCP", "port": testsite.TCPPort, "interval": 60},
 	})
-	vip := second.address(200)
-	publicIP := public.ip
+	vip := second.Address(200)
+	publicIP := public.Addr
 	publicVIP := vip
-	if s.ipv6 {
-		s.routeExternal6(red)
+	if s.IPv6 {
+		s.RouteExternal6(red)
 	} else {
 		publicIP = s.floatingIPOf(red, public)
-		publicVIP, _ = s.addFloatingIP("fip", red.router, "", vip)
+		publicVIP, _ = s.AddFloatingIP("fip", red.Router, "", vip)
 	}
-	limit["routes"] = []object{{"destination": subnet, "nexthop": public.ip}}
-	s.updateRouter(red, limit)
-	s.settle()
+	limit["routes"] = []object{{"destination": subnet, "nexthop": public.Addr}}
+	s.UpdateRouter(red, limit)
+	s.Settle()
 	time.Sleep(3 * time.Second) // of the virtual clock: new guests repeat their MLD reports, which would count
 
 	s.expectNoUpcalls(
-		peerPath{name: "neighbour", from: client, protocol: "tcp", to: public.ip, port: tcpPort},
-		peerPath{name: "routed", from: client, protocol: "tcp", to: members[1].ip, port: tcpPort},
-		peerPath{name: "outbound", from: client, protocol: "tcp", port: tcpPort},
-		peerPath{name: "outbound from a public address", from: public, protocol: "tcp", port: tcpPort},
+		peerPath{name: "neighbour", from: client, protocol: "tcp", to: public.Addr, port: testsite.TCPPort},
+		peerPath{name: "routed", from: client, protocol: "tcp", to: members[1].Addr, port: testsite.TCPPort},
+		peerPath{name: "outbound", from: client, protocol: "tcp", port: testsite.TCPPort},
+		peerPath{name: "outbound from a public address", from: public, protocol: "tcp", port: testsite.TCPPort},
 		peerPath{name: "outbound against a Deny", from: client, protocol: "tcp", port: smtpPort, denied: true},
-		peerPath{name: "inbound", from: s.ext, protocol: "tcp", to: publicIP, port: tcpPort},
-		peerPath{name: "inbound UDP", from: s.ext, protocol: "udp", to: publicIP, port: udpPort},
-		peerPath{name: "inbound to a closed port", from: s.ext, protocol: "tcp", to: publicIP, port: closedPort, denied: true},
-		peerPath{name: "inbound against a Deny", from: s.ext, protocol: "tcp", to: publicIP, port: smtpPort, denied: true},
-		peerPath{name: "balancer", from: client, protocol: "tcp", to: vip, port: tcpPort, choices: 16},
-		peerPath{name: "balancer, UDP", from: client, protocol: "udp", to: vip, port: udpPort, choices: 8},
-		peerPath{name: "public balancer", from: s.ext, protocol: "tcp", to: publicVIP, port: tcpPort, choices: 16},
-		peerPath{name: "public balancer, UDP", from: s.ext, protocol: "udp", to: publicVIP, port: udpPort, choices: 128},
+		peerPath{name: "inbound", from: s.Upstream, protocol: "tcp", to: publicIP, port: testsite.TCPPort},
+		peerPath{name: "inbound UDP", from: s.Upstream, protocol: "udp", to: publicIP, port: testsite.UDPPort},
+		peerPath{name: "inbound to a closed port", from: s.Upstream, protocol: "tcp", to: publicIP, port: closedPort, denied: true},
+		peerPath{name: "inbound against a Deny", from: s.Upstream, protocol: "tcp", to: publicIP, port: smtpPort, denied: true},
+		peerPath{name: "balancer", from: client, protocol: "tcp", to: vip, port: testsite.TCPPort, choices: 16},
+		peerPath{name: "balancer, UDP", from: client, protocol: "udp", to: vip, port: testsite.UDPPort, choices: 8},
+		peerPath{name: "public balancer", from: s.Upstream, protocol: "tcp", to: publicVIP, port: testsite.TCPPort, choices: 16},
+		peerPath{name: "public balancer, UDP", from: s.Upstream, protocol: "udp", to: publicVIP, port: testsite.UDPPort, choices: 128},
 	)
-	if !s.ipv6 {
-		s.expectNoUpcalls(peerPath{name: "inbound to the SNAT address", from: s.ext, protocol: "tcp", to: red.snat, port: tcpPort, denied: true})
+	if !s.IPv6 {
+		s.expectNoUpcalls(peerPath{name: "inbound to the SNAT address", from: s.Upstream, protocol: "tcp", to: red.SNAT, port: testsite.TCPPort, denied: true})
 	}
 	if size > 2 {
 		s.setMembers(b, members...)
-		s.expectNoUpcalls(peerPath{name: "24 members", from: s.ext, protocol: "tcp", to: publicVIP, port: tcpPort, choices: 256})
+		s.expectNoUpcalls(peerPath{name: "24 members", from: s.Upstream, protocol: "tcp", to: publicVIP, port: testsite.TCPPort, choices: 256})
 	}
 }
 
@@ -178,32 +179,32 @@ func (s *site) expectNoUpcalls(paths ...peerPath) {
 	cost := func() (c peers.Cost) {
 		ovs.WaitForUpcalls()
 		for _, node := range s.Nodes() {
-			s.must(c.Add(s.ctx, s.Node(node).Instance))
+			s.NoError(c.Add(s.Ctx, s.Node(node).Instance))
 		}
 		return c
 	}
 	for _, p := range paths {
 		s.run(p.name, true, func(s *site) {
 			for _, node := range s.Nodes() {
-				s.must(s.Node(node).PurgeMegaflows(s.ctx))
+				s.NoError(s.Node(node).PurgeMegaflows(s.Ctx))
 			}
 			for range 20 + 3*p.choices {
-				s.must(s.connectAnew(p))
+				s.NoError(s.connectAnew(p))
 			}
 			before := cost()
 			for range connections {
-				s.must(s.connectAnew(p))
+				s.NoError(s.connectAnew(p))
 			}
 			after := cost()
 			upcalls := after.Upcalls - before.Upcalls
 			added := len(after.Megaflows) - len(before.Megaflows)
-			s.t.Logf("%d connections cost %d upcalls, and add %d megaflows to %d", connections, upcalls, added, len(before.Megaflows))
+			s.T.Logf("%d connections cost %d upcalls, and add %d megaflows to %d", connections, upcalls, added, len(before.Megaflows))
 			if upcalls > limit || added > limit || len(before.Megaflows) == 0 {
 				var sample strings.Builder
 				for i := 0; i < len(after.Megaflows); i += 1 + len(after.Megaflows)/10 {
 					sample.WriteString(after.Megaflows[i])
 				}
-				s.t.Errorf("want at most %d of each. Some of the megaflows:\n%s", limit, &sample)
+				s.T.Errorf("want at most %d of each. Some of the megaflows:\n%s", limit, &sample)
 			}
 		})
 	}
@@ -214,8 +215,8 @@ func (s *site) connectAnew(p peerPath) error {
 	s.peers++
 	const step, ports = 283, 28229 // these vary the low and the high bits, and repeat no port
 	peer := peers.Address(s.peerPrefix(), s.peers)
-	local := netip.AddrPortFrom(p.from.ip, uint16(32768+s.peers*step%ports))
-	if p.from == s.ext {
+	local := netip.AddrPortFrom(p.from.Addr, uint16(32768+s.peers*step%ports))
+	if p.from == s.Upstream {
 		local = netip.AddrPortFrom(peer, local.Port())
 	}
 	if !p.to.IsValid() {
@@ -229,7 +230,7 @@ func (s *site) connectAnew(p peerPath) error {
 		dialer.Timeout = 2 * time.Millisecond
 	}
 	err := p.from.Do(func() error {
-		conn, err := dialer.DialContext(s.ctx, p.protocol, netip.AddrPortFrom(p.to, p.port).String())
+		conn, err := dialer.DialContext(s.Ctx, p.protocol, netip.AddrPortFrom(p.to, p.port).String())
 		if err != nil {
 			return err
 		}

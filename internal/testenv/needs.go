@@ -96,3 +96,16 @@ func DependOnSources(root string) error {
 		return err
 	})
 }
+
+// Repository finds the root of the repository above the test's directory.
+func Repository(t testing.TB) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	for ; err == nil && dir != "/"; dir = filepath.Dir(dir) {
+		if _, missing := os.Stat(dir + "/go.mod"); missing == nil {
+			return dir
+		}
+	}
+	t.Fatalf("no go.mod above the working directory: %v", err)
+	return ""
+}

@@ -17,6 +17,7 @@ import (
 
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
+	"kvnet/internal/testenv"
 )
 
 var (
@@ -59,7 +60,7 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 			t.Fatal(err)
 		}
 	}
-	c.Shell = Shell{root: repository(t), dir: c.Dir, prefix: []string{"in"}}
+	c.Shell = Shell{root: testenv.Repository(t), dir: c.Dir, prefix: []string{"in"}}
 	if *existing == "" {
 		c.do(t, append([]string{"up"}, nodes...)...)
 		t.Cleanup(func() { c.do(t, "down") })
@@ -95,20 +96,7 @@ func skipUnlessEnabled(t testing.TB) {
 func Tools(t testing.TB) Shell {
 	t.Helper()
 	skipUnlessEnabled(t)
-	return Shell{root: repository(t), dir: t.TempDir(), prefix: []string{"tool"}}
-}
-
-// repository finds the root of the repository above the test's directory.
-func repository(t testing.TB) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	for ; err == nil && dir != "/"; dir = filepath.Dir(dir) {
-		if _, missing := os.Stat(dir + "/go.mod"); missing == nil {
-			return dir
-		}
-	}
-	t.Fatalf("no go.mod above the working directory: %v", err)
-	return ""
+	return Shell{root: testenv.Repository(t), dir: t.TempDir(), prefix: []string{"tool"}}
 }
 
 func readFile(t testing.TB, name string) string {
