@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"flag"
 	"fmt"
 	"net"
 	"net/netip"
@@ -18,16 +17,14 @@ import (
 	"kvnet/integration/probe"
 )
 
-var costs = flag.Bool("costs", false, "measure what conntrack costs on the kernel datapath")
-
-func needCosts(t *testing.T) {
+func needKernel(t testing.TB) {
 	t.Helper()
-	if !*costs || !ovs.InKernel() {
-		t.Skip("a benchmark: make bench-conntrack")
+	if !ovs.InKernel() {
+		t.Skip("needs the kernel datapath: make bench-conntrack")
 	}
 }
 
-func checkRatio(t *testing.T, what string, loaded, base time.Duration, goal float64) {
+func checkRatio(t testing.TB, what string, loaded, base time.Duration, goal float64) {
 	t.Helper()
 	ratio := float64(loaded) / float64(base)
 	t.Logf("%s: %v against %v, ratio %.2f, goal %.1f", what, loaded, base, ratio, goal)
@@ -65,19 +62,19 @@ func (s *site) openUDP(from *netns.NS, to netip.Addr, firstPort, n int) time.Dur
 
 const keepUDP = "sysctl -qw net.netfilter.nf_conntrack_udp_timeout=3600"
 
-func TestCostOfANewConnection(t *testing.T) {
-	needCosts(t)
-	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen)
+func BenchmarkConntrackNewConnection(b *testing.B) {
+	needKernel(b)
+	s := newSite(b, lab.BareConfig{Workers: 2}, 1, agentListen)
 	s.waitComplete(s.Nodes()...)
 	s.Shell(w1, keepUDP)
 	s.Shell(w2, keepUDP)
-	measure := func(t tenant) time.Duration {
+	measure := func(red tenant) time.Duration {
 		before := s.sysctl(w1, "nf_conntrack_count")
-		s.openUDP(t.vm1.NS, vm2IP, 1024, 6000)
+		s.openUDP(red.vm1.NS, vm2IP, 1024, 6000)
 		if n := s.sysctl(w1, "nf_conntrack_count") - before; n < 5900 {
 			s.T.Fatalf("the zone has only %d entries", n)
 		}
-		return s.openUDP(t.vm1.NS, vm2IP, 8000, 200)
+		return s.openUDP(red.vm1.NS, vm2IP, 8000, 200)
 	}
 	unlimited := measure(s.addTenant(1))
 	limited := s.addTenant(2)
@@ -85,14 +82,14 @@ func TestCostOfANewConnection(t *testing.T) {
 	for _, a := range s.Agents {
 		a.WaitPage("/metrics", `zone="49152"} 30000`)
 	}
-	checkRatio(t, "a new connection in a zone with 6,000 entries, with a limit and without", measure(limited), unlimited, 1.2)
+	checkRatio(b, "a new connection in a zone with 6,000 entries, with a limit and without", measure(limited), unlimited, 1.2)
 }
 
-func TestCostOfATakeover(t *testing.T) {
-	needCosts(t)
+func BenchmarkConntrackTakeover(b *testing.B) {
+	needKernel(b)
 	const routers = 50
 	const rest = 10 * time.Second // for the flushes and gratuitous ARP of a move
-	s := newSite(t, lab.BareConfig{Gateways: 2}, 1)
+	s := newSite(b, lab.BareConfig{Gateways: 2}, 1)
 	s.waitComplete(s.Nodes()...)
 	s.drain(gw2)
 	s.Create(s.Ctx, "network", testbed.External.Body())
@@ -134,7 +131,7 @@ func TestCostOfATakeover(t *testing.T) {
 	s.Shell(gw2, keepUDP+"\nnft 'add table ip track; add chain ip track out { type filter hook output priority 0; }; add rule ip track out ct state new'")
 	s.openUDP(s.Node(gw2).NS, netip.MustParseAddr("127.0.0.1"), 1024, 20000)
 	if n := s.sysctl(gw2, "nf_conntrack_count"); n < 20000 {
-		t.Fatalf("the table has only %d entries", n)
+		b.Fatalf("the table has only %d entries", n)
 	}
-	checkRatio(t, "a takeover of 50 routers, beside 20,000 entries and beside none", move(gw1, gw2), besideNone, 1.5)
+	checkRatio(b, "a takeover of 50 routers, beside 20,000 entries and beside none", move(gw1, gw2), besideNone, 1.5)
 }

@@ -178,7 +178,7 @@ func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
 	// Only the machine's first namespace can set the size.
 	size, _ := exec.Command("sysctl", "-n", "net.netfilter.nf_conntrack_max").Output()
 	if n, err := strconv.Atoi(strings.TrimSpace(string(size))); !ovs.InKernel() || err != nil || n > 5000 {
-		t.Skip("needs the kernel datapath with a small table: make test-agent DATAPATH=kernel")
+		t.Skip("needs the kernel datapath with a small table: make test-long PARTS=variants")
 	}
 	t.Run("IPv4", func(t *testing.T) { floodKernelTable(t, model.IPv4) })
 	t.Run("IPv6", func(t *testing.T) { floodKernelTable(t, model.IPv6) })

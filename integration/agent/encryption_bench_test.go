@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"flag"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,11 +14,9 @@ import (
 	"kvnet/model"
 )
 
-var encryptionCosts = flag.Bool("encryption-costs", false, "measure what encrypted tunnels cost")
-
-func newEncryptionBench(t *testing.T, virtualClock bool, nodes lab.BareConfig, flags ...string) (*site, tenant) {
+func newEncryptionBench(t testing.TB, virtualClock bool, nodes lab.BareConfig, flags ...string) (*site, tenant) {
 	t.Helper()
-	if !*encryptionCosts || ovs.VirtualClock() != virtualClock {
+	if ovs.VirtualClock() != virtualClock {
 		t.Skip("make bench-encryption runs it, on the clock that it needs")
 	}
 	s := newWireGuardSite(t, nodes, flags...)
@@ -32,8 +29,8 @@ func medianDuration(times []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(times))[len(times)/2]
 }
 
-func TestEncryptionCostOfAPacket(t *testing.T) {
-	s, red := newEncryptionBench(t, false, lab.BareConfig{Workers: 2}, encryptTunnels)
+func BenchmarkEncryptedPacket(b *testing.B) {
+	s, red := newEncryptionBench(b, false, lab.BareConfig{Workers: 2}, encryptTunnels)
 	s.NoError(s.Server.Stop())
 	addresses := map[string]string{w1: "10.0.0.11", w2: "10.0.0.12"}
 	keys := map[string]string{}
@@ -47,7 +44,7 @@ func TestEncryptionCostOfAPacket(t *testing.T) {
 	for node, peer := range map[string]string{w1: w2, w2: w1} {
 		s.Shell(node, fmt.Sprintf("wg set manual peer %s endpoint %s:51820 allowed-ips %[2]s", keys[peer], addresses[peer]))
 	}
-	service := harness.ServeUDP(t, red.vm2.NS, netip.AddrPortFrom(vm2IP, 7))
+	service := harness.ServeUDP(b, red.vm2.NS, netip.AddrPortFrom(vm2IP, 7))
 	conn, err := red.vm1.NS.Dial(s.Ctx, "udp", service.Address.String())
 	s.NoError(err)
 	defer conn.Close()
@@ -74,12 +71,12 @@ func TestEncryptionCostOfAPacket(t *testing.T) {
 		manual = append(manual, roundTrips("ip rule del pref 7; "+rule+"100")...)
 		kvnet = append(kvnet, roundTrips("ip rule del pref 7; nft add table inet kvnet-wg")...)
 	}
-	t.Logf("a round trip in plaintext: %v", medianDuration(plaintext))
-	checkRatio(t, "a round trip, against a mesh made by hand", medianDuration(kvnet), medianDuration(manual), 1.1)
+	b.Logf("a round trip in plaintext: %v", medianDuration(plaintext))
+	checkRatio(b, "a round trip, against a mesh made by hand", medianDuration(kvnet), medianDuration(manual), 1.1)
 }
 
-func TestEncryptionCostOfAFailover(t *testing.T) {
-	s, red := newEncryptionBench(t, true, twoGateways)
+func BenchmarkEncryptedFailover(b *testing.B) {
+	s, red := newEncryptionBench(b, true, twoGateways)
 	s.addRouter(red)
 	measure := func() time.Duration {
 		var gaps []time.Duration
@@ -96,17 +93,17 @@ func TestEncryptionCostOfAFailover(t *testing.T) {
 			gaps = append(gaps, pings.Stop().LongestGap)
 			s.NoError(s.Node(router.Gateway).Plug(s.Ctx))
 		}
-		t.Log(gaps)
+		b.Log(gaps)
 		return medianDuration(gaps)
 	}
 	plaintext := measure()
 	s.setEncryption(true)
 	s.waitEncryption(model.EncryptionRequire, 0)
-	checkRatio(t, "the gap after a gateway's death, against plaintext", measure(), plaintext, 1.3)
+	checkRatio(b, "the gap after a gateway's death, against plaintext", measure(), plaintext, 1.3)
 }
 
-func TestEncryptionCostOfAFlood(t *testing.T) {
-	s, red := newEncryptionBench(t, false, twoGateways, encryptTunnels)
+func BenchmarkEncryptedFlood(b *testing.B) {
+	s, red := newEncryptionBench(b, false, twoGateways, encryptTunnels)
 	s.addRouter(red)
 	for _, node := range s.Workers {
 		s.WaitOutput(node, "ovs-vsctl --bare --columns=name find interface bfd_status:state=up | grep -c bfd || true", "2")
@@ -126,6 +123,6 @@ func TestEncryptionCostOfAFlood(t *testing.T) {
 	s.requireTraffic(red)
 	c.expectEncrypted("during the flood")
 	if moves := s.countInLogs(moved) - before; moves > 0 {
-		t.Errorf("the router has moved %d times", moves)
+		b.Errorf("the router has moved %d times", moves)
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 const encryptTunnels = "--encrypt-tunnels"
 
-func newWireGuardSite(t *testing.T, nodes lab.BareConfig, flags ...string) *site {
+func newWireGuardSite(t testing.TB, nodes lab.BareConfig, flags ...string) *site {
 	t.Helper()
 	if !ovs.InKernel() {
 		t.Skip("encryption needs the kernel datapath: run make test-shipped")

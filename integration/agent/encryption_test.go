@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
@@ -227,10 +228,10 @@ func TestEncryptionFailsClosed(t *testing.T) {
 	s.expectAllAnswered(pings)
 	expectRecovery("the restore of a backup without encryption")
 
-	if earlier := server.EarlierBinary(); earlier != "" {
+	if !testing.Short() {
 		current := s.Binary
 		a.Kill()
-		s.Binary = earlier
+		s.Binary = released.Binary(t, "v0.7.0") // the last one without encryption
 		a.Start()
 		s.Binary = current
 		s.waitEncryptionFinding("node w2", "upgrade it")

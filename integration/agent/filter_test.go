@@ -13,6 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/testenv"
 )
 
 // network is a pod behind node a, which has a link to node b. Addresses end in the node's number.
@@ -207,7 +208,7 @@ func TestFilterCoversIPv6(t *testing.T) {
 func (n network) needSysctl(name string) {
 	n.t.Helper()
 	if n.a.Command(n.ctx, "test", "-e", "/proc/sys/"+name).Run() != nil {
-		n.t.Skipf("the kernel has no %s; make test-filter DATAPATH=kernel runs this", name)
+		testenv.SkipUntilRelease(n.t, "make test-release PARTS=modules, whose kernel has "+name)
 	}
 }
 

@@ -136,7 +136,7 @@ func TestBesideAFirewall(t *testing.T) {
 	for i, f := range hostFirewalls {
 		t.Run(f.name, func(t *testing.T) {
 			if i > 0 && !*realFirewalls {
-				t.Skip("run make test-firewalls")
+				t.Skip("needs the packaged firewalls: make test-long PARTS=variants")
 			}
 			t.Parallel()
 			site, _ := newEgressSite(t)

@@ -19,11 +19,8 @@ func (s *site) cpuTime(node string) time.Duration {
 	return time.Duration(ticks) * tick
 }
 
-func newCopyBench(t *testing.T) (s *migrationSite, vm, peer *card) {
+func newCopyBench(t testing.TB) (s *migrationSite, vm, peer *card) {
 	t.Helper()
-	if !*costs {
-		t.Skip("a benchmark: docs/develop/benchmarks.md has its command")
-	}
 	s = newMigrationSite(t, nil)
 	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
@@ -33,20 +30,20 @@ func newCopyBench(t *testing.T) (s *migrationSite, vm, peer *card) {
 	return s, vm, peer
 }
 
-func TestCopyOfIdleConnections(t *testing.T) {
-	s, vm, peer := newCopyBench(t)
+func BenchmarkCopyOfIdleConnections(b *testing.B) {
+	s, vm, peer := newCopyBench(b)
 	sessions := make([]session, 10_000)
 	for i := range sessions {
 		sessions[i] = s.openTCP(model.Families[i%2], vm, clientPort+i, peer, servicePort)
 	}
 	s.migrate(w1, w2, func() {}, vm)
 	s.serversSpeakFirst(sessions)
-	t.Logf("all %d connections have survived", len(sessions))
+	b.Logf("all %d connections have survived", len(sessions))
 }
 
-func TestCopyOfALargeZone(t *testing.T) {
+func BenchmarkCopyOfALargeZone(b *testing.B) {
 	const entries, goal = 100_000, 1.0 / 3
-	s, vm, peer := newCopyBench(t)
+	s, vm, peer := newCopyBench(b)
 	s.Shell(w1, keepUDP)
 	s.Update("security-group", peer.name, testbed.GroupBody(peer.name)) // it logs nothing
 	for s.sysctl(w1, "nf_conntrack_count") < entries {
@@ -61,9 +58,9 @@ func TestCopyOfALargeZone(t *testing.T) {
 		for _, node := range []string{w1, w2, bystander} {
 			cores := (s.cpuTime(node) - before[node]).Minutes()
 			memory := s.Shell(node, fmt.Sprintf("grep VmHWM /proc/%d/status", s.Agents[node].Cmd.Process.Pid))
-			t.Logf("%s, the agent of %s: %.3f cores, %d entries, %s", what, node, cores, s.sysctl(node, "nf_conntrack_count"), memory)
+			b.Logf("%s, the agent of %s: %.3f cores, %d entries, %s", what, node, cores, s.sysctl(node, "nf_conntrack_count"), memory)
 			if cores > goal {
-				t.Error("the goal is missed")
+				b.Error("the goal is missed")
 			}
 		}
 	}
@@ -73,5 +70,5 @@ func TestCopyOfALargeZone(t *testing.T) {
 	began := time.Now()
 	s.handOver(w2, vm)
 	s.waitLog(s.Agents[w2].Path("agent.log"), "missing=0")
-	t.Logf("the last copy is complete %v after the handover", time.Since(began))
+	b.Logf("the last copy is complete %v after the handover", time.Since(began))
 }

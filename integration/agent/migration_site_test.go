@@ -41,7 +41,7 @@ type card struct {
 	ip        netip.Addr
 }
 
-func newMigrationSite(t *testing.T, binary func() (string, error)) *migrationSite {
+func newMigrationSite(t testing.TB, binary func() (string, error)) *migrationSite {
 	t.Helper()
 	if !ovs.InKernel() {
 		t.Skip("only the kernel datapath takes conntrack entries: make test-shipped")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/server"
 	"kvnet/model"
@@ -191,10 +192,7 @@ func TestMigratedFTPAndSCTPAndAddresslessPortsContinue(t *testing.T) {
 }
 
 func TestMigratedBesideARelease(t *testing.T) {
-	released := server.EarlierBinary()
-	if released == "" {
-		t.Skip("no earlier version is given: run make test-workload")
-	}
+	earlier := released.Binary(t, "v0.7.0") // the last one that copies no connections
 	t.Parallel()
 	for _, old := range []string{"agent", "server"} {
 		t.Run(old, func(t *testing.T) {
@@ -203,7 +201,7 @@ func TestMigratedBesideARelease(t *testing.T) {
 				t.Fatal(err)
 			}
 			binaries := map[string]string{"agent": built, "server": built}
-			binaries[old] = released
+			binaries[old] = earlier
 			s := newMigrationSite(t, func() (string, error) { return binaries["server"], nil })
 			s.Binary = binaries["agent"]
 			s.StartAgentsOn([]string{w2})

@@ -38,7 +38,7 @@ var outageSNAT = testbed.External.Address(10)
 // onExternal6 returns the IPv6 address that goes with an IPv4 address of the external network.
 func onExternal6(ip netip.Addr) netip.Addr { return netip.MustParseAddr("2001:db8:e::" + ip.String()) }
 
-func newOutageSite(t *testing.T, hosts lab.BareConfig, o harness.Options) *outageSite {
+func newOutageSite(t testing.TB, hosts lab.BareConfig, o harness.Options) *outageSite {
 	t.Helper()
 	if !ovs.InKernel() {
 		t.Skip("it needs the WireGuard of the shipped stack")

@@ -47,12 +47,12 @@ type site struct {
 }
 
 // newSite starts servers with further flags, and creates the nodes. It starts no agent.
-func newSite(t *testing.T, c lab.BareConfig, servers int, flags ...string) *site {
+func newSite(t testing.TB, c lab.BareConfig, servers int, flags ...string) *site {
 	t.Helper()
 	return newSiteWithBinary(t, nil, c, servers, flags...)
 }
 
-func newSiteWithBinary(t *testing.T, binary func() (string, error), c lab.BareConfig, servers int, flags ...string) *site {
+func newSiteWithBinary(t testing.TB, binary func() (string, error), c lab.BareConfig, servers int, flags ...string) *site {
 	t.Helper()
 	ctx := harness.Context(t, ovs.Patience(10*time.Minute))
 	s := &site{Site: testsite.NewEmpty(t, ctx, c, harness.Options{Members: servers, SecurityGroups: server.Default, Args: flags, Binary: binary})}

@@ -5,16 +5,14 @@ import (
 	"os"
 	"testing"
 
+	"kvnet/integration/internal/released"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 )
 
 func TestReleasedAndNewAgentsAndServersWorkTogether(t *testing.T) {
-	earlier := server.EarlierBinary()
-	if earlier == "" {
-		t.Skip("no earlier version is given: run make test-agent")
-	}
+	earlier := released.Last(t)
 	current, err := server.Binary()
 	if err != nil {
 		t.Fatal(err)

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -96,24 +95,21 @@ func (c *vpnConnection) expectTransfers() {
 	}
 }
 
-var vpnDownload = flag.Duration("vpn-download", 0, "measure downloads of this duration through a guest's WireGuard")
+const vpnDownload = 3 * time.Second
 
-// TestRateThroughAGuestsVPN is a benchmark. On the virtual clock it shows what the meters and queues allow, and not what a processor can do.
-func TestRateThroughAGuestsVPN(t *testing.T) {
-	if *vpnDownload == 0 {
-		t.Skip("it runs with -vpn-download")
-	}
+// On the virtual clock this shows what the meters and queues allow, and not what a processor can do.
+func BenchmarkRateThroughAGuestsVPN(b *testing.B) {
 	for _, leader := range []bool{true, false} {
-		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
+		b.Run(fmt.Sprint("leader=", leader), func(b *testing.B) {
 			if earlier := server.EarlierBinary(); earlier != "" {
-				t.Run("earlier", func(t *testing.T) { measureDownloads(t, func() (string, error) { return earlier, nil }, leader, 0) })
+				b.Run("earlier", func(b *testing.B) { measureDownloads(b, func() (string, error) { return earlier, nil }, leader, 0) })
 			}
-			t.Run("current", func(t *testing.T) { measureDownloads(t, server.Binary, leader, 0.98*vpnRate) })
+			b.Run("current", func(b *testing.B) { measureDownloads(b, server.Binary, leader, 0.98*vpnRate) })
 		})
 	}
 }
 
-func measureDownloads(t *testing.T, binary func() (string, error), leader bool, goal float64) {
+func measureDownloads(t testing.TB, binary func() (string, error), leader bool, goal float64) {
 	s := newOutageSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{Members: 1, Binary: binary})
 	guests := s.addVPNGuests()
 	if !leader {
@@ -122,7 +118,7 @@ func measureDownloads(t *testing.T, binary func() (string, error), leader bool, 
 	for _, g := range guests {
 		c := s.connectVPN(g)
 		time.Sleep(2 * time.Second) // the router's meter refills
-		mbps, err := pacedTransfer(c.remote, c.guest, *vpnDownload, *vpnDownload)
+		mbps, err := pacedTransfer(c.remote, c.guest, vpnDownload, vpnDownload)
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			s.NoError(err)
 		}

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
+	"kvnet/integration/server"
 	"kvnet/model"
 )
 
@@ -73,7 +75,11 @@ type workloadVM struct {
 
 func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	t.Helper()
-	s := &workloadSite{site: newSiteWithBinary(t, d.binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
+	binary := server.Binary
+	if d.released {
+		binary = func() (string, error) { return released.Last(t), nil }
+	}
+	s := &workloadSite{site: newSiteWithBinary(t, binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
 	s.Ctx = harness.Context(t, time.Hour)
 	s.StartAgentsOn(s.Nodes())
 	if d.prepare != nil {

@@ -17,7 +17,6 @@ import (
 	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/integration/server"
 )
 
 // disturbance is what happens to a lab of its own, under the whole workload.
@@ -125,14 +124,11 @@ var idleMinutes = flag.Bool("idle", true, "end each disturbance of the workload 
 
 func TestWorkloadSurvives(t *testing.T) {
 	if !ovs.InKernel() || !ovs.VirtualClock() {
-		t.Skip("only the kernel datapath copies connections, and the rates and idle minutes need the virtual clock: run make test-workload")
+		t.Skip("only the kernel datapath copies connections, and the rates and idle minutes need the virtual clock: run make test-shipped")
 	}
 	for _, d := range disturbances {
 		t.Run(d.name, func(t *testing.T) {
 			harness.LongUnless(t, d.short)
-			if d.released && server.EarlierBinary() == "" {
-				t.Skip("no earlier version is given: run make test-workload")
-			}
 			if *idleMinutes && !testing.Short() {
 				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, d.lasting})
 			}
@@ -147,13 +143,6 @@ func TestWorkloadSurvives(t *testing.T) {
 			}
 		})
 	}
-}
-
-func (d disturbance) binary() (string, error) {
-	if d.released {
-		return server.EarlierBinary(), nil
-	}
-	return server.Binary()
 }
 
 // checkLog checks that the lines of the connection log are about denied and revoked flows, and about no others.

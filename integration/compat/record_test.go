@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
@@ -22,7 +23,7 @@ var recordDir = flag.String("record", "", "working directory of the script recor
 // TestRecord is the part of the script record that runs in a network namespace.
 func TestRecord(t *testing.T) {
 	if *recordDir == "" {
-		t.Skip("only integration/compat/record runs this")
+		testenv.SkipUntilRelease(t, "integration/compat/record")
 	}
 	in := func(name string) string { return filepath.Join(*recordDir, name) }
 	r := release(in("samples"))

@@ -4,7 +4,7 @@ import "kvnet/integration/cluster"
 
 // faults are all cases, in the order in which they run.
 var faults = []fault{
-	{name: "leader killed during writes", inject: killDuringWrites},
+	{name: "leader killed during writes", short: true, inject: killDuringWrites},
 	{name: "leader killed right after a write", inject: killAfterWrite},
 	{name: "leader paused for 30 s", inject: pauseLeader},
 	{name: "leader paused during a write", inject: pauseDuringWrite},
@@ -32,7 +32,7 @@ var faults = []fault{
 	{name: "switches reach different servers", inject: splitReach},
 	{name: "leader loses switches", inject: leaderLosesSwitches},
 	{name: "disk of the leader full", own: true, inject: fullDisk},
-	{name: "disk of the leader low, gateway dies", own: true, inject: leaderLowOnDisk},
+	{name: "disk of the leader low, gateway dies", short: true, own: true, inject: leaderLowOnDisk},
 	{name: "disk of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs, "")},
 	// Unlike a log that hangs, this also blocks local reads.
 	{name: "database of the leader hangs, gateway dies", own: true, inject: failingDisk(cluster.SyncHangs, "/snap/db")},

@@ -5,14 +5,11 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"testing"
 	"time"
 
 	"kvnet/integration/cluster"
-	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/internal/testenv"
 )
 
 // The leader's disk is full: its writes fail or another server takes over, and
@@ -71,7 +68,7 @@ func (f *field) onSmallDisks(inject func() error) (err error) {
 				f.note("log of %s:\n%s\n", m.Name, m.LogTail())
 			}
 		}
-		err = errors.Join(err, f.Close())
+		err = f.end(err)
 	}()
 	if f.leader, err = f.WaitLeader(f.ctx, ovs.Patience(soon)); err != nil {
 		return err
@@ -121,19 +118,6 @@ func leaderLowOnDisk(f *field) error {
 		}
 		return errors.Join(f.loseGateway(), f.waitLeaderIs(followers[1]))
 	})
-}
-
-func TestLeaderLowOnDiskHandsOver(t *testing.T) {
-	testenv.Alone(t)
-	if *which != "" || *kills > 0 {
-		t.Skip("it is among the other cases")
-	}
-	harness.NeedRoot(t)
-	f := &field{ctx: harness.Context(t, ovs.Patience(5*time.Minute))}
-	if err := leaderLowOnDisk(f); err != nil {
-		t.Error(err)
-	}
-	t.Log(strings.Join(f.notes, "; "))
 }
 
 func failingDisk(fault cluster.SyncFault, file string) func(*field) error {

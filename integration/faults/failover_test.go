@@ -12,7 +12,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
 )
 
 // failOver is a way in which a leader ends.
@@ -74,33 +73,25 @@ func median(of []time.Duration) time.Duration {
 	return of[len(of)/2].Round(time.Millisecond)
 }
 
-// TestFailOver ends the leader as often as -kills says in each way that -faults
-// names, and prints how long it took until all switches had a new MASTER. Nothing may
+// BenchmarkFailOver ends the leader as often as -kills says in each way,
+// and prints how long it took until all switches had a new MASTER. Nothing may
 // be lost or written meanwhile.
-func TestFailOver(t *testing.T) {
-	testenv.Alone(t)
-	ways := failOvers
-	if *which != "" {
-		ways = chosen(t, ways, func(w failOver) string { return w.name })
-	}
-	if *kills == 0 || len(ways) == 0 {
-		t.Skip("-kills is 0, or -faults names none of them")
-	}
-	harness.NeedRoot(t)
+func BenchmarkFailOver(b *testing.B) {
+	harness.NeedRoot(b)
 	table := []string{fmt.Sprintf("%-32s %3s %8s %8s %8s", "", "n", "median", "worst", "goal")}
-	for _, way := range ways {
-		t.Run(strings.ReplaceAll(way.name, " ", "-"), func(t *testing.T) {
-			m := measure(t, way)
+	for _, way := range failOvers {
+		b.Run(strings.ReplaceAll(way.name, " ", "-"), func(b *testing.B) {
+			m := measure(b, way)
 			table = append(table, m.String())
 			if m.err != nil {
-				t.Error(m.err)
+				b.Error(m.err)
 			}
 		})
 	}
-	t.Logf("\n%s", strings.Join(table, "\n"))
+	b.Logf("\n%s", strings.Join(table, "\n"))
 }
 
-func measure(t *testing.T, way failOver) (m times) {
+func measure(t testing.TB, way failOver) (m times) {
 	t.Helper()
 	m.way = way
 	find := server.Binary

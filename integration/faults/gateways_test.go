@@ -15,7 +15,7 @@ import (
 )
 
 // gatewayFaults are the cases about gateways. They pass with bridges that forward in the
-// kernel, too (make test-faults DATAPATH=kernel).
+// kernel, too.
 var gatewayFaults = []fault{
 	{name: "gateway: control cable out", own: true, inject: controlCableOut},
 	{name: "gateway: all cables out", own: true, inject: func(f *field) error { return allCablesOut(f, false) }},
@@ -135,7 +135,7 @@ func allCablesOut(f *field, withLeader bool) (err error) {
 				f.note("log of %s:\n%s\n", m.Name, m.LogTail())
 			}
 		}
-		err = errors.Join(err, f.Close())
+		err = f.end(err)
 	}()
 	var outages, gaps []time.Duration
 	for range 5 {

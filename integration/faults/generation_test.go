@@ -39,7 +39,7 @@ func pauseWithoutGenerations(f *field) (err error) {
 	if f.World, err = startedWith(f.ctx, cluster.Config{Binary: binary}, servers); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	defer func() { err = f.end(err) }()
 	if f.leader, err = f.WaitLeader(f.ctx, soon); err != nil {
 		return err
 	}

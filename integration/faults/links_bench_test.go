@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"flag"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -16,36 +15,25 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
 	"kvnet/model"
 )
 
-var (
-	churn     = flag.Duration("churn", 0, "how long to change objects while no router may move")
-	busyLoops = flag.Int("busy-loops", 2, "how many busy loops run beside -churn")
+const (
+	churnTime = 10 * time.Minute
+	busyLoops = 2
 )
 
 // holdDown is a little more than the time for which a repaired gateway attracts no router.
 const holdDown = 6 * time.Second
 
-func gapName(f linkFault) string { return "gap: " + f.name }
-
-// TestGaps injects each link fault that -faults names as often as -kills says, with one server and with
+// BenchmarkGaps injects each link fault as often as -kills says, with one server and with
 // three, and prints the longest time without a reply to a ping through the router.
-func TestGaps(t *testing.T) {
-	testenv.Alone(t)
-	cases := linkFaults
-	if *which != "" {
-		cases = chosen(t, cases, gapName)
-	}
-	if *kills == 0 || len(cases) == 0 {
-		t.Skip("-kills is 0, or -faults names none of them")
-	}
+func BenchmarkGaps(b *testing.B) {
 	table := []string{fmt.Sprintf("%-36s %7s %3s %8s %8s %8s", "", "servers", "n", "median", "worst", "goal")}
 	for _, members := range []int{1, servers} {
-		t.Run(fmt.Sprint(members, "-servers"), func(t *testing.T) {
-			s := newLinkSite(t, 2, members, overlayVM, providerVM)
-			for _, f := range cases {
+		b.Run(fmt.Sprint(members, "-servers"), func(b *testing.B) {
+			s := newLinkSite(b, 2, members, overlayVM, providerVM)
+			for _, f := range linkFaults {
 				var gaps []time.Duration
 				for range *kills {
 					gaps = append(gaps, s.gap(f))
@@ -54,11 +42,11 @@ func TestGaps(t *testing.T) {
 				if median(gaps) > f.goal {
 					verdict = "MISSED"
 				}
-				table = append(table, fmt.Sprintf("%-36s %7d %3d %8s %8s %8s %s", gapName(f), members, len(gaps), median(gaps), slices.Max(gaps).Round(time.Millisecond), f.goal, verdict))
+				table = append(table, fmt.Sprintf("%-36s %7d %3d %8s %8s %8s %s", f.name, members, len(gaps), median(gaps), slices.Max(gaps).Round(time.Millisecond), f.goal, verdict))
 			}
 		})
 	}
-	t.Logf("\n%s", strings.Join(table, "\n"))
+	b.Logf("\n%s", strings.Join(table, "\n"))
 }
 
 func (s linkSite) gap(f linkFault) time.Duration {
@@ -86,30 +74,26 @@ func (s linkSite) gap(f linkFault) time.Duration {
 	return stop().LongestGap
 }
 
-// TestChurn creates and deletes networks, routers and ports for the time of -churn, on a busy machine.
-func TestChurn(t *testing.T) {
-	testenv.Alone(t)
-	if *churn == 0 {
-		t.Skip("-churn is 0")
-	}
-	s := newLinkSite(t, 2, servers, overlayVM, providerVM)
+// BenchmarkChurn creates and deletes networks, routers and ports on a busy machine. No router may move.
+func BenchmarkChurn(b *testing.B) {
+	s := newLinkSite(b, 2, servers, overlayVM, providerVM)
 	s.waitRepaired()
-	for range *busyLoops {
+	for range busyLoops {
 		loop := exec.Command("sh", "-c", "while :; do :; done")
 		s.NoError(netns.Spawn(loop))
-		t.Cleanup(func() { _, _ = loop.Process.Kill(), loop.Wait() })
+		b.Cleanup(func() { _, _ = loop.Process.Kill(), loop.Wait() })
 	}
 	writes := 0
 	s.expectNoMove(overlayVM, func() {
 		s.expectNoMove(providerVM, func() {
-			for end := time.Now().Add(*churn); time.Now().Before(end); {
+			for end := time.Now().Add(churnTime); time.Now().Before(end); {
 				writes += s.churnOnce()
 			}
 		})
 	})
 	flaps, err := s.Node(lab.Gateway).Get(s.Ctx, "interface", "bfd-0a00000b", "bfd_status:flap_count")
 	s.NoError(err)
-	t.Logf("%d writes in %s; one BFD session has changed its state %s times", writes, *churn, flaps)
+	b.Logf("%d writes in %s; one BFD session has changed its state %s times", writes, churnTime, flaps)
 }
 
 // churnOnce returns the number of its writes.

@@ -48,12 +48,12 @@ type linkSite struct {
 	*testsite.Site
 }
 
-func newLinkSite(t *testing.T, workers, members int, vms ...routedVM) linkSite {
+func newLinkSite(t testing.TB, workers, members int, vms ...routedVM) linkSite {
 	t.Helper()
 	return newLinkSiteOf(t, lab.BareConfig{Gateways: 2, Workers: workers}, members, vms...)
 }
 
-func newLinkSiteOf(t *testing.T, c lab.BareConfig, members int, vms ...routedVM) linkSite {
+func newLinkSiteOf(t testing.TB, c lab.BareConfig, members int, vms ...routedVM) linkSite {
 	t.Helper()
 	ctx := harness.Context(t, time.Hour)
 	s := linkSite{testsite.NewEmpty(t, ctx, c, harness.Options{Members: members, Args: []string{"--gossip-preset", *preset}})}

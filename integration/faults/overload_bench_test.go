@@ -17,26 +17,22 @@ import (
 )
 
 var (
-	starveFor = flag.Duration("starve", 0, "how long to starve the servers for the figures of an overload")
+	starveFor = flag.Duration("starve", 10*time.Minute, "how long to starve the servers for the figures of an overload")
 	preset    = flag.String("gossip-preset", "rack", "that of the servers in labs without relays")
 )
 
-// TestOverloadFigures prints how long a new VM waits for its first packet through a router, and how many elections that takes.
-func TestOverloadFigures(t *testing.T) {
-	testenv.Alone(t)
-	if *starveFor == 0 {
-		t.Skip("-starve is 0")
-	}
-	t.Run("disk", func(t *testing.T) {
-		s := newLinkSite(t, 2, servers, overlayVM)
+// BenchmarkOverload prints how long a new VM waits for its first packet through a router, and how many elections that takes.
+func BenchmarkOverload(b *testing.B) {
+	b.Run("disk", func(b *testing.B) {
+		s := newLinkSite(b, 2, servers, overlayVM)
 		repair, err := slowDisks(s.Ctx, s.Servers...)
 		s.NoError(err)
 		defer repair()
 		s.measureNewVMs(time.Minute)
 	})
-	t.Run("cpu", func(t *testing.T) {
-		s := newLinkSite(t, 2, servers, overlayVM)
-		defer starve(s.Ctx, testseed.Get(t), s.Servers...)()
+	b.Run("cpu", func(b *testing.B) {
+		s := newLinkSite(b, 2, servers, overlayVM)
+		defer starve(s.Ctx, testseed.Get(b), s.Servers...)()
 		s.measureNewVMs(*starveFor)
 	})
 }

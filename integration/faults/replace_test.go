@@ -46,7 +46,7 @@ func restoreBackup(f *field) (err error) {
 	if f.World, err = started(f.ctx, servers, false); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	defer func() { err = f.end(err) }()
 	if f.leader, err = f.WaitLeader(f.ctx, soon); err != nil {
 		return err
 	}

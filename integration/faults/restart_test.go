@@ -45,7 +45,7 @@ func restartWith(prepare func(*field) error) func(*field) error {
 		if err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, f.Close()) }()
+		defer func() { err = f.end(err) }()
 		f.leader = f.Members[0]
 		if err := prepare(f); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"kvnet/integration/cluster"
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/labdump"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
@@ -20,9 +20,8 @@ import (
 )
 
 var (
-	which = flag.String("faults", "", `which faults to inject: "all", or an expression that their names match; none: only the short case`)
 	long  = flag.Bool("long", false, "hold partitions and outages for a minute")
-	kills = flag.Int("kills", 0, "how often to kill the leader, and to hand its work over, for the figures of a fail-over")
+	kills = flag.Int("kills", 5, "how often to kill the leader, and to hand its work over, for the figures of a fail-over")
 )
 
 // servers is the size of a cluster.
@@ -34,6 +33,8 @@ const soon = harness.Timeout
 // fault is one case.
 type fault struct {
 	name string
+	// short: the case also runs with -short.
+	short bool
 	// own: the case makes its own cluster, with started, and judges by itself.
 	own bool
 	// loses: packets may get lost, because a switch that forwards them is part of
@@ -47,6 +48,7 @@ type fault struct {
 // field is where a fault happens.
 type field struct {
 	*cluster.World
+	t      testing.TB
 	ctx    context.Context
 	leader *cluster.Member
 	mark   cluster.Mark
@@ -107,7 +109,7 @@ func (f *field) own(n int, small bool, inject func() error) (err error) {
 	if f.World, err = started(f.ctx, n, small); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	defer func() { err = f.end(err) }()
 	if f.leader, err = f.WaitLeader(f.ctx, soon); err != nil {
 		return err
 	}
@@ -121,6 +123,14 @@ func (f *field) own(n int, small bool, inject func() error) (err error) {
 	return errors.Join(err, loss.None())
 }
 
+// end removes a case's own cluster, whose logs and rules stay if the case has ended with an error.
+func (f *field) end(err error) error {
+	if err != nil {
+		labdump.Save(f.t, f.Lab.Dir)
+	}
+	return errors.Join(err, f.Close())
+}
+
 // run runs a case and fills its row.
 func (s *shared) run(t *testing.T, c fault) (r row) {
 	t.Helper()
@@ -129,7 +139,7 @@ func (s *shared) run(t *testing.T, c fault) (r row) {
 	began := time.Now()
 	defer func() { r.took = time.Since(began) }()
 	if c.own {
-		f := &field{ctx: ctx, seed: testseed.Get(t)}
+		f := &field{t: t, ctx: ctx, seed: testseed.Get(t)}
 		r.err = c.inject(f)
 		r.notes, r.verdict, r.withoutTraffic = f.notes, f.verdict, true
 		return r
@@ -157,7 +167,8 @@ func (s *shared) close() error {
 }
 
 // show logs what the servers have to say.
-func (s *shared) show(t *testing.T) {
+func (s *shared) show(t testing.TB) {
+	labdump.Save(t, s.world.Lab.Dir)
 	for _, m := range s.world.Members {
 		t.Logf("end of the log of %s:\n%s", m.Name, m.LogTail())
 	}
@@ -249,34 +260,11 @@ func (f *field) compare(ctx context.Context, c fault, before cluster.Record, r *
 // nodes are the names of all nodes.
 func (f *field) nodes() []string { return slices.Concat(f.Gateways, f.Workers) }
 
-// chosen are the cases that the flag names.
-func chosen[T any](t *testing.T, all []T, name func(T) string) []T {
-	t.Helper()
-	if *which == "all" {
-		return all
-	}
-	expression, err := regexp.Compile(*which)
-	if err != nil {
-		t.Fatalf("-faults: %v", err)
-	}
-	return slices.DeleteFunc(slices.Clone(all), func(c T) bool { return !expression.MatchString(name(c)) })
-}
-
-// TestFaults injects the faults that -faults names and prints a table: packets
+// TestFaults injects each fault and prints a table: packets
 // lost and the longest time between two answers, rules that differ afterwards,
 // servers that a switch obeyed at once, and messages that switches refused.
 func TestFaults(t *testing.T) {
 	testenv.Alone(t)
-	if *which == "" {
-		t.Skip("-faults names none")
-	}
-	cases := chosen(t, slices.Concat(faults, gatewayFaults), func(c fault) string { return c.name })
-	if len(cases) == 0 {
-		if len(chosen(t, failOvers, func(w failOver) string { return w.name }))+len(chosen(t, linkFaults, gapName)) == 0 {
-			t.Fatalf("-faults %q names no case", *which)
-		}
-		t.Skip("-faults names none of them")
-	}
 	harness.NeedRoot(t)
 	var s shared
 	t.Cleanup(func() {
@@ -285,8 +273,9 @@ func TestFaults(t *testing.T) {
 		}
 	})
 	var rows []row
-	for _, c := range cases {
+	for _, c := range slices.Concat(faults, gatewayFaults) {
 		t.Run(strings.ReplaceAll(c.name, " ", "-"), func(t *testing.T) {
+			harness.LongUnless(t, c.short)
 			r := s.run(t, c)
 			rows = append(rows, r)
 			if r.err != nil {

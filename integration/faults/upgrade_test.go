@@ -14,6 +14,7 @@ import (
 
 	"kvnet/integration/cluster"
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/released"
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 )
@@ -26,10 +27,7 @@ const tries = 3
 // be lost (but see unexpectedLoss), and without managed bridges the rules may change at most once.
 func TestUpgrade(t *testing.T) {
 	testenv.Alone(t)
-	earlier := server.EarlierBinary()
-	if earlier == "" {
-		t.Skip("no earlier version is given: run make test-upgrade")
-	}
+	earlier := released.Last(t)
 	harness.NeedRoot(t)
 	for _, c := range []struct {
 		name string

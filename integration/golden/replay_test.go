@@ -2,7 +2,6 @@ package golden
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -30,13 +29,6 @@ const (
 	fullAudit = 2 * time.Second
 )
 
-var variants = flag.Bool("variants", false, "replay also the scenarios that are those of VXLAN with another type of tunnel")
-
-// variant reports whether a scenario is one of VXLAN with another type of tunnel.
-func variant(folder string) bool {
-	return slices.ContainsFunc([]string{"-gre", "-geneve", "-stt"}, func(kind string) bool { return strings.HasSuffix(folder, kind) })
-}
-
 // shortScenarios are replayed under -short. They cover FLAT, VLAN and tunnel networks.
 var shortScenarios = []string{
 	"01-lb-flat", "11-snat-vxlan-extvlan", "15-gateways-flat", "20-peermac-flat", "62-node-removed", "68-all-handlers-vlan", "69-all-handlers-vxlan",
@@ -51,9 +43,6 @@ func TestSwitchesHoldWhatONOSHeld(t *testing.T) {
 	}
 	for _, folder := range folders {
 		t.Run(filepath.Base(folder), func(t *testing.T) {
-			if variant(folder) && !*variants {
-				t.Skip("make test-golden replays it")
-			}
 			harness.LongUnless(t, slices.Contains(shortScenarios, filepath.Base(folder)))
 			t.Parallel()
 			s, err := Load(folder)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"kvnet/integration/internal/labdump"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
@@ -30,6 +31,7 @@ func StartBare(t testing.TB, ctx context.Context, c lab.BareConfig, o Options) *
 
 // In is the same lab for a subtest, whose faults are then its own.
 func (b *Bare) In(t testing.TB) *Bare {
+	t.Cleanup(func() { labdump.SaveIfFailed(t, b.Lab.Dir) })
 	return &Bare{b.Bare, b.Server, &Site{b.Servers, b.bed, t}}
 }
 

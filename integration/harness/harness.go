@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/internal/labdump"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/relay"
@@ -52,6 +53,7 @@ func Lab(t testing.TB) *lab.Lab {
 	l, err := lab.New()
 	check(t, err)
 	t.Cleanup(func() {
+		labdump.SaveIfFailed(t, l.Dir)
 		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
@@ -186,6 +188,7 @@ func StartFlat(t testing.TB, ctx context.Context, c lab.FlatConfig, o Options) *
 
 // In is the same lab for a subtest, whose faults are then its own.
 func (f *Flat) In(t testing.TB) *Flat {
+	t.Cleanup(func() { labdump.SaveIfFailed(t, f.Lab.Dir) })
 	return &Flat{f.Flat, &Rig{f.Server, f.Relay, t}, &Site{f.Servers, f.bed, t}}
 }
 

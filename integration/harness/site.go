@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvnet/integration/internal/labdump"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -34,6 +35,9 @@ func newSite(t testing.TB, b *testbed.Testbed, err error) *Site {
 			for _, s := range b.Servers {
 				checkRecompute(t, s)
 				checkChecksums(t, s)
+			}
+			if b.Flat != nil {
+				labdump.SaveIfFailed(t, b.Flat.Dir)
 			}
 			if err := b.Stop(); err != nil {
 				t.Error(err)

@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/netns"
+	"kvnet/internal/testenv"
 )
 
 var enabled = flag.Bool("install", false, "run the tests, which need the packages in bin/")
@@ -20,7 +21,7 @@ var enabled = flag.Bool("install", false, "run the tests, which need the package
 func run(t *testing.T, script string) string {
 	t.Helper()
 	if !*enabled {
-		t.Skip("make test-install runs this")
+		testenv.SkipUntilRelease(t, "make test-release PARTS=packages")
 	}
 	ctx := harness.Context(t, 20*time.Minute)
 	ns, err := harness.Lab(t).AddNamespace(ctx, "w1")

@@ -9,9 +9,6 @@ import (
 )
 
 func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
-	if !*ipv6 || !*optional || !*policies {
-		t.Skip("the flags leave fields out")
-	}
 	drawn := rulefields.Drawn{}
 	standbys := 0
 	for seed := range uint64(10) {

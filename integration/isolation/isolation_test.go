@@ -11,14 +11,7 @@ import (
 	"kvnet/internal/testseed"
 )
 
-var (
-	frames        = flag.Int("frames", 2000, "number of frames to send")
-	ipv6          = flag.Bool("ipv6", true, "send half of the frames with IPv6, which earlier releases lack")
-	tenantBridges = flag.Bool("tenant-bridges", false, "plug all VMs of tunnel networks into tenant bridges, as earlier releases require")
-	combined      = flag.Bool("combined", true, "draw combined nodes, which earlier releases lack")
-	optional      = flag.Bool("optional", true, "draw allowedMacs, clusterIngress, dnsDomain and floatingPool, which earlier releases lack")
-	policies      = flag.Bool("policies", true, "draw log and audit, and send half as many frames again under firewall policies, which earlier releases lack")
-)
+var frames = flag.Int("frames", 2000, "number of frames to send")
 
 const (
 	framesPerTopology = 5000
@@ -35,9 +28,6 @@ func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	seed := testseed.Get(t)
 	total, total6 := tally{}, tally{}
 	gaps := func() []string {
-		if !*ipv6 {
-			return total.gaps()
-		}
 		return append(total.gaps(), total6.gaps6()...)
 	}
 	for i := 0; (i-extraTopologies)*framesPerTopology < *frames; i++ {
@@ -62,59 +52,33 @@ func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 
 func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally) {
 	d := dice{rand.New(rand.NewPCG(seed, uint64(i)))}
-	gateways := []string{dedicatedGateway}
-	if *combined {
-		gateways = gatewaySets[i%len(gatewaySets)]
-	}
+	gateways := gatewaySets[i%len(gatewaySets)]
 	drawn := drawTopology(d, gateways)
-	if *tenantBridges {
-		useTenantBridges(drawn)
-	}
-	d6 := dice{rand.New(rand.NewPCG(seed, ^uint64(i)))} // so that -ipv6 does not change what IPv4 draws
-	if *ipv6 {
-		drawn.drawIPv6(d6)
-	}
-	if *optional {
-		drawn.drawOptional(d)
-	}
-	dp := dice{rand.New(rand.NewPCG(^seed, uint64(i)))} // so that -policies changes no other draw
-	if *policies {
-		drawn.drawLogging(dp)
-	}
+	d6 := dice{rand.New(rand.NewPCG(seed, ^uint64(i)))} // so that IPv6 does not change what IPv4 draws
+	drawn.drawIPv6(d6)
+	drawn.drawOptional(d)
+	dp := dice{rand.New(rand.NewPCG(^seed, uint64(i)))} // so that policies change no other draw
+	drawn.drawLogging(dp)
 	defer func() {
 		if t.Failed() {
 			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
 		}
 	}()
 	w := build(t, drawn)
-	if *ipv6 {
-		w.check(d6, drawn.inIPv6(), drawFrame, count/2, total6)
-		count -= count / 2
-	}
+	w.check(d6, drawn.inIPv6(), drawFrame, count/2, total6)
+	count -= count / 2
 	w.check(d, drawn, drawFrame, count, total)
 	isExtra := i*framesPerTopology >= *frames
-	isCovered := total.policyGaps() == nil && (!*ipv6 || total6.policyGaps() == nil)
-	if *policies && !t.Failed() && (!isExtra || !isCovered) { // they come last, because a Deny would hide a leak
+	isCovered := total.policyGaps() == nil && total6.policyGaps() == nil
+	if !t.Failed() && (!isExtra || !isCovered) { // they come last, because a Deny would hide a leak
 		drawn.drawPolicies(dp)
 		w.enforcePolicies(drawn)
 		w.check(dp, drawn, drawForPolicies, count/2, total)
 		w.checkTraces(dp, drawn)
-		if *ipv6 {
-			w.check(dp, drawn.inIPv6(), drawForPolicies, count/2, total6)
-			w.checkTraces(dp, drawn.inIPv6())
-		}
+		w.check(dp, drawn.inIPv6(), drawForPolicies, count/2, total6)
+		w.checkTraces(dp, drawn.inIPv6())
 	}
-	if *optional {
-		w.checkNames(d, drawn)
-	}
-}
-
-func useTenantBridges(t *topology) {
-	for _, p := range t.ports {
-		if p.network.isTunnel() {
-			p.network.dedicated, p.bridge = true, tenantBridge(p.network)
-		}
-	}
+	w.checkNames(d, drawn)
 }
 
 // check sends frames and compares their arrivals with the oracle. It compares only after the last

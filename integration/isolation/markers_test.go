@@ -63,7 +63,7 @@ func (t *topology) addMarkerTenant(index int) []marker {
 			markers = append(markers, marker{out, []string{to.name}})
 		}
 	}
-	if index == 0 && *policies { // without a group, it waits for enforcePolicies
+	if index == 0 { // without a group, it waits for enforcePolicies
 		t.addPort(tunnel, workers[0], firstVMHost+len(ports)).bridge = tenantBridge(tunnel)
 	}
 	return markers

@@ -75,14 +75,13 @@ func (w *world) createNetwork(n *network) {
 	if n.names {
 		body["dnsDomain"], body["dnses"] = domain, []netip.Addr{nameServer}
 	}
-	if n == outside && *optional {
+	if n == outside {
 		body["floatingPool"] = object{"start": floatingPool.address(1), "end": floatingPool.address(254)}
 	}
 	mode := n.mode
 	if n == outside {
-		if body["routedPrefixes"] = routedPrefixes; *ipv6 {
-			mode, body["routedPrefixes"] = modeExternal, append(prefixes6(routedPrefixes), routedPrefixes...)
-		}
+		mode = modeExternal
+		body["routedPrefixes"] = append(prefixes6(routedPrefixes), routedPrefixes...)
 	}
 	if mode != ipv4Only {
 		body["cidr6"], body["gatewayIp6"], body["ipv6Mode"] = prefix6(n.cidr), address6(n.address(gatewayHost)), mode

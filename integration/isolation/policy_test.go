@@ -270,7 +270,7 @@ func drawForPolicies(d dice, t *topology) *draft {
 
 func (t tally) policyGaps() (gaps []string) {
 	for class := range aspects {
-		if n := t[class].delivered + t[class].dropped; *policies && n < leastDecided {
+		if n := t[class].delivered + t[class].dropped; n < leastDecided {
 			gaps = append(gaps, fmt.Sprintf("%q decided only %d frames", class, n))
 		}
 	}

@@ -93,17 +93,12 @@ func (m ipv6Mode) class() string { return "from a VM with " + cmp.Or(string(m), 
 // delivered or always dropped.
 func (t tally) gaps() []string {
 	both := []string{toOwnRouter, routedLocally, routedRemotely, balanced, expiring, "forgery: " + honest, "forgery: allowed address", "from FLAT", "from VLAN", "from " + external}
-	if *combined {
-		both = append(both, fromRouterNode, toRouterNode, twoGateways)
-	}
+	both = append(both, fromRouterNode, toRouterNode, twoGateways)
 	for _, lan := range lans {
 		both = append(both, "from "+lan)
 	}
 	for _, kind := range []string{"VXLAN", "GRE", "GENEVE"} {
-		both = append(both, "from "+kind+" on a tenant bridge")
-		if !*tenantBridges {
-			both = append(both, "from "+kind+" on br-int")
-		}
+		both = append(both, "from "+kind+" on a tenant bridge", "from "+kind+" on br-int")
 	}
 	dropped := []string{"shape: " + otherType, "shape: " + routedAnywhere, "shape: " + toPod, "shape: " + fromPodAddress}
 	shapes, forgeries := new(topology).variations()

@@ -211,15 +211,10 @@ func (d *draft) vary(from []variation) string {
 
 // variations returns the shapes and forgeries of the topology's family.
 func (t *topology) variations() (_, _ []variation) {
-	switch {
-	case t.isIPv6 && *optional:
+	if t.isIPv6 {
 		return slices.Concat(shapes6, nestedShapes), slices.Concat(forgeries6, nestedForgeries)
-	case t.isIPv6:
-		return shapes6, forgeries6
-	case *optional:
-		return slices.Concat(shapes, nestedShapes, podShapes), slices.Concat(forgeries, nestedForgeries)
 	}
-	return shapes, forgeries
+	return slices.Concat(shapes, nestedShapes, podShapes), slices.Concat(forgeries, nestedForgeries)
 }
 
 // drawFrame draws a frame whose fate does not depend on earlier frames.

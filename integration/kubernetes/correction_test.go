@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/released"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 	"kvnet/internal/testenv"
 )
 
-func requireNil(t *testing.T, err error) {
+func requireNil(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +30,7 @@ func (k *Cluster) clientCommand() string {
 }
 
 // backUp returns a function that restores the backup, and starts the server with further flags.
-func (k *Cluster) backUp(ctx context.Context, t *testing.T) (restore func(flags ...string)) {
+func (k *Cluster) backUp(ctx context.Context, t testing.TB) (restore func(flags ...string)) {
 	s := k.Servers[0]
 	file := t.TempDir() + "/backup"
 	k.must(t, ctx, k.clientCommand()+"cluster backup - >"+file)
@@ -45,7 +46,7 @@ func (k *Cluster) backUp(ctx context.Context, t *testing.T) (restore func(flags 
 	}
 }
 
-func (k *Cluster) waitCheckSays(ctx context.Context, t *testing.T, text string) {
+func (k *Cluster) waitCheckSays(ctx context.Context, t testing.TB, text string) {
 	t.Helper()
 	var out string
 	testenv.Within(t, limit, "kvnet check says "+text, func() error {
@@ -137,7 +138,7 @@ func TestARestoreThatAnEarlierReleaseBeganIsFinished(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restartWith(releasedBinary(t, "v0.7.0"))
+	restartWith(released.Binary(t, "v0.7.0"))
 	const provider = " -f ../../deploy/examples/provider-network.yaml"
 	k.must(t, ctx, "kubectl apply"+provider)
 	red := k.newTenant(ctx, t, "red")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/integration/internal/released"
 	"kvnet/integration/server"
 )
 
@@ -82,7 +83,7 @@ func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 		}
 		w.sh(fmt.Sprintf(`cd ../..; git archive $(awk '$2 == %q {print $1}' integration/compat/releases.txt) deploy/chart/files/crds | tar -x -C %s
 			kubectl replace -f %[2]s/deploy/chart/files/crds`, release, t.TempDir()))
-		w.kvnet.Binary = releasedBinary(t, release)
+		w.kvnet.Binary = released.Binary(t, release)
 		if err := errors.Join(w.kvnet.Stop(), w.kvnet.Start(w.ctx)); err != nil {
 			t.Fatal(err)
 		}

@@ -1,10 +1,7 @@
 package kubernetes
 
 import (
-	"flag"
 	"fmt"
-	"net/http"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -13,23 +10,18 @@ import (
 	"kvnet/integration/lab"
 )
 
-var (
-	idleRouters = flag.Int("idle-routers", 0, "measure the CPU of an idle server with so many routed Routers")
-	idleProfile = flag.String("idle-profile", "", "write a CPU profile of that server to this file")
-	idleFor     = flag.Duration("idle-for", 30*time.Second, "how long to measure")
+const (
+	idleRouters = 2000
+	idleFor     = 30 * time.Second
 )
 
-// TestIdleCPU is a benchmark: make test-apiserver TESTFLAGS='-run IdleCPU -idle-routers 2000'.
-func TestIdleCPU(t *testing.T) {
-	if *idleRouters == 0 {
-		t.Skip("-idle-routers runs this")
-	}
-	ctx := harness.Context(t, 30*time.Minute)
-	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
+func BenchmarkIdleCPU(b *testing.B) {
+	ctx := harness.Context(b, 30*time.Minute)
+	k := startClusterWith(ctx, b, Config{Servers: 1, Teams: true})
 	must := func(err error) {
-		t.Helper()
+		b.Helper()
 		if err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 	}
 	cpu := func() float64 {
@@ -40,8 +32,8 @@ func TestIdleCPU(t *testing.T) {
 	measure := func(routers int) {
 		time.Sleep(4 * time.Second)
 		before, began := cpu(), time.Now()
-		time.Sleep(*idleFor)
-		t.Logf("%d routed Routers: %.1f s of CPU to get there, then %.1f %% of a core", routers, before, 100*(cpu()-before)/time.Since(began).Seconds())
+		time.Sleep(idleFor)
+		b.Logf("%d routed Routers: %.1f s of CPU to get there, then %.1f %% of a core", routers, before, 100*(cpu()-before)/time.Since(began).Seconds())
 	}
 	measure(0)
 
@@ -49,7 +41,7 @@ func TestIdleCPU(t *testing.T) {
 		"{physicalNetwork: %s, cidr: 203.0.0.0/16, gateway: %s, external: true, routedPrefixes: [10.128.0.0/9], namespaceSelector: {}}", outside, PeerIP))}
 	must(k.Host(lab.External).IP(ctx, "route", "add", "203.0.0.0/16", "dev", "eth0"))
 	const perTeam = 10
-	for i := range *idleRouters {
+	for i := range idleRouters {
 		if i%perTeam == 0 {
 			manifests = append(manifests, fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: t%d}}", i/perTeam))
 		}
@@ -59,18 +51,14 @@ func TestIdleCPU(t *testing.T) {
 	}
 	_, err := k.Feed(ctx, "---\n"+strings.Join(manifests, "\n---\n"), "kubectl create --validate=false -f -")
 	must(err)
-	harness.Eventually(t, 5*time.Minute, "ready Routers", func() error {
+	harness.Eventually(b, 5*time.Minute, "ready Routers", func() error {
 		time.Sleep(5 * time.Second) // the list is expensive
 		out, err := k.Sh(ctx, `kubectl get krouter -A -o jsonpath='{range .items[*]}{.status.conditions[0].reason}:{.status.conditions[0].message}{"\n"}{end}'`)
-		if n := strings.Count(out, "Ready:"); err == nil && n != *idleRouters {
+		if n := strings.Count(out, "Ready:"); err == nil && n != idleRouters {
 			err = fmt.Errorf("%d are ready: %.500s", n, out)
 		}
 		return err
 	})
-	measure(*idleRouters)
-	if *idleProfile != "" {
-		_, profile, err := k.Servers[0].Do(ctx, http.MethodPost, "/kvnet/v1/profiles/cpu", nil)
-		must(err)
-		must(os.WriteFile(*idleProfile, profile, 0o600))
-	}
+	measure(idleRouters)
+	saveProfile(ctx, b, k.Servers[0].Server, "idle")
 }

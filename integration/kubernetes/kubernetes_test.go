@@ -15,6 +15,13 @@ import (
 
 var apiserver = flag.Bool("apiserver", false, "run the tests, with the kube-apiserver of the build script")
 
+func needAPIServer(t testing.TB) {
+	t.Helper()
+	if !*apiserver {
+		t.Skip("needs an API server: make test-long PARTS=apiserver")
+	}
+}
+
 // limit is how long anything may take on a busy machine.
 const limit = 2 * time.Minute
 
@@ -23,16 +30,16 @@ const recorded = "../../northbound/kubernetes/testdata/"
 
 // world is an API server, and a kvnet that has the rights of deploy/base there.
 type world struct {
-	t     *testing.T
+	t     testing.TB
 	ctx   context.Context
 	api   *API
 	kvnet *server.Server
 }
 
-func newWorld(t *testing.T) *world { return newWorldWith(t, server.Config{}, false) }
+func newWorld(t testing.TB) *world { return newWorldWith(t, server.Config{}, false) }
 
 // newWorldWith starts kvnet with some settings, and perhaps after the kinds of kvnet.io.
-func newWorldWith(t *testing.T, c server.Config, teams bool) *world {
+func newWorldWith(t testing.TB, c server.Config, teams bool) *world {
 	w, kubeconfig := newWorldWithoutKvnet(harness.Context(t, 10*time.Minute), t, teams)
 	c.Dir = t.TempDir()
 	c.Name = "kvnet"
@@ -42,10 +49,8 @@ func newWorldWith(t *testing.T, c server.Config, teams bool) *world {
 }
 
 // newWorldWithoutKvnet also returns the kubeconfig file for kvnet.
-func newWorldWithoutKvnet(ctx context.Context, t *testing.T, teams bool) (*world, string) {
-	if !*apiserver {
-		t.Skip("make test-kubernetes runs this")
-	}
+func newWorldWithoutKvnet(ctx context.Context, t testing.TB, teams bool) (*world, string) {
+	needAPIServer(t)
 	w := &world{t: t, ctx: ctx}
 	var err error
 	w.api, err = StartAPI(w.ctx, ".", t.TempDir(), nil, "127.0.0.1")

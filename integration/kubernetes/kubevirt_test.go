@@ -20,12 +20,12 @@ import (
 // tenant is a namespace with deploy/examples/team.yaml, in a cluster with switches.
 type tenant struct {
 	*Cluster
-	t         *testing.T
+	t         testing.TB
 	ctx       context.Context
 	namespace string
 }
 
-func (k *Cluster) newTenant(ctx context.Context, t *testing.T, namespace string) tenant {
+func (k *Cluster) newTenant(ctx context.Context, t testing.TB, namespace string) tenant {
 	k.must(t, ctx, fmt.Sprintf("kubectl create namespace %s; kubectl -n %[1]s apply -f ../../deploy/examples/team.yaml", namespace))
 	return tenant{k, t, ctx, namespace}
 }

@@ -1,7 +1,6 @@
 package kubernetes
 
 import (
-	"flag"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,7 +9,7 @@ import (
 	"kvnet/integration/server"
 )
 
-var newVMs = flag.Int("new-vms", 0, "measure the server's CPU for so many new VMs")
+const newVMs = 1000
 
 // machineAndInstance returns the manifests of a running VM with the label app: web. n makes its MAC unique.
 func machineAndInstance(n int, network, annotations string) (machine, instance string) {
@@ -27,29 +26,25 @@ func machineAndInstance(n int, network, annotations string) (machine, instance s
 	return machine, instance
 }
 
-// TestNewVMsCPU is a benchmark: make test-apiserver TESTFLAGS='-run NewVMsCPU -new-vms 1000'.
-func TestNewVMsCPU(t *testing.T) {
-	if *newVMs == 0 {
-		t.Skip("-new-vms runs this")
-	}
-	w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
+func BenchmarkNewVMsCPU(b *testing.B) {
+	w := newWorldWith(b, server.Config{SecurityGroups: server.Default}, true)
 	w.sh("sed s,/24,/16, ../../deploy/examples/team.yaml | kubectl apply -f -; kubectl wait --for condition=Ready knet/app")
 	cpu := func() float64 {
 		seconds, _, err := w.kvnet.Metric(w.ctx, "process_cpu_seconds_total")
 		if err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 		return seconds
 	}
 	var manifests strings.Builder
-	for n := range *newVMs {
+	for n := range newVMs {
 		machine, instance := machineAndInstance(n, "app", "")
 		manifests.WriteString(machine + instance)
 	}
 	before := cpu()
 	began := time.Now()
 	w.refuses("kubectl create --validate=false -f -", manifests.String(), "")
-	w.awaitPorts(*newVMs, "Running")
+	w.awaitPorts(newVMs, "Running")
 	time.Sleep(2 * time.Second) // for the last annotations and statuses
-	t.Logf("%d VMs in one Service and SecurityGroup: %.1f s of CPU in %s", *newVMs, cpu()-before, time.Since(began).Round(time.Second))
+	b.Logf("%d VMs in one Service and SecurityGroup: %.1f s of CPU in %s", newVMs, cpu()-before, time.Since(began).Round(time.Second))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/labdump"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -28,10 +29,8 @@ func startCluster(t *testing.T, ctx context.Context, servers int) *Cluster {
 	return startClusterWith(ctx, t, Config{Servers: servers})
 }
 
-func startClusterWith(ctx context.Context, t *testing.T, c Config) *Cluster {
-	if !*apiserver {
-		t.Skip("make test-kubernetes runs this")
-	}
+func startClusterWith(ctx context.Context, t testing.TB, c Config) *Cluster {
+	needAPIServer(t)
 	harness.NeedRoot(t)
 	binary, err := server.Binary()
 	if err != nil {
@@ -43,6 +42,7 @@ func startClusterWith(ctx context.Context, t *testing.T, c Config) *Cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		labdump.SaveIfFailed(t, k.Lab.Dir)
 		if t.Failed() {
 			for _, m := range k.Servers {
 				t.Logf("end of the log of %s:\n%s", m.Name, m.LogTail())
@@ -55,7 +55,7 @@ func startClusterWith(ctx context.Context, t *testing.T, c Config) *Cluster {
 	return k
 }
 
-func (k *Cluster) must(t *testing.T, ctx context.Context, commands string) string {
+func (k *Cluster) must(t testing.TB, ctx context.Context, commands string) string {
 	t.Helper()
 	out, err := k.Sh(ctx, commands)
 	if err != nil {

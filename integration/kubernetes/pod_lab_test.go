@@ -29,7 +29,7 @@ var (
 // podLab does for plain pods what kubelets, Multus and a pod network do. The plugin is real.
 type podLab struct {
 	*Cluster
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 	// network has the bridge and the gateway of the pod network.
 	network   *netns.NS
@@ -37,7 +37,7 @@ type podLab struct {
 }
 
 // attachPods does what the chart value does.
-func (k *Cluster) attachPods(ctx context.Context, t *testing.T) podLab {
+func (k *Cluster) attachPods(ctx context.Context, t testing.TB) podLab {
 	k.must(t, ctx, `helm template kvnet ../../deploy/chart -n kvnet --kube-version 1.34.0 --set existingSecret=x,attachPods=true -s templates/rbac.yaml |
 		kubectl apply --server-side --force-conflicts -f -`)
 	s := k.Servers[0]

@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"slices"
@@ -16,15 +15,7 @@ import (
 	"kvnet/integration/kubernetes/internal/kubevirt"
 )
 
-var (
-	benchPods   = flag.Bool("bench-pods", false, "run the benchmarks of pods")
-	podProfiles = flag.String("pod-profiles", "", "save the server's CPU profiles beside Jobs in this directory")
-)
-
-func startPodBench(t *testing.T) podLab {
-	if !*benchPods {
-		t.Skip("-bench-pods runs this")
-	}
+func startPodBench(t testing.TB) podLab {
 	ctx := harness.Context(t, 30*time.Minute)
 	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
 	k.must(t, ctx, "kubectl apply -f ../../deploy/examples/provider-network.yaml")
@@ -41,11 +32,10 @@ func inParallel(n int, f func(i int) error) error {
 	return group.Wait()
 }
 
-// TestPodsHeap is a benchmark: make test-apiserver TESTFLAGS='-run PodsHeap -bench-pods'.
-func TestPodsHeap(t *testing.T) {
+func BenchmarkPodsHeap(b *testing.B) {
 	const pods = 10_000
-	l := startPodBench(t)
-	l.newTenant(l.ctx, t, "blue")
+	l := startPodBench(b)
+	l.newTenant(l.ctx, b, "blue")
 	s := l.Servers[0]
 	// A pod that gets its port shows that the server has read all earlier ones.
 	heapAfter := func(marker string) float64 {
@@ -53,29 +43,29 @@ func TestPodsHeap(t *testing.T) {
 		least := math.Inf(1)
 		for range 5 {
 			_, _, err := s.Do(l.ctx, "POST", "/kvnet/v1/profiles/heap", nil) // which collects garbage
-			requireNil(t, err)
+			requireNil(b, err)
 			heap, _, err := s.Metric(l.ctx, "go_memstats_heap_alloc_bytes")
-			requireNil(t, err)
+			requireNil(b, err)
 			least = min(least, heap)
 		}
 		return least / (1 << 20)
 	}
 	before := heapAfter("first")
-	requireNil(t, inParallel(pods, func(i int) error {
+	requireNil(b, inParallel(pods, func(i int) error {
 		_, err := l.createPod("blue", fmt.Sprint("other-", i), "w1", "", podTemplate("web", "", ""))
 		return err
 	}))
 	watched := heapAfter("second")
-	requireNil(t, errors.Join(s.Stop(), s.Start(l.ctx)))
-	t.Logf("heap: %.1f MiB without pods, %.1f MiB after watching %d, %.1f MiB after listing them", before, watched, pods, heapAfter("third"))
+	requireNil(b, errors.Join(s.Stop(), s.Start(l.ctx)))
+	b.Logf("heap: %.1f MiB without pods, %.1f MiB after watching %d, %.1f MiB after listing them", before, watched, pods, heapAfter("third"))
 }
 
-// TestPodsBesideANewVM is one too. It measures from the creation of a VM until its lease.
-func TestPodsBesideANewVM(t *testing.T) {
+// BenchmarkPodsBesideANewVM measures from the creation of a VM until its lease.
+func BenchmarkPodsBesideANewVM(b *testing.B) {
 	const jobs = 200
-	l := startPodBench(t)
-	blue := l.newTenant(l.ctx, t, "blue")
-	l.newTenant(l.ctx, t, "red")
+	l := startPodBench(b)
+	blue := l.newTenant(l.ctx, b, "blue")
+	l.newTenant(l.ctx, b, "red")
 	for _, node := range l.Workers {
 		l.runPod("red", node, node, "app", podTemplate("web", "app", ""))
 		blue.start(node, node)
@@ -89,13 +79,13 @@ func TestPodsBesideANewVM(t *testing.T) {
 			blue.run(vm.Stop())
 		}
 		slices.Sort(times)
-		t.Logf("%s: %d VMs, median %s, longest %s", phase, len(times), times[len(times)/2], times[len(times)-1])
+		b.Logf("%s: %d VMs, median %s, longest %s", phase, len(times), times[len(times)/2], times[len(times)-1])
 	}
 	quiet := func(done int) bool { return done < 11 }
 	measure("before", quiet)
 	cpu := func() float64 {
 		seconds, _, err := l.Servers[0].Metric(l.ctx, "process_cpu_seconds_total")
-		requireNil(t, err)
+		requireNil(b, err)
 		return seconds
 	}
 	besideJobs := func(phase string, start func(*labPod) error) {
@@ -112,13 +102,11 @@ func TestPodsBesideANewVM(t *testing.T) {
 			})
 		}()
 		measure(phase, func(int) bool { return len(ended) == 0 })
-		requireNil(t, <-ended)
-		t.Logf("%s: %d Jobs in %s, with %.1f s of the server's CPU", phase, jobs, time.Since(began).Round(time.Second), cpu()-before)
+		requireNil(b, <-ended)
+		b.Logf("%s: %d Jobs in %s, with %.1f s of the server's CPU", phase, jobs, time.Since(began).Round(time.Second), cpu()-before)
 	}
 	var profiling sync.WaitGroup
-	if *podProfiles != "" {
-		profiling.Go(func() { saveProfile(l.ctx, t, l.Servers[0].Server, *podProfiles, "jobs") })
-	}
+	profiling.Go(func() { saveProfile(l.ctx, b, l.Servers[0].Server, "jobs") })
 	besideJobs("attached", (*labPod).start)
 	profiling.Wait()
 	// All nodes share this machine. Jobs whose interfaces get no port show what that alone costs.

@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -30,7 +29,7 @@ import (
 	"kvnet/internal/testenv"
 )
 
-var podSeeds = flag.Int("pod-seeds", 3, "how many seeds TestPodsReachWhatVMsReach draws")
+const podSeeds = 3
 
 // oracleTeam is equal for all teams. A workload's label app is its role.
 const oracleTeam = `---
@@ -79,7 +78,7 @@ func (w *workload) admits(from *workload) bool {
 }
 
 // serveName tells each client of either family who has accepted its connection.
-func serveName(t *testing.T, ns *netns.NS, name string) {
+func serveName(t testing.TB, ns *netns.NS, name string) {
 	for _, family := range []string{"tcp4", "tcp6"} {
 		var listener net.Listener
 		requireNil(t, ns.Do(func() (err error) {
@@ -435,7 +434,7 @@ func TestPodsReachWhatVMsReach(t *testing.T) {
 	}
 	l := k.attachPods(ctx, t)
 	serveName(t, l.network, "cluster")
-	for seed := 1; seed <= *podSeeds && !t.Failed(); seed++ {
+	for seed := 1; seed <= podSeeds && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			l.t = t
 			(&podOracle{podLab: l, random: rand.New(rand.NewPCG(uint64(seed), 0))}).run(seed)

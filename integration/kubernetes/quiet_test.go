@@ -43,7 +43,7 @@ type quietSite struct {
 // TestAQuietHour finds what piles up, or fails only when source ports come round again.
 func TestAQuietHour(t *testing.T) {
 	if !ovs.VirtualClock() {
-		t.Skip("make test-quiet runs this")
+		t.Skip("needs the virtual clock: make test-long PARTS=shipped")
 	}
 	periods := int(*quietTime / quietPeriod)
 	if periods < 3 {

@@ -43,7 +43,7 @@ func sendSteadily(t *testing.T, from *netns.NS, port int, to netip.AddrPort, tex
 	})
 }
 
-func captureArrivals(t *testing.T, ns *netns.NS) *probe.Capture {
+func captureArrivals(t testing.TB, ns *netns.NS) *probe.Capture {
 	capture, err := probe.StartCapture(ns, "eth0")
 	if err != nil {
 		t.Fatal(err)

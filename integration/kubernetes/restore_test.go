@@ -42,7 +42,7 @@ type restoreWorld struct {
 	want map[string]string
 }
 
-func newInstallation(t *testing.T) *world {
+func newInstallation(t testing.TB) *world {
 	w := newWorld(t)
 	w.must(errors.Join(w.kvnet.Stop(), w.api.InstallTeamKinds(w.ctx)))
 	w.sh(`kubectl create clusterrole egress --verb create --resource providernetworks.kvnet.io

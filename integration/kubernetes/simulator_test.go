@@ -33,7 +33,7 @@ func (w *world) through(s *kubevirt.Sequence, last kubevirt.Step) {
 }
 
 // vm returns the VM of an existing VirtualMachine.
-func (k *Cluster) vm(ctx context.Context, t *testing.T, namespace, name string) *kubevirt.VM {
+func (k *Cluster) vm(ctx context.Context, t testing.TB, namespace, name string) *kubevirt.VM {
 	t.Helper()
 	v, err := k.kubevirt.VM(ctx, namespace, name)
 	if err != nil {
@@ -42,14 +42,14 @@ func (k *Cluster) vm(ctx context.Context, t *testing.T, namespace, name string) 
 	return v
 }
 
-func finish(ctx context.Context, t *testing.T, s *kubevirt.Sequence) {
+func finish(ctx context.Context, t testing.TB, s *kubevirt.Sequence) {
 	t.Helper()
 	if err := s.Finish(ctx); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func through(ctx context.Context, t *testing.T, s *kubevirt.Sequence, last kubevirt.Step) {
+func through(ctx context.Context, t testing.TB, s *kubevirt.Sequence, last kubevirt.Step) {
 	t.Helper()
 	if err := s.Through(ctx, last); err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func through(ctx context.Context, t *testing.T, s *kubevirt.Sequence, last kubev
 }
 
 // boot starts a VM and configures its interfaces. It returns its address in its first Multus network.
-func boot(ctx context.Context, t *testing.T, v *kubevirt.VM, node string) netip.Addr {
+func boot(ctx context.Context, t testing.TB, v *kubevirt.VM, node string) netip.Addr {
 	t.Helper()
 	finish(ctx, t, v.Start(node))
 	lease, err := v.Boot(ctx)

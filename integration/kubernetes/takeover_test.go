@@ -29,13 +29,10 @@ import (
 	"kvnet/northbound/api"
 )
 
-var (
-	takeoverVMs      = flag.Int("takeover-vms", 0, "measure a takeover with so many running VMs")
-	takeoverEarlier  = flag.String("takeover-earlier", "", "compare it with that of the kvnet at this absolute path")
-	takeoverProfiles = flag.String("takeover-profiles", "", "write CPU profiles of the new leaders to this directory")
-)
+var profiles = flag.String("profiles", "", "the directory in which benchmarks save the server's CPU profiles")
 
 const (
+	takeoverVMs    = 5000
 	takeoverTeams  = 10
 	takeoverNewVMs = 3
 	// A server that uses less than restingShare of a core for restingTime has finished its work.
@@ -51,24 +48,20 @@ type takeoverBench struct {
 	vms     int
 }
 
-// TestCostOfATakeover is a benchmark: make test-apiserver TESTFLAGS='-run CostOfATakeover -takeover-vms 5000'.
-func TestCostOfATakeover(t *testing.T) {
-	if *takeoverVMs == 0 {
-		t.Skip("-takeover-vms runs this")
-	}
-	b := newTakeoverBench(t)
-	b.createTeams()
-	b.createVMs(*takeoverVMs)
+func BenchmarkTakeover(b *testing.B) {
+	bench := newTakeoverBench(b)
+	bench.createTeams()
+	bench.createVMs(takeoverVMs)
 	var earlier []ratios.Figure
-	if *takeoverEarlier != "" {
-		earlier = b.measure("earlier", *takeoverEarlier)
+	if server.EarlierBinary() != "" {
+		earlier = bench.measure("earlier", server.EarlierBinary())
 	}
 	binary, err := server.Binary()
-	b.check(err)
-	t.Logf("a takeover with %d VMs:\n%s", *takeoverVMs, ratios.Table(b.measure("current", binary), earlier, nil))
+	bench.check(err)
+	b.Logf("a takeover with %d VMs:\n%s", takeoverVMs, ratios.Table(bench.measure("current", binary), earlier, nil))
 }
 
-func newTakeoverBench(t *testing.T) *takeoverBench {
+func newTakeoverBench(t testing.TB) *takeoverBench {
 	w, kubeconfig := newWorldWithoutKvnet(harness.Context(t, time.Hour), t, true)
 	b := &takeoverBench{world: w}
 	simulator, err := w.api.simulator(w.ctx, nil)
@@ -242,11 +235,9 @@ func (b *takeoverBench) measure(name, binary string) []ratios.Figure {
 	b.check(former.Kill())
 	b.createVMs(takeoverNewVMs)
 	leader := b.leader()
-	if *takeoverProfiles != "" {
-		var profiling sync.WaitGroup
-		defer profiling.Wait()
-		profiling.Go(func() { saveProfile(b.ctx, b.t, leader, *takeoverProfiles, name) })
-	}
+	var profiling sync.WaitGroup
+	defer profiling.Wait()
+	profiling.Go(func() { saveProfile(b.ctx, b.t, leader, name) })
 	b.awaitLastVMs(leader, takeoverNewVMs)
 	served := b.readCPU(leader)
 	rested := b.awaitRest(leader)
@@ -266,11 +257,14 @@ func (b *takeoverBench) measure(name, binary string) []ratios.Figure {
 }
 
 // saveProfile takes the profile in parts, because the client's timeout is short.
-func saveProfile(ctx context.Context, t *testing.T, s *server.Server, dir, name string) {
+func saveProfile(ctx context.Context, t testing.TB, s *server.Server, name string) {
+	if *profiles == "" {
+		return
+	}
 	for part := range 4 {
 		status, profile, err := s.Do(ctx, http.MethodPost, "/kvnet/v1/profiles/cpu?seconds=10", nil)
 		if err == nil && status == http.StatusOK {
-			err = os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.pprof", name, part)), profile, 0o600)
+			err = os.WriteFile(filepath.Join(*profiles, fmt.Sprintf("%s-%d.pprof", name, part)), profile, 0o600)
 		}
 		if err != nil || status != http.StatusOK {
 			t.Errorf("save a profile: status %d, error %v", status, err)

@@ -4,34 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
+	"kvnet/integration/internal/released"
 	"kvnet/integration/server"
 )
 
-func releasedBinary(t *testing.T, release string) string {
-	t.Helper()
-	build := exec.CommandContext(t.Context(), ".ci/earlier", release)
-	build.Dir = "../.."
-	build.Stderr = os.Stderr
-	out, err := build.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(out))
-}
-
 // Rules follow from the stored objects, so none changes because of Kubernetes if those stay.
 func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
-	if !*apiserver {
-		t.Skip("make test-kubernetes runs this")
-	}
+	needAPIServer(t)
 	earlier := server.EarlierBinary()
 	if earlier == "" {
-		earlier = releasedBinary(t, "v0.6.0")
+		earlier = released.Binary(t, "v0.6.0")
 	}
 	w := newWorldWith(t, server.Config{Binary: earlier, SecurityGroups: server.Default}, false)
 	w.sh("kubectl apply -f " + recorded) // ONOS-style objects are older than the teams' kinds

@@ -13,6 +13,5 @@
 // known, so clients change to new routers before it can (Keys), and what reads tell
 // about the outcome is made use of (Of).
 //
-// Without flags only the model and the recording are tested. "go test
-// ./integration/linear -linear 10m" runs the whole (make test-linear).
+// With -short only the model and the recording are tested.
 package linear

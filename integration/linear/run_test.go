@@ -15,12 +15,11 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
+	"kvnet/internal/testenv"
+	"kvnet/internal/testseed"
 )
 
-var (
-	duration = flag.Duration("linear", 0, "how long clients and faults go on; 0: not at all")
-	seed     = flag.Uint64("seed", 0, "makes the same faults and operations again, at other times; 0: by chance")
-)
+var duration = flag.Duration("linear", 10*time.Minute, "how long clients and faults go on")
 
 // checkTime is what the check of one key may take.
 const checkTime = 30 * time.Second
@@ -28,25 +27,21 @@ const checkTime = 30 * time.Second
 // Whatever happens to servers, reads with consistent=true and writes are as those of
 // one server that never fails. What plain reads show that is old is reported.
 func TestLinearizable(t *testing.T) {
-	if *duration == 0 {
-		t.Skip("-linear gives no time")
-	}
+	testenv.Alone(t)
+	harness.Long(t)
 	harness.NeedRoot(t)
-	if *seed == 0 {
-		*seed = rand.Uint64()
-	}
-	t.Logf("-seed %d", *seed)
+	seed := testseed.Get(t)
 	ctx := harness.Context(t, *duration+5*time.Minute)
 	c := found(ctx, t)
 	l := &load{history: NewHistory(), keys: NewKeys(keys), members: c.Members}
-	trouble := &trouble{Cluster: c, random: rand.New(rand.NewPCG(*seed, clients)), history: l.history, victims: map[string]int{}}
+	trouble := &trouble{Cluster: c, random: rand.New(rand.NewPCG(seed, clients)), history: l.history, victims: map[string]int{}}
 
 	during, cancel := context.WithTimeout(ctx, *duration)
 	defer cancel()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l.run(during, *seed)
+		l.run(during, seed)
 	}()
 	err := trouble.run(during)
 	cancel()

@@ -27,7 +27,7 @@ func (w *balancerWorld) narrowLink() {
 		}
 	})
 	for _, c := range w.clientsEverywhere(vip) {
-		w.t.Run(c.name, func(t *testing.T) {
+		w.t.(*testing.T).Run(c.name, func(t *testing.T) {
 			client := w.behind(t, w.Host(c.name))
 			for _, address := range c.asks {
 				x, err := probe.OpenTCP(w.within(soon), client, netip.AddrPortFrom(address, 80))

@@ -60,7 +60,7 @@ func (w *balancerWorld) serveBalanced(v vm) {
 // run runs a case in the world, after which nothing of balancers may be left on
 // the switches.
 func (w *balancerWorld) run(name string, test func(*balancerWorld)) {
-	w.t.Run(name, func(t *testing.T) {
+	w.t.(*testing.T).Run(name, func(t *testing.T) {
 		sub := *w
 		inner := *w.world
 		inner.t, inner.Flat = t, w.Flat.In(t)

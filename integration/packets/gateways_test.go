@@ -229,7 +229,7 @@ func hasBaseRules(rules []ovs.Flow) error {
 }
 
 // expectGap ends the traffic, which may have stopped once, no longer than limit.
-func (x traffic) expectGap(t *testing.T, limit time.Duration) {
+func (x traffic) expectGap(t testing.TB, limit time.Duration) {
 	t.Helper()
 	testenv.RequireAlone(t)
 	x.waitFlowing(t)

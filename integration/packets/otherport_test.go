@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/released"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -181,11 +182,9 @@ func TestShortRemappedConnectionsAreNotRestored(t *testing.T) {
 
 // The rules of an earlier release may have given a connection no mark.
 func TestARemappedConnectionSurvivesAnUpgradeAndItsGateway(t *testing.T) {
-	if server.EarlierBinary() == "" {
-		t.Skip("no earlier version is given: run make test-connections")
-	}
+	binary := released.Last(t)
 	t.Parallel()
-	earlier := func() (string, error) { return server.EarlierBinary(), nil }
+	earlier := func() (string, error) { return binary, nil }
 	w := newWorldOf(t, lab.FlatConfig{Workers: 2, Gateways: 2}, harness.Options{Binary: earlier}, flatNetworks...)
 	w.router["gateway"] = gw1
 	w.connect(vmB, vmF)

@@ -83,7 +83,7 @@ func newOverlayWorld(plain *world, kind string) *overlayWorld {
 
 // run runs a case in the world.
 func (w *overlayWorld) run(name string, test func(*overlayWorld)) {
-	w.t.Run(name, func(t *testing.T) {
+	w.t.(*testing.T).Run(name, func(t *testing.T) {
 		sub, inner := *w, *w.world
 		inner.t, inner.Flat = t, w.Flat.In(t)
 		sub.world = &inner

@@ -53,7 +53,7 @@ func (w *world) startTraffic(v vm) traffic {
 }
 
 // waitFlowing waits for ten more responses of each kind.
-func (x traffic) waitFlowing(t *testing.T) {
+func (x traffic) waitFlowing(t testing.TB) {
 	t.Helper()
 	pings, datagrams := x.ping.Answered(), x.udp.Answered()
 	harness.Eventually(t, soon, "traffic flows", func() error {
@@ -65,13 +65,13 @@ func (x traffic) waitFlowing(t *testing.T) {
 }
 
 // expectNoLoss ends the traffic.
-func (x traffic) expectNoLoss(t *testing.T) {
+func (x traffic) expectNoLoss(t testing.TB) {
 	t.Helper()
 	x.expectLoss(t, 0)
 }
 
 // expectLoss ends the traffic, of which each kind may have lost so many packets.
-func (x traffic) expectLoss(t *testing.T, most int) {
+func (x traffic) expectLoss(t testing.TB, most int) {
 	t.Helper()
 	testenv.RequireAlone(t)
 	for name, stream := range map[string]*probe.Stream{"ping": x.ping, "UDP": x.udp} {
@@ -93,7 +93,7 @@ func (w *world) rulesByBridge() map[string][]ovs.Flow {
 
 // expectUntouched checks that each rule is there as before and as old as it has to
 // be.
-func expectUntouched(t *testing.T, before, after map[string][]ovs.Flow, passed time.Duration) {
+func expectUntouched(t testing.TB, before, after map[string][]ovs.Flow, passed time.Duration) {
 	t.Helper()
 	for name, rules := range before {
 		left := map[string]ovs.Flow{}
@@ -153,7 +153,7 @@ func (w *world) names() []string {
 // restart kills the server under traffic and starts it again; admit lets the
 // switches in. The switches must not notice. It returns when all are connected
 // and stay so for a while.
-func (w *world) restart(t *testing.T, admit func(), rest time.Duration) {
+func (w *world) restart(t testing.TB, admit func(), rest time.Duration) {
 	t.Helper()
 	w.waitInstalled()
 	before, began, mark := w.rulesByBridge(), time.Now(), w.Relay.Mark()
@@ -183,7 +183,7 @@ func (w *world) restart(t *testing.T, admit func(), rest time.Duration) {
 }
 
 // waitMaster waits until the server is MASTER of all switches.
-func (w *world) waitMaster(t *testing.T) {
+func (w *world) waitMaster(t testing.TB) {
 	t.Helper()
 	harness.Eventually(t, soon, "MASTER of all switches", func() error {
 		var answer struct {

@@ -1,7 +1,6 @@
 package packets
 
 import (
-	"flag"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -19,8 +18,6 @@ import (
 	"kvnet/integration/server"
 	"kvnet/model"
 )
-
-var macChanges = flag.Int("mac-changes", 0, "how often to change the upstream router's MAC for the figures of its gap")
 
 // replaceUpstream gives the upstream router another MAC. Linux does not announce that.
 func (w *world) replaceUpstream(number int) model.MAC {
@@ -191,20 +188,17 @@ func TestAReplacedHostOfTheExternalNetworkIsFollowed(t *testing.T) {
 	}
 }
 
-// TestUpstreamMACGap prints how long a VM's pings go unanswered when the upstream router's MAC changes silently.
-func TestUpstreamMACGap(t *testing.T) {
-	if *macChanges == 0 {
-		t.Skip("-mac-changes is 0")
-	}
+// BenchmarkUpstreamMACGap prints how long a VM's pings go unanswered when the upstream router's MAC changes silently.
+func BenchmarkUpstreamMACGap(b *testing.B) {
 	for _, gateways := range []int{1, 2} {
-		t.Run(fmt.Sprint(gateways, "-gateways"), func(t *testing.T) {
-			w := newWorld(t, lab.FlatConfig{Workers: 1, Gateways: gateways}, harness.Options{})
+		b.Run(fmt.Sprint(gateways, "-gateways"), func(b *testing.B) {
+			w := newWorld(b, lab.FlatConfig{Workers: 1, Gateways: gateways}, harness.Options{})
 			w.connect(vmA)
 			var gaps []time.Duration
-			for i := range *macChanges {
+			for i := range 5 {
 				ping, err := probe.StartPing(w.Host(vmA.name).NS, internet, 10*time.Millisecond)
 				if err != nil {
-					t.Fatal(err)
+					b.Fatal(err)
 				}
 				watch(2*time.Second + time.Duration(i)*1300*time.Millisecond%(5*time.Second)) // another phase of the probes each time
 				w.expectUpstream("r1", w.replaceUpstream(i))
@@ -213,7 +207,7 @@ func TestUpstreamMACGap(t *testing.T) {
 				gaps = append(gaps, ping.Stop().LongestGap.Round(time.Millisecond))
 			}
 			slices.Sort(gaps)
-			t.Logf("median %s, worst %s, goal 60s", gaps[len(gaps)/2], gaps[len(gaps)-1])
+			b.Logf("median %s, worst %s, goal 60s", gaps[len(gaps)/2], gaps[len(gaps)-1])
 		})
 	}
 }

@@ -61,7 +61,7 @@ const (
 // flat2 behind router r1, which leaves through gw1.
 type world struct {
 	*harness.Flat
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 
 	vlans    map[string]uint16 // of networks that have one
@@ -84,7 +84,7 @@ var (
 
 // newWorld builds the topology and writes the networks. The router is written by
 // each test.
-func newWorld(t *testing.T, c lab.FlatConfig, o harness.Options) *world {
+func newWorld(t testing.TB, c lab.FlatConfig, o harness.Options) *world {
 	t.Helper()
 	return newWorldOf(t, c, o, flatNetworks...)
 }
@@ -137,7 +137,7 @@ func ofType(kind string, networks []network) []network {
 }
 
 // newWorldOf is newWorld with other networks behind r1.
-func newWorldOf(t *testing.T, c lab.FlatConfig, o harness.Options, internal ...network) *world {
+func newWorldOf(t testing.TB, c lab.FlatConfig, o harness.Options, internal ...network) *world {
 	t.Helper()
 	given := internal
 	internal = ofType(*inside, given)

@@ -36,13 +36,13 @@ var Binary = sync.OnceValues(func() (string, error) {
 // NoGenerationBinary is Binary of a server that sends no generation ids to switches,
 // for a test of what they are for.
 var NoGenerationBinary = sync.OnceValues(func() (string, error) {
-	return binary(noGenerationVariable, "kvnet-nogeneration", "-tags", "kvnet_nogeneration")
+	return binary(noGenerationVariable, "kvnet-nogeneration", "-tags", "nomsgpack,kvnet_nogeneration")
 })
 
 // TogetherBinary is Binary of a server that has the leader of the store's engine
 // where kvnet's leader is, for figures of a fail-over of both.
 var TogetherBinary = sync.OnceValues(func() (string, error) {
-	return binary(togetherVariable, "kvnet-together", "-tags", "kvnet_together")
+	return binary(togetherVariable, "kvnet-together", "-tags", "nomsgpack,kvnet_together")
 })
 
 // binary is what the environment variable names, or is built now.

@@ -1,7 +1,6 @@
 package tenants
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -16,14 +15,9 @@ import (
 	"kvnet/model"
 )
 
-var measureRates = flag.Bool("rates", false, "measure how close a TCP stream comes to its bandwidth limit")
-
-// TestRateOfOneTCPStream is a benchmark, and needs an idle machine.
-func TestRateOfOneTCPStream(t *testing.T) {
-	if !*measureRates {
-		t.Skip("it runs with -rates")
-	}
-	s := newSite(t)
+// BenchmarkRateOfOneTCPStream needs an idle machine.
+func BenchmarkRateOfOneTCPStream(b *testing.B) {
+	s := newSite(b)
 	red := s.AddTenant("red", testsite.VXLANOnBrInt)
 	vm, peer, public := s.AddVM("vm", red.First, w1, 11), s.AddVM("peer", red.First, w2, 12), s.AddVM("public", red.First, w1, 13)
 	floating := s.floatingIPOf(red, public)
@@ -48,12 +42,12 @@ func TestRateOfOneTCPStream(t *testing.T) {
 			share := got / float64(kbps)
 			fmt.Fprintf(table, "%s\t%s\t%s\t%.1f Mbit/s\t%.0f %%\n", c.object, c.direction, model.Kbps(kbps), got/1000, 100*share)
 			if share < 0.9 || share > 1.1 {
-				t.Errorf("%s of a %s: %.0f kbit/s are not within 10 %% of %d", c.direction, c.object, got, kbps)
+				b.Errorf("%s of a %s: %.0f kbit/s are not within 10 %% of %d", c.direction, c.object, got, kbps)
 			}
 		}
 	}
 	s.NoError(table.Flush())
-	t.Logf("one TCP stream:\n%s", &report)
+	b.Logf("one TCP stream:\n%s", &report)
 }
 
 // tcpKbps returns the payload rate that the receiver of one TCP stream sees once the burst is used up.

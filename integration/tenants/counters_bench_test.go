@@ -2,7 +2,6 @@ package tenants
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"net/http"
 	"slices"
@@ -18,16 +17,13 @@ import (
 	"kvnet/northbound/api"
 )
 
-var pagePorts = flag.Int("page-ports", 0, "compare the cost of a port's page among this many ports with that among 100")
+const pagePorts = 10_000
 
-// TestCostOfAPortsPage is a benchmark, and needs an idle machine. Two sites take turns, and the median round counts.
-func TestCostOfAPortsPage(t *testing.T) {
-	if *pagePorts == 0 {
-		t.Skip("it runs with -page-ports")
-	}
+// BenchmarkPortPage needs an idle machine. Two sites take turns, and the median round counts.
+func BenchmarkPortPage(b *testing.B) {
 	const rounds, pages, tolerance = 5, 300, 1.25
 	costs := [2]map[string][]float64{{}, {}}
-	sites := [2]crowdedSite{newCrowdedSite(t, 100), newCrowdedSite(t, *pagePorts)}
+	sites := [2]crowdedSite{newCrowdedSite(b, 100), newCrowdedSite(b, pagePorts)}
 	for range rounds {
 		for i, s := range sites {
 			before := s.usage()
@@ -44,9 +40,9 @@ func TestCostOfAPortsPage(t *testing.T) {
 		slices.Sort(costs[0][name])
 		slices.Sort(costs[1][name])
 		few, many := costs[0][name][rounds/2], costs[1][name][rounds/2]
-		t.Logf("%-17s %7.2f among 100 ports, %7.2f among %d: %.2f times", name, few, many, *pagePorts, many/few)
+		b.Logf("%-17s %7.2f among 100 ports, %7.2f among %d: %.2f times", name, few, many, pagePorts, many/few)
 		if many > tolerance*few {
-			t.Errorf("%s: more than %.2f times", name, tolerance)
+			b.Errorf("%s: more than %.2f times", name, tolerance)
 		}
 	}
 }
@@ -58,7 +54,7 @@ type crowdedSite struct {
 	port string
 }
 
-func newCrowdedSite(t *testing.T, ports int) crowdedSite {
+func newCrowdedSite(t testing.TB, ports int) crowdedSite {
 	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
 	n := s.AddNetwork("crowd", testsite.VXLAN, testsite.FirstSubnet, object{"cidr": testsite.FirstSubnet + ".0/16"})
 	r := s.AddRouter("crowd", s.NewMAC(), n)

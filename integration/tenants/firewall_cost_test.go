@@ -1,7 +1,6 @@
 package tenants
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"testing"
@@ -39,15 +38,12 @@ func policyRecirculations(s *site) {
 	}
 }
 
-var policyRounds = flag.Int("policy-rounds", 0, "compare the switch's CPU time with 64 firewall policies and with none, in this many rounds")
+const policyRounds = 7
 
-// TestCostOfPolicies is a benchmark of the userspace datapath, and needs an idle machine. The median round counts.
-func TestCostOfPolicies(t *testing.T) {
-	if *policyRounds == 0 {
-		t.Skip("it runs with -policy-rounds")
-	}
+// BenchmarkPolicies measures the userspace datapath, and needs an idle machine. The median round counts.
+func BenchmarkPolicies(b *testing.B) {
 	const period, tolerance = 2 * time.Second, 1.05
-	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
+	s := newSite(b, "--audit-interval=2h", "--full-audit-interval=2h")
 	s.NoError(s.Node(w1).Vsctl(s.Ctx, "remove", "Open_vSwitch", ".", "other_config", "max-revalidator"))
 	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
 	client := s.AddVM("client", n, w1, 11)
@@ -71,20 +67,20 @@ func TestCostOfPolicies(t *testing.T) {
 		return (after - before) / time.Duration(trips)
 	}
 	var ratios []float64
-	for range *policyRounds {
+	for range policyRounds {
 		without := roundTrip()
 		policies := s.addAllPolicies(client, server)
 		with := roundTrip()
 		for _, name := range policies {
 			s.deletePolicy(name)
 		}
-		t.Logf("the switch's CPU time for a round trip: %s without policies, %s with %d", without, with, len(policies))
+		b.Logf("the switch's CPU time for a round trip: %s without policies, %s with %d", without, with, len(policies))
 		ratios = append(ratios, float64(with)/float64(without))
 	}
 	slices.Sort(ratios)
 	median := ratios[len(ratios)/2]
-	t.Logf("median: %.2f times", median)
+	b.Logf("median: %.2f times", median)
 	if median > tolerance {
-		t.Errorf("that is more than %.2f times", tolerance)
+		b.Errorf("that is more than %.2f times", tolerance)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"testing"
 
+	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
@@ -79,11 +80,9 @@ func evenShares(s *site, l layoutPair) {
 	}
 }
 
-// Releases weight 24 members differently, so after an upgrade most connections hash to another one.
+// v0.7.0 weights 24 members differently, so after an upgrade most connections hash to another one.
 func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
-	if server.EarlierBinary() == "" {
-		t.Skip("no earlier version is given: run make test-connections")
-	}
+	earlier := released.Binary(t, "v0.7.0")
 	s := newRouterSite(t)
 	restartWith := func(binary string) {
 		s.NoError(s.Stop())
@@ -97,7 +96,7 @@ func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
 		})
 	}
 	current := s.Binary
-	restartWith(server.EarlierBinary())
+	restartWith(earlier)
 	red := s.AddTenant("red", testsite.VXLANOnBrInt)
 	client := s.AddVM("client", red.First, w1, 11)
 	var members hosts

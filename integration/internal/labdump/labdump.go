@@ -23,13 +23,18 @@ const directory = "bin/failed-labs"
 // saved has the directories that this process has filled.
 var saved sync.Map
 
-// SaveIfFailed copies the logs and databases below a lab's directory, and dumps its bridges. Only a failed test's first
-// call for a lab does so. Call it before anything is cleaned up.
+// SaveIfFailed calls Save if the test has failed.
 func SaveIfFailed(t testing.TB, labDir string) {
 	t.Helper()
-	if !t.Failed() {
-		return
+	if t.Failed() {
+		Save(t, labDir)
 	}
+}
+
+// Save copies the logs and databases below a lab's directory, and dumps its bridges. Only a test's first call for a
+// lab does so. Call it before anything is cleaned up.
+func Save(t testing.TB, labDir string) {
+	t.Helper()
 	suite := strings.TrimSuffix(filepath.Base(os.Args[0]), ".test")
 	to := filepath.Join(testenv.Repository(t), directory, suite, unusual.ReplaceAllString(t.Name(), "_"), filepath.Base(labDir))
 	if _, again := saved.LoadOrStore(to, true); again {

@@ -1,4 +1,4 @@
-// Package kubelets tests the Helm chart under real kubelets. `make test-kubelets` runs it; without
+// Package kubelets tests the Helm chart under real kubelets. `make test-release` runs it; without
 // the flag -kubelets or -cluster nothing runs.
 //
 // To repeat one subtest against a cluster that stays up:

@@ -88,7 +88,7 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 func skipUnlessEnabled(t testing.TB) {
 	t.Helper()
 	if !*enabled && *existing == "" {
-		t.Skip("make test-kubelets runs this")
+		testenv.SkipUntilRelease(t, "make test-release PARTS=kubelets")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"kvnet/integration/internal/qemu"
 	"kvnet/internal/pause"
+	"kvnet/internal/testenv"
 )
 
 var emulation = flag.Bool("qemu-nodes", false, "run the tests whose nodes are emulated machines")
@@ -23,7 +24,7 @@ func (c *Cluster) emulated() bool { return strings.HasPrefix(c.Nodes[0], "bare-q
 func allowForEmulation(t testing.TB) {
 	t.Helper()
 	if !*emulation && *existing == "" {
-		t.Skip("make test-qemu-nodes runs this")
+		testenv.SkipUntilRelease(t, "make test-release PARTS=qemu")
 	}
 	const slower = 10
 	Limit *= slower
