@@ -73,14 +73,14 @@ func runAgentCases(s *site) {
 	const short, long = true, false
 	run := func(name string, short bool, test func(*site, layoutPair)) {
 		s.run(name, short, func(s *site) {
-			for i, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
+			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
 				s.run(l.String(), i == 0, func(s *site) { test(s, l) })
 			}
 		})
 	}
 	run("guests get leases", short, withoutLeader(leasesOfTwoTenants))
 	run("a lease follows its port", long, func(s *site, l layoutPair) { renewalOfFormerAddress(s, l.first) })
-	s.run("the leader learns of a declined lease", long, func(s *site) { declinedLease(s, testsite.Flat) })
+	s.run("the leader learns of a declined lease", long, func(s *site) { declinedLease(s, flat) })
 	run("large datagrams arrive", long, withoutLeader(largeDatagrams))
 	run("the largest datagrams do no harm", short, withoutLeader(largestDatagrams))
 	run("path MTU discovery works", short, withoutLeader(pathMTUDiscovery))
@@ -97,7 +97,7 @@ func runAgentCases(s *site) {
 
 // leasesOfTwoTenants also has one VM flood the agent.
 func leasesOfTwoTenants(s *site, l layoutPair) {
-	add := func(name string, l testsite.Layout) *testsite.Network {
+	add := func(name string, l layout) *testsite.Network {
 		return s.AddNetwork(name, l, testsite.FirstSubnet, object{"dhcpOptions": object{"domainName": name + ".test"}})
 	}
 	red := add("red", l.first)
@@ -139,7 +139,7 @@ func TestEachDHCPRequestGetsOneResponseWhileAnAgentStopsAndStarts(t *testing.T) 
 	harness.Long(t)
 	testenv.Alone(t)
 	s := newAgentSite(t, gatewayAndWorkers)
-	vm := s.AddVM("vm", s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet), w1, 11)
+	vm := s.AddVM("vm", s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet), w1, 11)
 	s.Settle()
 	var requests []*dhcpv4.DHCPv4
 	var sender sync.WaitGroup
@@ -240,7 +240,7 @@ func TestAgentsFragmentUpToTheirLimits(t *testing.T) {
 		t.Skip("only with the virtual clock does the machine keep these rates")
 	}
 	s := newAgentSite(t, gatewayAndWorkers)
-	l := layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}
+	l := layoutPair{vxlanOnBrInt, vxlanOnBrInt}
 	red := s.publish(s.addMixedTenant("red", l))
 	blue := s.publish(s.addMixedTenant("blue", l))
 	s.discardUDP(red.public, blue.public)
@@ -278,7 +278,7 @@ func TestAForgottenNeighbourIsFoundWithoutAServer(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newAgentSite(t, gatewayAndWorkers)
-	red := s.publish(s.AddTenant("red", testsite.VXLANOnBrInt))
+	red := s.publish(s.AddTenant("red", vxlanOnBrInt))
 	machine := s.addExternalMachine()
 	s.Settle()
 	s.expectExternalReach(red, machine.Addr, machine)

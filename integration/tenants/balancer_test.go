@@ -70,10 +70,10 @@ func runBalancerCases(build func() *site, last ...balancerCase) {
 	}, last...)
 	testenv.Split(cases, build, func(s *site, c balancerCase) {
 		s.run(c.name, true, func(s *site) {
-			for i, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}, {testsite.GeneveOnBrInt, testsite.GRE}} {
+			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}} {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", l)) })
 			}
-			for i, l := range []testsite.Layout{testsite.VXLANOnBrInt, testsite.VXLAN} {
+			for i, l := range []layout{vxlanOnBrInt, vxlan} {
 				s.run("within "+l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{first: l})) })
 			}
 		})
@@ -95,7 +95,7 @@ type balancer struct {
 func (s *site) newBalancer(prefix string, l layoutPair) *balancer {
 	s.T.Helper()
 	var t *testsite.Tenant
-	if l.second == (testsite.Layout{}) {
+	if l.second == (layout{}) {
 		n := s.AddNetwork(prefix, l.first, testsite.FirstSubnet)
 		t = &testsite.Tenant{Router: s.AddRouter(prefix, s.NewMAC(), n), First: n, Second: n}
 	} else {

@@ -11,14 +11,13 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"kvnet/integration/internal/testsite"
 	"kvnet/model"
 )
 
 // BenchmarkRateOfOneTCPStream needs an idle machine.
 func BenchmarkRateOfOneTCPStream(b *testing.B) {
 	s := newSite(b)
-	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	red := s.AddTenant("red", vxlanOnBrInt)
 	vm, peer, public := s.AddVM("vm", red.First, w1, 11), s.AddVM("peer", red.First, w2, 12), s.AddVM("public", red.First, w1, 13)
 	floating := s.floatingIPOf(red, public)
 

@@ -35,18 +35,18 @@ func TestBandwidth(t *testing.T) {
 			s := newSiteOf(t, nodes)
 			for _, c := range []struct {
 				name    string
-				test    func(*site, testsite.Layout)
+				test    func(*site, layout)
 				short   bool
-				layouts []testsite.Layout
+				layouts []layout
 			}{
-				{"a port is limited in each direction", portLimits, short, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VXLAN, testsite.VLAN}},
-				{"a network's default limits each port apart", defaultLimits, long, []testsite.Layout{testsite.VXLAN, testsite.Flat}},
-				{"refused and flooded frames use up no limit", uncountedFrames, long, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN}},
-				{"an unbound port is limited", func(s *site, l testsite.Layout) { portLimitsOf(s, l, testsite.Unbound) }, long, []testsite.Layout{testsite.VLAN}},
-				{"a router's external traffic is limited", routerLimits, short, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN}},
-				{"limits add no recirculation", limitsAndRecirculations, long, []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN}},
-				{"a limit follows a migrating VM", migratingLimits, long, []testsite.Layout{testsite.VXLAN, testsite.VXLANOnBrInt}},
-				{"limits survive a restart of the switch", limitsAfterRestart, long, []testsite.Layout{testsite.VXLAN}},
+				{"a port is limited in each direction", portLimits, short, []layout{vxlanOnBrInt, vxlan, vlan}},
+				{"a network's default limits each port apart", defaultLimits, long, []layout{vxlan, flat}},
+				{"refused and flooded frames use up no limit", uncountedFrames, long, []layout{vxlanOnBrInt, vlan}},
+				{"an unbound port is limited", func(s *site, l layout) { portLimitsOf(s, l, testsite.Unbound) }, long, []layout{vlan}},
+				{"a router's external traffic is limited", routerLimits, short, []layout{vxlanOnBrInt, vlan}},
+				{"limits add no recirculation", limitsAndRecirculations, long, []layout{vxlanOnBrInt, vlan}},
+				{"a limit follows a migrating VM", migratingLimits, long, []layout{vxlan, vxlanOnBrInt}},
+				{"limits survive a restart of the switch", limitsAfterRestart, long, []layout{vxlan}},
 			} {
 				s.run(c.name, c.short, func(s *site) {
 					for i, l := range c.layouts {
@@ -61,7 +61,7 @@ func TestBandwidth(t *testing.T) {
 func TestBandwidthOnALearningBridge(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	portLimits(newSite(t, "--guard=false"), testsite.VLAN)
+	portLimits(newSite(t, "--guard=false"), vlan)
 }
 
 // TestBandwidthOverIPv6 also shows that both families share each limit.
@@ -69,7 +69,7 @@ func TestBandwidthOverIPv6(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: 2}).overIPv6()
-	for _, l := range []testsite.Layout{testsite.VXLAN, testsite.VLAN} {
+	for _, l := range []layout{vxlan, vlan} {
 		s.run(l.String(), true, func(s *site) {
 			red := s.AddTenant("red", l)
 			vm, near, far := s.AddVM("vm", red.First, w1, 11), s.AddVM("near", red.First, w1, 12), s.AddVM("far", red.Second, w2, 13)
@@ -211,9 +211,9 @@ func (s *site) checkDirections(set func(bandwidth object), in, out []stream, una
 	s.expectUnlimited("without limits", in[0], out[0])
 }
 
-func portLimits(s *site, l testsite.Layout) { portLimitsOf(s, l) }
+func portLimits(s *site, l layout) { portLimitsOf(s, l) }
 
-func portLimitsOf(s *site, l testsite.Layout, options ...testsite.VMOption) {
+func portLimitsOf(s *site, l layout, options ...testsite.VMOption) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	vm, near, far := s.AddVM("vm", red.First, w1, 11, options...), s.AddVM("near", red.First, w1, 12), s.AddVM("far", red.Second, w2, 13)
 	twin, peer := s.AddVM("twin", blue.First, w1, 11), s.AddVM("peer", blue.First, w1, 12)
@@ -231,7 +231,7 @@ func portLimitsOf(s *site, l testsite.Layout, options ...testsite.VMOption) {
 		s.stream("from another tenant's VM with that address", twin, peer.Endpoint(), peer), s.stream("to that VM", peer, twin.Endpoint(), twin))
 }
 
-func defaultLimits(s *site, l testsite.Layout) {
+func defaultLimits(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, object{"bandwidth": object{egressKbps: slowKbps}})
 	a, b := s.AddVM("a", n, w1, 11), s.AddVM("b", n, w1, 12)
 	exempt, faster := s.AddVM("exempt", n, w1, 13, limited(object{egressKbps: 0})), s.AddVM("faster", n, w2, 14, limited(object{egressKbps: fastKbps}))
@@ -250,7 +250,7 @@ func defaultLimits(s *site, l testsite.Layout) {
 	s.expectUnlimited("without the default", second)
 }
 
-func uncountedFrames(s *site, l testsite.Layout) {
+func uncountedFrames(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	friend, stranger := s.AddVM("friend", n, w2, 11), s.AddVM("other", n, w2, 12)
 	group := s.AddGroup(s.NewName("friends"), object{"direction": "ingress", "remoteIpPrefix": friend.Addr.String() + "/32"})
@@ -273,7 +273,7 @@ func (s *site) limitRouter(t *testsite.Tenant, bandwidth object) {
 	s.Update("router", t.Name, body)
 }
 
-func routerLimits(s *site, l testsite.Layout) {
+func routerLimits(s *site, l layout) {
 	red, blue := s.publish(s.AddTenant("red", l)), s.publish(s.AddTenant("blue", l))
 	member := s.AddVM("member", red.Second, w2, 21)
 	floatingVIP, _ := s.AddFloatingIP("fip", red.Router, "", s.balancerOf(red.Second, member))
@@ -295,7 +295,7 @@ func routerLimits(s *site, l testsite.Layout) {
 }
 
 // limitsAndRecirculations takes paths that together pass every rule that applies a limit.
-func limitsAndRecirculations(s *site, l testsite.Layout) {
+func limitsAndRecirculations(s *site, l layout) {
 	red, blue, machine := s.publish(s.AddTenant("red", l)), s.publish(s.AddTenant("blue", l)), s.addExternalMachine()
 	harness.ServeUDP(s.T, blue.public.NS, netip.AddrPortFrom(blue.public.Addr, testsite.UDPPort))
 	longest := func() (byPathAndNode []int) {
@@ -325,7 +325,7 @@ func limitsAndRecirculations(s *site, l testsite.Layout) {
 	}
 }
 
-func migratingLimits(s *site, l testsite.Layout) {
+func migratingLimits(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	vm, peer := s.addMobile(n, w1, 11), s.AddVM("peer", n, w1, 12)
 	vm.Port = testsite.PortBody(vm.Name, n, vm.MAC, vm.Addr)
@@ -340,7 +340,7 @@ func migratingLimits(s *site, l testsite.Layout) {
 	check("after the migration")
 }
 
-func limitsAfterRestart(s *site, l testsite.Layout) {
+func limitsAfterRestart(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	vm, peer := s.AddVM("vm", red.First, w1, 11, limited(object{ingressKbps: slowKbps})), s.AddVM("peer", red.First, w2, 12)
 	s.limitRouter(red, object{egressKbps: slowKbps})

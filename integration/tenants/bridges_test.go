@@ -36,7 +36,7 @@ func (s *site) expectFullService(t *testsite.Tenant, routed *host, vms ...*host)
 	}
 }
 
-func networkWithoutBridge(s *site, l testsite.Layout) {
+func networkWithoutBridge(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	a, b, c := s.AddVM("a", red.First, w1, 11), s.AddVM("b", red.First, w1, 12), s.AddVM("c", red.First, w2, 13)
 	blueVMs := hosts{s.AddVM("blue", blue.First, w1, 12), s.AddVM("blue", blue.First, w2, 13)}
@@ -63,9 +63,9 @@ func (s *site) expectBridge(worker, bridge string, want bool) {
 }
 
 // mixedBridges has VMs of one network on br-int and on its own bridge, and then gives up that bridge.
-func mixedBridges(s *site, l testsite.Layout) {
+func mixedBridges(s *site, l layout) {
 	first := s.AddNetwork("red", l, testsite.FirstSubnet)
-	second := s.AddNetwork("red", testsite.Layout{Kind: l.Kind, OnBrInt: true}, testsite.SecondSubnet)
+	second := s.AddNetwork("red", layout{Kind: l.Kind, OnBrInt: true}, testsite.SecondSubnet)
 	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), first, second), First: first, Second: second}
 	old, near := s.AddVM("old", first, w1, 11), s.AddVM("near", first, w1, 12, testsite.OnBridge(lab.BrInt))
 	far := s.AddVM("far", first, w2, 13, testsite.OnBridge(lab.BrInt))

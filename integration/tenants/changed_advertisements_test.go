@@ -26,29 +26,29 @@ import (
 func TestChangedAdvertisements(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
-	both := []testsite.Layout{testsite.VXLAN, testsite.VLAN}
+	both := []layout{vxlan, vlan}
 	s := newSite(t, "--dhcp-renew-time=10s").overIPv6()
 	for _, c := range []struct {
 		name    string
-		test    func(*site, testsite.Layout)
+		test    func(*site, layout)
 		short   bool
-		layouts []testsite.Layout
+		layouts []layout
 	}{
 		{"a router comes and goes", routerComesAndGoes, long, both},
 		{"a new prefix replaces the old", prefixIsReplaced, short, both},
 		{"the old prefix goes to another network", prefixMoves, long, both},
-		{"cidr6 is removed", cidr6IsRemoved, long, []testsite.Layout{testsite.VXLAN, testsite.GeneveOnBrInt, testsite.VLAN}},
+		{"cidr6 is removed", cidr6IsRemoved, long, []layout{vxlan, geneveBrInt, vlan}},
 		{"DNS servers and routes are replaced", optionsAreReplaced, long, both},
 		{"the gateway address changes", gatewayAddressChanges, long, both},
-		{"the LAN's router takes over", lanTakesOver, long, []testsite.Layout{testsite.Flat}},
-		{"real clients follow the mode", clientsFollowMode, long, []testsite.Layout{testsite.VXLAN}},
-		{"real clients lose their leases", clientsLoseLeases, long, []testsite.Layout{testsite.VXLAN}},
-		{"the LAN's router reaches a random link-local address", lanReachesRandomAddress, long, []testsite.Layout{testsite.Flat}},
+		{"the LAN's router takes over", lanTakesOver, long, []layout{flat}},
+		{"real clients follow the mode", clientsFollowMode, long, []layout{vxlan}},
+		{"real clients lose their leases", clientsLoseLeases, long, []layout{vxlan}},
+		{"the LAN's router reaches a random link-local address", lanReachesRandomAddress, long, []layout{flat}},
 		{"no route", noRouteIsReported, short, both},
-		{"no route is metered", noRouteIsMetered, long, []testsite.Layout{testsite.VXLAN}},
-		{"only named DNS servers", onlyNamedDNSServers, short, []testsite.Layout{testsite.VXLAN}},
-		{"no prefix is delegated", noPrefixIsDelegated, long, []testsite.Layout{testsite.VXLAN}},
-		{"a new leader goes on withdrawing", newLeaderWithdraws, long, []testsite.Layout{testsite.VXLAN}},
+		{"no route is metered", noRouteIsMetered, long, []layout{vxlan}},
+		{"only named DNS servers", onlyNamedDNSServers, short, []layout{vxlan}},
+		{"no prefix is delegated", noPrefixIsDelegated, long, []layout{vxlan}},
+		{"a new leader goes on withdrawing", newLeaderWithdraws, long, []layout{vxlan}},
 	} {
 		s.run(c.name, c.short, func(s *site) {
 			for i, l := range c.layouts {
@@ -155,7 +155,7 @@ func viaGateway(destination string, gateway4 netip.Addr) string {
 
 func defaultRoute6(n *testsite.Network) string { return viaGateway("default", n.Address4(1)) }
 
-func routerComesAndGoes(s *site, l testsite.Layout) {
+func routerComesAndGoes(s *site, l layout) {
 	n, other := s.AddNetwork("red", l, testsite.FirstSubnet, withSLAAC(uniqueLocal1)), s.AddNetwork("red", l, testsite.SecondSubnet)
 	peer, vm := s.AddVM("peer", other, w2, 21), s.addSLAACGuest(n, w1, 11)
 	s.expectRoutes6(vm, uniqueLocal1)
@@ -167,14 +167,14 @@ func routerComesAndGoes(s *site, l testsite.Layout) {
 }
 
 // addRenumberedTenant has a SLAAC guest in its first network. Both networks have unique local prefixes.
-func (s *site) addRenumberedTenant(l testsite.Layout) (red *testsite.Tenant, vm *host) {
+func (s *site) addRenumberedTenant(l layout) (red *testsite.Tenant, vm *host) {
 	s.T.Helper()
 	first := s.AddNetwork("red", l, testsite.FirstSubnet, withSLAAC(uniqueLocal1))
 	second := s.AddNetwork("red", l, testsite.SecondSubnet, withSLAAC(uniqueLocal2))
 	return &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), first, second), First: first, Second: second}, s.addSLAACGuest(first, w1, 11)
 }
 
-func prefixIsReplaced(s *site, l testsite.Layout) {
+func prefixIsReplaced(s *site, l layout) {
 	red, vm := s.addRenumberedTenant(l)
 	peer := s.addSLAACGuest(red.Second, w2, 21)
 	s.ExpectWarning("a new prefix", s.rewriteNetwork(red.First, object{"cidr6": red.First.Prefix()}), "tells running guests")
@@ -186,7 +186,7 @@ func prefixIsReplaced(s *site, l testsite.Layout) {
 	s.expectRoutes6(vm, uniqueLocal1, defaultRoute6(red.First))
 }
 
-func prefixMoves(s *site, l testsite.Layout) {
+func prefixMoves(s *site, l layout) {
 	red, vm := s.addRenumberedTenant(l)
 	s.rewriteNetwork(red.First, object{"cidr6": red.First.Prefix()})
 	s.rewriteNetwork(red.Second, object{"cidr6": uniqueLocal1})
@@ -194,14 +194,14 @@ func prefixMoves(s *site, l testsite.Layout) {
 	s.ExpectConnection(vm, peer.Addr, peer, model.WithMAC(netip.MustParsePrefix(red.First.Prefix()), model.MAC(vm.MAC)))
 }
 
-func cidr6IsRemoved(s *site, l testsite.Layout) {
+func cidr6IsRemoved(s *site, l layout) {
 	red, vm := s.addRenumberedTenant(l)
 	s.rewriteNetwork(red.First, object{"cidr6": nil, "ipv6Mode": nil})
 	s.expectRoutes6(vm)
 	s.expectPreferred(vm)
 }
 
-func optionsAreReplaced(s *site, l testsite.Layout) {
+func optionsAreReplaced(s *site, l layout) {
 	const onLink, routed, added = "2001:db8:71::/48", "2001:db8:72::/48", "2001:db8:73::/48"
 	gateway := netip.MustParsePrefix(uniqueLocal1).Addr().Next()
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, withSLAAC(uniqueLocal1), object{
@@ -229,7 +229,7 @@ func optionsAreReplaced(s *site, l testsite.Layout) {
 }
 
 // gatewayAddressChanges changes the IPv4 gateway, from which the router's link-local address follows.
-func gatewayAddressChanges(s *site, l testsite.Layout) {
+func gatewayAddressChanges(s *site, l layout) {
 	red, vm := s.addRenumberedTenant(l)
 	peer, gateway := s.addSLAACGuest(red.Second, w2, 21), red.First.Address4(254)
 	s.rewriteNetwork(red.First, object{"gatewayIp": gateway})
@@ -238,7 +238,7 @@ func gatewayAddressChanges(s *site, l testsite.Layout) {
 }
 
 // lanTakesOver keeps the prefix, so only kvnet's router goes.
-func lanTakesOver(s *site, l testsite.Layout) {
+func lanTakesOver(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, withSLAAC(uniqueLocal1))
 	s.AddRouter("red", s.NewMAC(), n)
 	vm := s.addSLAACGuest(n, w1, 11)
@@ -249,7 +249,7 @@ func lanTakesOver(s *site, l testsite.Layout) {
 }
 
 // newLeaderWithdraws has a guest that misses all that the first leader says.
-func newLeaderWithdraws(s *site, l testsite.Layout) {
+func newLeaderWithdraws(s *site, l layout) {
 	red, vm := s.addRenumberedTenant(l)
 	peer := s.addSLAACGuest(red.Second, w2, 21)
 	s.SetIPv6Option(vm, "conf/eth0/accept_ra", "0")
@@ -269,7 +269,7 @@ func newLeaderWithdraws(s *site, l testsite.Layout) {
 }
 
 // clientsFollowMode changes the prefix, and then from SLAAC to DHCPv6. dhclient does not read advertisements.
-func clientsFollowMode(s *site, l testsite.Layout) {
+func clientsFollowMode(s *site, l layout) {
 	red := s.addClientTenant(layoutPair{l, l}, model.ModeSLAAC)
 	clients := s.addClients(red, startDhcpcd, startNetworkd)
 	s.rewriteNetwork(red.First, withSLAAC(uniqueLocal1))
@@ -291,7 +291,7 @@ func clientsFollowMode(s *site, l testsite.Layout) {
 }
 
 // clientsLoseLeases leaves out systemd-networkd 252, which ignores a response whose only address has ended.
-func clientsLoseLeases(s *site, l testsite.Layout) {
+func clientsLoseLeases(s *site, l layout) {
 	for name, change := range map[string]object{"SLAAC": {"ipv6Mode": model.ModeSLAAC}, "no cidr6": {"cidr6": nil, "gatewayIp6": nil, "ipv6Mode": nil}} {
 		s.run(name, true, func(s *site) {
 			red := s.addClientTenant(layoutPair{l, l}, model.ModeDHCPv6)
@@ -316,7 +316,7 @@ func (s *site) expectAddressGone(vm *host) {
 
 // lanReachesRandomAddress has radvd, which responds by unicast, and a guest whose link comes up after radvd's first
 // three advertisements. The next would take 20 minutes.
-func lanReachesRandomAddress(s *site, l testsite.Layout) {
+func lanReachesRandomAddress(s *site, l layout) {
 	n := s.AddNetwork("lan", l, testsite.FirstSubnet)
 	router, witness := s.AddMachine("router", lab.SegmentProvider, n.Address4(1)), s.AddMachine("witness", lab.SegmentProvider, n.Address4(2))
 	s.SetIPv6Option(router, "conf/all/forwarding", "1")

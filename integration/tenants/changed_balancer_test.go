@@ -25,7 +25,7 @@ import (
 func TestChangedBalancers(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	l := layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
+	l := layoutPair{vxlan, geneveBrInt}
 	s := newRouterSite(t)
 	s.run("limit", true, func(s *site) { checksPassLimits(s, l) })
 	s.overIPv6()

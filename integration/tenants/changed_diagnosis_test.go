@@ -56,7 +56,7 @@ func (s *site) trace(method string, from, to fmt.Stringer) (trace api.Trace) {
 }
 
 func poolAddressInUse(s *site) {
-	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	red := s.AddTenant("red", vxlanOnBrInt)
 	a, b := s.addExternalMachine(), s.addExternalMachine()
 	free := s.NewExternalIP()
 	setPool := func(first, last netip.Addr) {
@@ -88,8 +88,8 @@ func poolAddressInUse(s *site) {
 }
 
 func traceOnOneUplink(s *site) {
-	n := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet, object{"physicalNetwork": "external"})
-	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), n), First: n, Second: s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.SecondSubnet)}
+	n := s.AddNetwork("red", vlan, testsite.FirstSubnet, object{"physicalNetwork": "external"})
+	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), n), First: n, Second: s.AddNetwork("red", vxlanOnBrInt, testsite.SecondSubnet)}
 	s.UpdateRouter(red, object{"routeExternal": true, "routeExternal6": true, "enableSnat": false})
 	for _, route := range [][]string{{testsite.FirstSubnet + ".0/24", "via", red.SNAT.String()}, {n.Prefix(), "via", testsite.IPv6Of(red.SNAT).String()}} {
 		s.RunIP(s.Upstream, append([]string{"route", "add"}, route...)...)
@@ -112,7 +112,7 @@ func traceOnOneUplink(s *site) {
 
 func wrongAddresses(s *site) {
 	checks := []string{"address", "guest", "route"}
-	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	red := s.AddTenant("red", vxlanOnBrInt)
 	public, static, cloned := s.AddVM("public", red.First, w1, 11), s.AddVM("static", red.First, w2, 12), s.AddVM("cloned", red.First, w2, 13)
 	floating, _ := s.AddFloatingIP("fip", red.Router, public.Name, public.V4.Addr)
 	s.Settle()

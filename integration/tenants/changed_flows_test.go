@@ -26,18 +26,18 @@ import (
 // TestChangedDestinations changes load balancers and floating IPs under flows that keep their port and never pause.
 func TestChangedDestinations(t *testing.T) {
 	t.Parallel()
-	routed := layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
+	routed := layoutPair{vxlan, geneveBrInt}
 	s := newRouterSite(t)
 	s.run("IPv4", true, func(s *site) {
 		s.runFlowCases(routed, true)
-		s.runFlowCases(layoutPair{testsite.VLAN, testsite.VLAN}, false)
+		s.runFlowCases(layoutPair{vlan, vlan}, false)
 		s.run("forwarded port", true, func(s *site) { changedForward(s, routed) })
 		s.run("only member", true, func(s *site) { memberLeavesFromItsPort(s, routed) })
 		s.run("fragments", false, func(s *site) { changedFloatingIP(s, routed) })
 	})
 	s.run("IPv6", false, func(s *site) {
 		s.overIPv6().runFlowCases(routed, false)
-		s.runFlowCases(layoutPair{first: testsite.VXLANOnBrInt}, false)
+		s.runFlowCases(layoutPair{first: vxlanOnBrInt}, false)
 	})
 }
 
@@ -46,7 +46,7 @@ func TestChangedDestinationsOnCombinedNode(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
 	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
-	s.runFlowCases(layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}, false)
+	s.runFlowCases(layoutPair{vxlanOnBrInt, vxlanOnBrInt}, false)
 }
 
 // steadyFlow is UDP from one port, or a ping with one id.

@@ -29,17 +29,17 @@ func TestChangedLAN(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
 	s := newRouterSite(t)
-	s.run("IPv4 behind a VM is routed", long, func(s *site) { routedBehindVM(s, layoutPair{testsite.VXLAN, testsite.VLAN}) })
+	s.run("IPv4 behind a VM is routed", long, func(s *site) { routedBehindVM(s, layoutPair{vxlan, vlan}) })
 	s.overIPv6()
-	s.run("IPv6 behind a VM is routed", short, func(s *site) { routedBehindVM(s, layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}) })
+	s.run("IPv6 behind a VM is routed", short, func(s *site) { routedBehindVM(s, layoutPair{vxlan, geneveBrInt}) })
 	s.run("switches snoop MLDv2", short, func(s *site) { snoopingSwitches(s, "2") })
 	s.run("switches snoop MLDv1", long, func(s *site) { snoopingSwitches(s, "1") })
 	s.run("queries in a VLAN", long, queriesInVLAN)
-	for _, l := range []testsite.Layout{testsite.VLAN, testsite.Flat} {
+	for _, l := range []layout{vlan, flat} {
 		s.run("VRRP from random addresses in "+l.String(), long, func(s *site) { vrrpFromRandomAddresses(s, l) })
 	}
 	s.run("VRRP from another's address", short, vrrpFromOthersAddresses)
-	for i, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
+	for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
 		s.run("temporary addresses in "+l.String(), i == 0, func(s *site) { temporaryAddresses(s, l) })
 	}
 	s.run("a mistyped next hop", long, mistypedNextHop6)
@@ -85,8 +85,8 @@ func snoopingSwitches(s *site, version string) {
 	s.startQuerier(lab.SegmentExternal, version)
 	s.startQuerier(lab.SegmentProvider, version)
 	subnet := "10.6" + version + ".0" // whose groups no earlier test has joined
-	first := s.AddNetwork("red", testsite.Flat, subnet, object{"gatewayIp6": testsite.IPv6Of(netip.MustParseAddr(subnet + ".2"))})
-	second := s.AddNetwork("red", testsite.VXLAN, testsite.SecondSubnet)
+	first := s.AddNetwork("red", flat, subnet, object{"gatewayIp6": testsite.IPv6Of(netip.MustParseAddr(subnet + ".2"))})
+	second := s.AddNetwork("red", vxlan, testsite.SecondSubnet)
 	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), first, second), First: first, Second: second}
 	vm, member, client := s.AddVM("vm", second, w1, 21), s.AddVM("member", first, w2, 11), s.AddVM("client", first, w1, 12)
 	gateway := first.Address(2)
@@ -149,7 +149,7 @@ func isReport(group netip.Addr, version int) func(gopacket.Packet) bool {
 // queriesInVLAN has VMs as the queriers, and a switch that floods.
 func queriesInVLAN(s *site) {
 	s.RunIP(s.physicalSwitch(), "link", "set", lab.SegmentProvider, "type", "bridge", "mcast_snooping", "0")
-	first, second := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet), s.AddNetwork("red", testsite.VLAN, testsite.SecondSubnet)
+	first, second := s.AddNetwork("red", vlan, testsite.FirstSubnet), s.AddNetwork("red", vlan, testsite.SecondSubnet)
 	queriers := map[*testsite.Network]*host{first: s.AddVM("first", first, w1, 11), second: s.AddVM("second", second, w2, 21)}
 	s.Settle()
 	s.AddRouter("red", s.NewMAC(), first, second)
@@ -187,8 +187,8 @@ func randomLinkLocal(last int) netip.Addr {
 	return netip.MustParseAddr(fmt.Sprintf("fe80::5c1e:93a7:4b02:%x", last))
 }
 
-func vrrpFromRandomAddresses(s *site, l testsite.Layout) {
-	red := s.addMixedTenant("red", layoutPair{l, testsite.VXLAN})
+func vrrpFromRandomAddresses(s *site, l layout) {
+	red := s.addMixedTenant("red", layoutPair{l, vxlan})
 	virtual, client := red.First.Address(100), s.AddVM("client", red.Second, w1, 21)
 	vms := hosts{s.AddVM("a", red.First, w1, 11, testsite.Allowed(testsite.HostPrefix(virtual))), s.AddVM("b", red.First, w2, 12, testsite.Allowed(testsite.HostPrefix(virtual)))}
 	s.Settle()
@@ -232,7 +232,7 @@ func vrrpFromRandomAddresses(s *site, l testsite.Layout) {
 }
 
 func vrrpFromOthersAddresses(s *site) {
-	red, blue := s.AddNetwork("red", testsite.Flat, testsite.FirstSubnet), s.AddNetwork("blue", testsite.Flat, testsite.SecondSubnet)
+	red, blue := s.AddNetwork("red", flat, testsite.FirstSubnet), s.AddNetwork("blue", flat, testsite.SecondSubnet)
 	listed, free := randomLinkLocal(1), randomLinkLocal(2)
 	vm, plain := s.AddVM("vm", red, w1, 11, testsite.Allowed(testsite.HostPrefix(red.Address(100)))), s.AddVM("plain", red, w1, 12)
 	other, receiver := s.AddVM("blue", blue, w2, 11, testsite.Allowed(testsite.HostPrefix(listed))), s.AddVM("peer", red, w2, 13)
@@ -311,7 +311,7 @@ func (s *site) traceOf(from *host, to netip.Addr) (trace api.Trace) {
 }
 
 func mistypedNextHop6(s *site) {
-	red := s.AddTenant("red", testsite.VXLAN)
+	red := s.AddTenant("red", vxlan)
 	vm, mistyped := s.AddVM("vm", red.First, w1, 11), testsite.IPv6Of(s.NewExternalIP())
 	s.RouteExternal6(red)
 	expect := func(nextHop netip.Addr, responds bool) {
@@ -341,7 +341,7 @@ func mistypedNextHop6(s *site) {
 // routedBehindVM has a prefix behind a VM in the second network.
 func routedBehindVM(s *site, l layoutPair) {
 	prefix, behind, outside, fields := widePrefix, inWidePrefix, internetIP, object{"routeExternal": true, "enableSnat": false}
-	red, blue := s.addMixedTenant("red", l), s.AddTenant("blue", testsite.VXLAN)
+	red, blue := s.addMixedTenant("red", l), s.AddTenant("blue", vxlan)
 	via := red.SNAT
 	if s.IPv6 {
 		prefix, behind, outside, via, fields = "2001:db8:77::/48", netip.MustParseAddr("2001:db8:77::5"), testsite.InternetIP6, testsite.IPv6Of(via), object{"routeExternal6": true}

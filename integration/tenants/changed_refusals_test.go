@@ -43,7 +43,7 @@ func (s *site) expectNoRoute(t *testsite.Tenant, vm *host, why string) {
 	}
 }
 
-func noRouteIsReported(s *site, l testsite.Layout) {
+func noRouteIsReported(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	vm, other := s.AddVM("red", red.First, w1, 11, testsite.InGroups(testsite.EgressOnly)), s.AddVM("blue", blue.First, w1, 11)
 	s.Settle()
@@ -75,7 +75,7 @@ func noRouteIsReported(s *site, l testsite.Layout) {
 	s.ExpectConnection(other.V4, internetIP, s.Upstream.V4, blue.SNAT)
 }
 
-func noRouteIsMetered(s *site, l testsite.Layout) {
+func noRouteIsMetered(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	vm := s.AddVM("red", red.First, w1, 11)
 	s.Settle()
@@ -96,7 +96,7 @@ func noRouteIsMetered(s *site, l testsite.Layout) {
 	}
 }
 
-func onlyNamedDNSServers(s *site, l testsite.Layout) {
+func onlyNamedDNSServers(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11).V4
 	s.Settle()
@@ -114,7 +114,7 @@ func onlyNamedDNSServers(s *site, l testsite.Layout) {
 }
 
 // noPrefixIsDelegated also has a real client that wants both an address and a prefix.
-func noPrefixIsDelegated(s *site, l testsite.Layout) {
+func noPrefixIsDelegated(s *site, l layout) {
 	red := s.addClientTenant(layoutPair{l, l}, model.ModeDHCPv6)
 	vm := s.AddVM("router", red.First, w2, 31)
 	s.addClients(red, func(s *site, vm *host, _ model.IPv6Mode) string {

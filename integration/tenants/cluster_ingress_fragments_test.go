@@ -10,7 +10,7 @@ import (
 )
 
 // The rule names no port, because such a rule drops fragments in userspace.
-func fragmentedResponses(s *site, l testsite.Layout) {
+func fragmentedResponses(s *site, l layout) {
 	vm := s.addPublishedVM(l, wholeProtocol("UDP"))
 	var server *net.UDPConn
 	s.NoError(vm.guest.Bind(func() (err error) {

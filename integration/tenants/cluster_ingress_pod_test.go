@@ -16,7 +16,7 @@ import (
 var localhost = netip.MustParseAddr("127.0.0.1")
 
 // addPublishedVM starts a VM in a new network with clusterIngress.
-func (s *site) addPublishedVM(l testsite.Layout, rules ...object) launcher {
+func (s *site) addPublishedVM(l layout, rules ...object) launcher {
 	s.T.Helper()
 	red := s.AddNetwork("red", l, testsite.FirstSubnet, object{"clusterIngress": true})
 	s.AddRouter("red", s.NewMAC(), red)
@@ -45,7 +45,7 @@ func (s *site) expectRefusal(from *host, to netip.Addr, port uint16) {
 	}
 }
 
-func sidecarPorts(s *site, l testsite.Layout) {
+func sidecarPorts(s *site, l layout) {
 	vm := s.addPublishedVM(l, wholeProtocol("TCP"), wholeProtocol("UDP"))
 	forwarded := model.ClusterIngressSource
 	for port, want := range map[uint16]netip.Addr{15020: clientIP, 15021: clientIP, 15090: clientIP, 15022: forwarded, 8080: forwarded} {
@@ -74,7 +74,7 @@ func sidecarPorts(s *site, l testsite.Layout) {
 }
 
 // For kubectl port-forward, a container runtime connects to localhost in the pod's network namespace.
-func portForward(s *site, l testsite.Layout) {
+func portForward(s *site, l layout) {
 	const shared, unused = 8080, 8081
 	vm := s.addPublishedVM(l, clusterRule("TCP", testsite.TCPPort), clusterRule("TCP", shared), clusterRule("TCP", unused))
 	s.expectSeenAs(vm.pod, localhost, testsite.TCPPort, localhost)

@@ -142,7 +142,7 @@ func (s *site) expectClusterTrace(vm *host, works bool, text string) {
 	}
 }
 
-func clusterIngress(s *site, l testsite.Layout) {
+func clusterIngress(s *site, l layout) {
 	on := object{"clusterIngress": true}
 	// A guest of a tunnel network needs no router for it.
 	red, blue := s.AddNetwork("red", l, testsite.FirstSubnet, on), s.AddNetwork("blue", l, testsite.FirstSubnet, on)
@@ -207,7 +207,7 @@ func clusterIngress(s *site, l testsite.Layout) {
 }
 
 // Newer kernels do not let such a pod clear "don't fragment", so TCP depends on the MSS clamp there.
-func clusterIngressInUserNamespace(s *site, l testsite.Layout) {
+func clusterIngressInUserNamespace(s *site, l layout) {
 	red := s.AddNetwork("red", l, testsite.FirstSubnet, object{"clusterIngress": true})
 	s.AddRouter("red", s.NewMAC(), red)
 	published := s.AddGroup(s.NewName("published"), clusterRule("TCP", testsite.TCPPort), clusterRule("UDP", testsite.UDPPort))

@@ -23,7 +23,7 @@ func (s *site) plugByCNI(role, worker string, at endpoint, args string) *host {
 	return h
 }
 
-func pluginPort(s *site, l testsite.Layout) {
+func pluginPort(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	near, far := s.AddVM("near", n, w1, 12), s.AddVM("far", n, w2, 13)
 	at := endpoint{MAC: s.NewMAC(), IP: n.Address(11)}

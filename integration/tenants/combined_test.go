@@ -23,14 +23,14 @@ func TestCombinedNode(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
 	var (
-		dedicated = layoutPair{testsite.VXLAN, testsite.VXLAN}
-		onBrInt   = layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}
-		mixed     = layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
-		vlans     = layoutPair{testsite.VLAN, testsite.VLAN}
+		dedicated = layoutPair{vxlan, vxlan}
+		onBrInt   = layoutPair{vxlanOnBrInt, vxlanOnBrInt}
+		mixed     = layoutPair{vxlan, geneveBrInt}
+		vlans     = layoutPair{vlan, vlan}
 		common    = []layoutPair{mixed, vlans}
-		all       = []layoutPair{mixed, dedicated, onBrInt, vlans, {testsite.VXLANOnBrInt, testsite.VLAN}, {testsite.VLAN, testsite.GRE}, {testsite.Flat, testsite.VXLAN}, {testsite.VXLAN, testsite.Flat}}
+		all       = []layoutPair{mixed, dedicated, onBrInt, vlans, {vxlanOnBrInt, vlan}, {vlan, gre}, {flat, vxlan}, {vxlan, flat}}
 	)
-	first := func(test func(*site, testsite.Layout)) func(*site, layoutPair) {
+	first := func(test func(*site, layout)) func(*site, layoutPair) {
 		return func(s *site, l layoutPair) { test(s, l.first) }
 	}
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
@@ -75,7 +75,7 @@ func TestCombinedNode(t *testing.T) {
 	s.run("one physical network carries everything", short, func(s *site) {
 		s.SetCombined(s.Ctx, w2, true)
 		s.drain(w2)
-		for i, l := range []layoutPair{{testsite.VLAN, testsite.Flat}, {testsite.Flat, testsite.VXLANOnBrInt}, vlans} {
+		for i, l := range []layoutPair{{vlan, flat}, {flat, vxlanOnBrInt}, vlans} {
 			s.run(l.String(), i == 0, func(s *site) { serviceMatrix(s, l, object{"physicalNetwork": "external"}) })
 		}
 	})
@@ -103,7 +103,7 @@ type matrixTenant struct {
 func (s *site) addMatrixTenant(name string, l layoutPair, subnets [2]string, fields ...object) matrixTenant {
 	s.T.Helper()
 	var networks [2]*testsite.Network
-	for i, kind := range []testsite.Layout{l.first, l.second} {
+	for i, kind := range []layout{l.first, l.second} {
 		if kind.IsTunnel() {
 			networks[i] = s.AddNetwork(name, kind, subnets[i])
 		} else {
@@ -131,10 +131,10 @@ func (s *site) addMatrixTenant(name string, l layoutPair, subnets [2]string, fie
 func serviceMatrix(s *site, l layoutPair, fields ...object) {
 	subnets := [2]string{testsite.FirstSubnet, testsite.SecondSubnet}
 	red := s.addMatrixTenant("red", l, subnets, fields...)
-	if l.first == testsite.Flat {
+	if l.first == flat {
 		subnets[0] = "10.11.0"
 	}
-	if l.second == testsite.Flat {
+	if l.second == flat {
 		subnets[1] = "10.21.0"
 	}
 	blue := s.addMatrixTenant("blue", l, subnets, fields...)
@@ -179,7 +179,7 @@ func serviceMatrix(s *site, l layoutPair, fields ...object) {
 	for _, client := range red.clients {
 		for i, to := range red.servers {
 			s.ExpectDelivery("to the tenant's own VIP", client.UDPTo(endpoint{MAC: red.MAC, IP: to.vip}), hosts{to.host}, strangers)
-			if l.first != testsite.Flat { // FLAT networks share the wire, and so their routers
+			if l.first != flat { // FLAT networks share the wire, and so their routers
 				s.ExpectDrop("to another tenant's router", client.UDPTo(endpoint{MAC: blue.MAC, IP: blue.servers[i].Addr}), strangers...)
 			}
 		}
@@ -225,7 +225,7 @@ func TestGatewayRoleUnderTraffic(t *testing.T) {
 	for _, node := range s.Nodes() {
 		harness.UseStaticTunnelRoutes(s.Ctx, t, s.Node(node))
 	}
-	red := s.addMixedTenant("red", layoutPair{testsite.VXLANOnBrInt, testsite.VXLAN})
+	red := s.addMixedTenant("red", layoutPair{vxlanOnBrInt, vxlan})
 	member, remoteMember := s.AddVM("local", red.Second, w1, 21), s.AddVM("remote", red.Second, w2, 22)
 	local, remote := s.AddVM("local", red.First, w1, 11), s.AddVM("remote", red.First, w2, 12)
 	peer := s.AddVM("peer", red.Second, w1, 31)
@@ -304,7 +304,7 @@ func TestNoVMSendsTheGatewayMarker(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}, "--guard=false")
-	for _, l := range []testsite.Layout{testsite.VXLAN, testsite.VXLANOnBrInt} {
+	for _, l := range []layout{vxlan, vxlanOnBrInt} {
 		s.run(l.String(), false, func(s *site) {
 			red := s.AddTenant("red", l)
 			vms := hosts{s.AddVM("local", red.First, w1, 11), s.AddVM("remote", red.First, w2, 12)}

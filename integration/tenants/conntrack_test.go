@@ -47,13 +47,13 @@ func (s *site) runConntrackCases() {
 		{"health checks leave no socket", checksLeaveNoSocket},
 	} {
 		s.run(c.name, true, func(s *site) {
-			s.run("tunnels", true, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt})) })
+			s.run("tunnels", true, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlan, geneveBrInt})) })
 			s.run("preserved addresses", ovs.InKernel(), func(s *site) {
-				b := s.newBalancer("red", layoutPair{testsite.VXLANOnBrInt, testsite.VXLAN})
+				b := s.newBalancer("red", layoutPair{vxlanOnBrInt, vxlan})
 				b.body["preserveClientAddress"] = true
 				c.test(s, b)
 			})
-			s.run("FLAT", ovs.InKernel(), func(s *site) { c.test(s, s.newBalancer("red", layoutPair{testsite.VXLANOnBrInt, testsite.Flat})) })
+			s.run("FLAT", ovs.InKernel(), func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlanOnBrInt, flat})) })
 		})
 	}
 }

@@ -56,7 +56,7 @@ type crowdedSite struct {
 
 func newCrowdedSite(t testing.TB, ports int) crowdedSite {
 	s := newSite(t, "--audit-interval=2h", "--full-audit-interval=2h")
-	n := s.AddNetwork("crowd", testsite.VXLAN, testsite.FirstSubnet, object{"cidr": testsite.FirstSubnet + ".0/16"})
+	n := s.AddNetwork("crowd", vxlan, testsite.FirstSubnet, object{"cidr": testsite.FirstSubnet + ".0/16"})
 	r := s.AddRouter("crowd", s.NewMAC(), n)
 	vm := s.addQuietVM("vm", n, w1, 11, limited(object{egressKbps: fastKbps}))
 	s.Settle()

@@ -39,7 +39,7 @@ func TestCountersOnCombinedNode(t *testing.T) {
 }
 
 func (s *site) runCounterCases() {
-	for i, l := range []testsite.Layout{testsite.VXLANOnBrInt, testsite.VLAN} {
+	for i, l := range []layout{vxlanOnBrInt, vlan} {
 		s.run(l.String(), i == 0, func(s *site) {
 			s.run("traffic", true, func(s *site) { countedTraffic(s, l) })
 			s.run("drops", true, func(s *site) { countedDrops(s, l) })
@@ -106,7 +106,7 @@ func (s *site) expectCounted(d testsite.Datagram, to *host, names ...string) tes
 	return request.response(to)
 }
 
-func countedTraffic(s *site, l testsite.Layout) {
+func countedTraffic(s *site, l layout) {
 	twin := s.newBalancer("blue", layoutPair{l, l}) // has the same addresses, and must count nothing
 	s.AddVM("twin", twin.clients, w1, 11)
 	s.setMembers(twin, s.AddVM("twin", twin.members, w2, 21))
@@ -152,7 +152,7 @@ func countedTraffic(s *site, l testsite.Layout) {
 	reply = s.expectCounted(s.NewDatagram(s.Upstream, endpoint{MAC: inbound.To.MAC, IP: ofVIP}), member, requests(b.Name+received, ofVIP.String()+received)...)
 	s.expectCounted(reply, s.Upstream, replies(ofVIP.String()+sent, b.Name+sent)...)
 
-	if l == testsite.VLAN {
+	if l == vlan {
 		loose := s.AddVM("loose", b.clients, w1, 13, testsite.Unbound)
 		s.Settle()
 		reply = s.expectCounted(s.NewDatagram(loose, client.Endpoint()), client, loose.Name+sent, client.Name+received)
@@ -203,7 +203,7 @@ func (s *site) expectDropsCounted(send testsite.Sender, vm *host, counts dropCou
 	}
 }
 
-func countedDrops(s *site, l testsite.Layout) {
+func countedDrops(s *site, l layout) {
 	blue, red := s.AddTenant("blue", l), s.AddTenant("red", l)
 	twin, vm := s.addQuietVM("twin", blue.First, w1, 11), s.addQuietVM("vm", red.First, w1, 11)
 	closed := s.addQuietVM("closed", red.First, w1, 12, testsite.InGroups(s.AddGroup(s.NewName("none"))))
@@ -256,7 +256,7 @@ func describedRules(s *site) {
 }
 
 func countedWithoutGateway(s *site) {
-	t := s.AddTenant("red", testsite.VXLAN)
+	t := s.AddTenant("red", vxlan)
 	vm := s.addQuietVM("vm", t.First, w1, 11)
 	s.Settle()
 	s.Send(http.MethodDelete, server.NodePath+"/"+gw1, nil)
@@ -272,7 +272,7 @@ func countedWithoutGateway(s *site) {
 }
 
 func countersPerRouter(s *site) {
-	blue, red := s.AddTenant("blue", testsite.VXLAN), s.AddTenant("red", testsite.VXLAN)
+	blue, red := s.AddTenant("blue", vxlan), s.AddTenant("red", vxlan)
 	vm, scanner := s.addQuietVM("vm", blue.First, w1, 11), s.addQuietVM("scanner", red.First, w1, 11, testsite.Allowed("0.0.0.0/0"))
 	s.UpdateRouter(red, object{"enableSnat": false})
 	s.Settle()

@@ -44,7 +44,7 @@ func (s *site) dhclientLease(vm *host) (lease string) {
 	return lease
 }
 
-func dhcpOptions(s *site, l testsite.Layout) {
+func dhcpOptions(s *site, l layout) {
 	options := func(domain string) object {
 		return object{"dhcpOptions": object{
 			"hostName": true, "domainName": domain, "searchDomains": []string{domain, "example.org"},
@@ -100,11 +100,11 @@ func (s *site) declines(vm *host) bool {
 	return strings.Contains(s.describePort(vm), fmt.Sprintf("declined %s (DHCPDECLINE)", vm.Addr))
 }
 
-func declinedLease(s *site, l testsite.Layout) {
+func declinedLease(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	s.AddMachine("lan", lab.SegmentProvider, n.Address(11))
 	vm := s.AddVM("red", n, w1, 11, testsite.Unconfigured)
-	other := s.AddVM("blue", s.AddNetwork("blue", testsite.VXLAN, testsite.FirstSubnet), w1, 11, testsite.Unconfigured)
+	other := s.AddVM("blue", s.AddNetwork("blue", vxlan, testsite.FirstSubnet), w1, 11, testsite.Unconfigured)
 	s.Settle()
 	probing := []string{"udhcpc", "-i", "eth0", "-f", "-q", "-a", "-A", "1", "-T", "1", "-s", "/bin/true"}
 	kill := s.startDaemon(vm, "busybox", probing...)
@@ -155,7 +155,7 @@ func (s *site) bootByPXE(vm *host) int {
 }
 
 // pxeBoot gives two tenants equal addresses and file names. The guests' groups admit no incoming connection.
-func pxeBoot(s *site, l testsite.Layout) {
+func pxeBoot(s *site, l layout) {
 	guests := map[byte]*host{}
 	for value, name := range map[byte]string{20: "red", 30: "blue"} {
 		n := s.AddNetwork(name, l, testsite.FirstSubnet, object{"dhcpOptions": object{"bootServer": "10.10.0.2", "bootFile": "boot.0"}})
@@ -174,7 +174,7 @@ func pxeBoot(s *site, l testsite.Layout) {
 }
 
 // tftpWithoutAddress has a client and a server whose ports have no ipAddress, and whose groups allow only the request.
-func tftpWithoutAddress(s *site, l testsite.Layout) {
+func tftpWithoutAddress(s *site, l layout) {
 	only := func(direction string) testsite.VMOption {
 		return testsite.InGroups(s.AddGroup(s.NewName("tftp"), object{"direction": direction, "protocol": "UDP", "portRangeMin": tftpPort, "portRangeMax": tftpPort}))
 	}

@@ -93,7 +93,7 @@ func (s *site) startUdhcpd(h *host, n *testsite.Network, clients ...*host) {
 	})
 }
 
-func leaseFromLAN(s *site, l testsite.Layout) {
+func leaseFromLAN(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	machine := s.AddMachine("lan", lab.SegmentProvider, n.Address(2))
 	vm := s.AddVM("vm", n, w1, 11, testsite.Unconfigured, testsite.WithoutIPAddress, testsite.InGroups(testsite.EgressOnly))
@@ -105,7 +105,7 @@ func leaseFromLAN(s *site, l testsite.Layout) {
 	s.expectLease(managed, "")
 }
 
-func tenantDHCPServer(s *site, l testsite.Layout) {
+func tenantDHCPServer(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, object{"dhcp": false})
 	dhcpServer := s.AddVM("server", n, w1, 2)
 	clients := hosts{
@@ -130,7 +130,7 @@ func tenantDHCPServer(s *site, l testsite.Layout) {
 	}
 }
 
-func rogueDHCPServer(s *site, l testsite.Layout) {
+func rogueDHCPServer(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	rogue := s.AddVM("rogue", n, w1, 11)
 	clients := hosts{s.AddVM("near", n, w1, 12, testsite.Unconfigured), s.AddVM("far", n, w2, 13, testsite.Unconfigured)}
@@ -152,7 +152,7 @@ func (s *site) renewal(vm *host) *dhcpv4.DHCPv4 {
 	return request
 }
 
-func renewalOfFormerAddress(s *site, l testsite.Layout) {
+func renewalOfFormerAddress(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	vm := s.AddVM("vm", red.First, w1, 11)
 	expect := func(want dhcpv4.MessageType) {
@@ -171,7 +171,7 @@ func renewalOfFormerAddress(s *site, l testsite.Layout) {
 	s.expectOffer(vm)
 }
 
-func dhcpFlood(s *site, l testsite.Layout) {
+func dhcpFlood(s *site, l layout) {
 	const (
 		requests  = 6000
 		batch     = 100 // fits the switch's receive queue, so that only the meter drops

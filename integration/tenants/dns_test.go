@@ -38,7 +38,7 @@ type namedTenant struct {
 	web, db *host
 }
 
-func (s *site) addNamedTenant(prefix string, l testsite.Layout, dbHost int) namedTenant {
+func (s *site) addNamedTenant(prefix string, l layout, dbHost int) namedTenant {
 	s.T.Helper()
 	first, second := s.AddNetwork(prefix, l, testsite.FirstSubnet, withNames()), s.AddNetwork(prefix, l, testsite.SecondSubnet, withNames())
 	return namedTenant{
@@ -70,7 +70,7 @@ func reverse(ip netip.Addr) string {
 	return name
 }
 
-func localNames(s *site, l testsite.Layout) {
+func localNames(s *site, l layout) {
 	dnstest.Serve(s.T, s.Upstream.NS, upstreamDNS)
 	red, blue := s.addNamedTenant("red", l, 12), s.addNamedTenant("blue", l, 13)
 	cache := s.AddVM("cache", blue.Second, w1, 12, named("Cache.v2"))
@@ -116,7 +116,7 @@ func localNames(s *site, l testsite.Layout) {
 }
 
 // namesOfNamedServers has a server of the site and a domain controller, which both have names in the local domain.
-func namesOfNamedServers(s *site, l testsite.Layout) {
+func namesOfNamedServers(s *site, l layout) {
 	red := s.addNamedTenant("red", l, 12)
 	dc := s.AddVM("dc1", red.First, w2, 53, named("dc1"))
 	listener := red.First.Address(99)
@@ -143,7 +143,7 @@ func namesOfNamedServers(s *site, l testsite.Layout) {
 	}
 }
 
-func localNamesWithoutRouter(s *site, l testsite.Layout) {
+func localNamesWithoutRouter(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, withNames())
 	web, db := s.AddVM("web", n, w1, 11, named("web")), s.AddVM("db", n, w2, 12, named("db"))
 	s.expectName(web, "db.internal", dns.TypeA, db.Addr.String())
@@ -162,7 +162,7 @@ func localNamesWithoutRouter(s *site, l testsite.Layout) {
 	s.expectName(web, "db.internal", dns.TypeA, db.Addr.String())
 }
 
-func localNamesWithoutDefaultRoute(s *site, l testsite.Layout) {
+func localNamesWithoutDefaultRoute(s *site, l layout) {
 	testenv.NeedPrograms(s.T, "getent", "busybox")
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, withNames(), object{"defaultRoute": false})
 	if !l.IsTunnel() {
@@ -186,7 +186,7 @@ func localNamesWithoutDefaultRoute(s *site, l testsite.Layout) {
 	}
 }
 
-func localNamesOverIPv6(s *site, l testsite.Layout) {
+func localNamesOverIPv6(s *site, l layout) {
 	server6 := netip.MustParseAddr("2001:db8:53::53")
 	prefix := netip.PrefixFrom(testsite.IPv6Of(netip.MustParseAddr(testsite.FirstSubnet+".0")), 64).Masked()
 	n := s.AddNetwork("red", l, testsite.FirstSubnet, object{"dnsDomain": "internal", "dnses": []netip.Addr{upstreamDNS, server6}, "cidr6": prefix})
@@ -240,7 +240,7 @@ func (s *site) resolvConf(vm *host) string {
 	return fmt.Sprintf("nameserver %s\nsearch %s\n", strings.ReplaceAll(lease["dns"], " ", "\nnameserver "), lease["search"])
 }
 
-func realResolvers(s *site, l testsite.Layout) {
+func realResolvers(s *site, l layout) {
 	testenv.NeedPrograms(s.T, "dig", "getent", "busybox")
 	dnstest.Serve(s.T, s.Upstream.NS, upstreamDNS)
 	for _, t := range []namedTenant{s.addNamedTenant("red", l, 12), s.addNamedTenant("blue", l, 13)} {
@@ -255,7 +255,7 @@ func realResolvers(s *site, l testsite.Layout) {
 	}
 }
 
-func systemdResolved(s *site, l testsite.Layout) {
+func systemdResolved(s *site, l layout) {
 	dir, err := filepath.Abs("../../bin/resolved")
 	s.NoError(err)
 	if _, err := os.Stat(dir); err != nil {
@@ -277,7 +277,7 @@ func systemdResolved(s *site, l testsite.Layout) {
 }
 
 // malformedQueries go to the network's server as they are, and disturb nobody.
-func malformedQueries(s *site, l testsite.Layout) {
+func malformedQueries(s *site, l layout) {
 	red := s.addNamedTenant("red", l, 12)
 	s.expectName(red.web, "db.internal", dns.TypeA, red.db.Addr.String())
 	query, err := new(dns.Msg).SetQuestion("db.internal.", dns.TypeA).Pack()

@@ -12,7 +12,7 @@ import (
 
 // The younger objects here are blue's. Their names sort before red's, so that only age can favour red.
 
-func copiedRouter(s *site, l testsite.Layout) {
+func copiedRouter(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	redFirst, redSecond := s.AddVM("red", red.First, w1, 11), s.AddVM("red", red.Second, w2, 21)
 	s.ExpectSNAT(redFirst, red.Router)
@@ -34,7 +34,7 @@ func copiedRouter(s *site, l testsite.Layout) {
 	s.ExpectDrop("from red to an address of the copy", redFirst.UDPTo(endpoint{MAC: red.MAC, IP: blueSecond.Addr}), blueFirst, blueSecond)
 }
 
-func routerMACFromOutside(s *site, l testsite.Layout) {
+func routerMACFromOutside(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddNetwork("blue", l, testsite.FirstSubnet)
 	s.AddRouter("blue", s.NewMAC(), blue)
 	inside, target := s.AddVM("inside", red.First, w1, 11), s.AddVM("target", red.Second, w2, 21)
@@ -51,7 +51,7 @@ func routerMACFromOutside(s *site, l testsite.Layout) {
 	s.ExpectDrop("from the provider LAN to the outside", machine.UDPTo(endpoint{MAC: red.MAC, IP: s.Upstream.Addr}), s.Upstream)
 }
 
-func duplicateSegment(s *site, l testsite.Layout) {
+func duplicateSegment(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	a, b := s.AddVM("red", red.First, w1, 11), s.AddVM("red", red.First, w2, 12)
 	s.ExpectNoWarning("the first network with its id", red.First.Warnings)
@@ -72,7 +72,7 @@ func duplicateSegment(s *site, l testsite.Layout) {
 	s.ExpectSNAT(a, red.Router)
 }
 
-func duplicateAddress(s *site, l testsite.Layout) {
+func duplicateAddress(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	lowerMAC := s.NewMAC()
 	older := s.AddVM("red", red.First, w1, 11)
@@ -88,7 +88,7 @@ func duplicateAddress(s *site, l testsite.Layout) {
 	s.ExpectSNAT(older, red.Router)
 }
 
-func secondFloatingIP(s *site, l testsite.Layout) {
+func secondFloatingIP(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	vm := s.AddVM("red", red.First, w1, 11)
 	older, _ := s.AddFloatingIP("red", red.Router, vm.Name, vm.Addr)

@@ -8,7 +8,7 @@ import (
 	"kvnet/integration/internal/testsite"
 )
 
-func connectionsOfDeletedPort(s *site, l testsite.Layout) {
+func connectionsOfDeletedPort(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	var farEnd *net.UDPConn
 	s.NoError(s.Upstream.Bind(func() (err error) {
@@ -57,7 +57,7 @@ func (s *site) lastSource(conn *net.UDPConn) (source netip.AddrPort) {
 	}
 }
 
-func remoteGroupOfTwoTenants(s *site, l testsite.Layout) {
+func remoteGroupOfTwoTenants(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	adm := s.AddGroup(s.NewName("adm"))
 	ssh := s.AddGroup(s.NewName("ssh"), object{"direction": "ingress", "protocol": "TCP", "portRangeMin": testsite.TCPPort, "portRangeMax": testsite.TCPPort, "remoteGroupId": adm})
@@ -76,7 +76,7 @@ func remoteGroupOfTwoTenants(s *site, l testsite.Layout) {
 	s.ExpectReach(outsider, target)
 }
 
-func floatingIPAndForeignVIP(s *site, l testsite.Layout) {
+func floatingIPAndForeignVIP(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	vm, member := s.AddVM("red", red.First, w1, 40), s.AddVM("member", blue.First, w2, 41)
 	s.AddFloatingIP("a", red.Router, "former", vm.Addr)

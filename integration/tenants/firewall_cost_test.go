@@ -20,7 +20,7 @@ func (s *site) addAllPolicies(vms ...*host) (names []string) {
 }
 
 func policyRecirculations(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	client := s.AddVM("client", n, w1, 11)
 	server := s.AddVM("server", n, w1, 12)
 	s.Settle()
@@ -45,7 +45,7 @@ func BenchmarkPolicies(b *testing.B) {
 	const period, tolerance = 2 * time.Second, 1.05
 	s := newSite(b, "--audit-interval=2h", "--full-audit-interval=2h")
 	s.NoError(s.Node(w1).Vsctl(s.Ctx, "remove", "Open_vSwitch", ".", "other_config", "max-revalidator"))
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	client := s.AddVM("client", n, w1, 11)
 	server := s.AddVM("server", n, w1, 12)
 	for _, vm := range (hosts{client, server}) {

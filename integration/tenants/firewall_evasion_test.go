@@ -55,7 +55,7 @@ func inFragments(send testsite.Sender) testsite.Sender {
 
 // craftedPackets sends each packet without the Deny first, where it must arrive.
 func craftedPackets(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	nested := endpoint{MAC: s.NewMAC(), IP: n.Address(100)}
 	vm := s.AddVM("vm", n, w1, 11, testsite.Allowed(testsite.HostPrefix(nested.IP)))
 	peer := s.AddVM("peer", n, w2, 12)
@@ -114,7 +114,7 @@ func craftedPackets(s *site) {
 
 // addTransfer returns a client and a server on two workers, whose groups allow nothing. Policies allow FTP and TFTP.
 func (s *site) addTransfer() fileTransfer {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	none := testsite.InGroups(s.AddGroup(s.NewName("none")))
 	f := fileTransfer{site: s, name: "under policies"}
 	f.client = s.AddVM("client", n, w1, 11, none)

@@ -72,7 +72,7 @@ func TestFirewall(t *testing.T) {
 func TestPolicyChangesLoseNoPacket(t *testing.T) {
 	testenv.Alone(t)
 	s := newSite(t)
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	receiver := s.AddVM("server", n, w1, 11)
 	near := s.AddVM("near", n, w1, 12)
 	far := s.AddVM("far", n, w2, 13)
@@ -144,7 +144,7 @@ func (s *site) asJSON(v any) string {
 }
 
 func policyOrder(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	audit := s.NewName("audit")
 	body := testbed.GroupBody(audit, object{"direction": "ingress", "etherType": etherType(n.Address(1))})
 	body["audit"] = true
@@ -177,7 +177,7 @@ func policyOrder(s *site) {
 }
 
 func quarantine(s *site) {
-	n := s.AddNetwork("red", testsite.VXLAN, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlan, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11)
 	peer := s.AddVM("peer", n, w2, 12)
 	scanner := s.AddVM("scanner", n, w2, 13)
@@ -213,7 +213,7 @@ func quarantine(s *site) {
 }
 
 func errorsUnderDeny(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11, testsite.InGroups(s.AddGroup(s.NewName("none"))))
 	peer := s.AddVM("peer", n, w2, 12)
 	s.addPolicy("Allow", 1, hosts{vm}, portRule("ingress", "udp", testsite.UDPPort), portRule("egress", "udp", testsite.UDPPort))
@@ -225,7 +225,7 @@ func errorsUnderDeny(s *site) {
 }
 
 func deniedFloods(s *site) {
-	n := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vlan, testsite.FirstSubnet)
 	everybody := testsite.Broadcast
 	if s.IPv6 {
 		everybody = testsite.AllNodes
@@ -249,7 +249,7 @@ func deniedFloods(s *site) {
 }
 
 func dhcpUnderDeny(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet, object{"dhcp": false})
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet, object{"dhcp": false})
 	dhcpServer := s.AddVM("server", n, w1, 2, testsite.Allowed("0.0.0.0/0"))
 	vm := s.AddVM("vm", n, w2, 11, testsite.Unconfigured, testsite.WithoutIPAddress)
 	other := s.AddVM("other", n, w2, 12, testsite.WithoutIPAddress, testsite.InGroups(testsite.EgressOnly))
@@ -268,7 +268,7 @@ func dhcpUnderDeny(s *site) {
 }
 
 func deniedClusterIngress(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet, object{"clusterIngress": true})
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet, object{"clusterIngress": true})
 	l := s.addLauncher(s.addEmptyHost("pod"), n, w1, 11, s.AddGroup(s.NewName("published"), clusterRule("TCP", testsite.TCPPort)))
 	deny := s.addPolicy("Deny", 2, hosts{l.guest}, allTraffic...)
 	allow := s.addPolicy("Allow", 1, hosts{l.guest}, allTraffic...)
@@ -283,7 +283,7 @@ func deniedClusterIngress(s *site) {
 }
 
 func deniedVIP(s *site) {
-	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	red := s.AddTenant("red", vxlanOnBrInt)
 	withoutVIP := s.AddVM("client", red.First, w1, 11)
 	withoutMember := s.AddVM("client", red.First, w1, 12)
 	member := s.AddVM("member", red.Second, w2, 21)
@@ -298,7 +298,7 @@ func deniedVIP(s *site) {
 }
 
 func deniedMigration(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	peer := s.AddVM("peer", n, w2, 12)
 	vm := s.addMobile(n, w1, 11)
 	s.addPolicy("Deny", 1, hosts{vm.host}, portRule("ingress", "udp", testsite.UDPPort), portRule("egress", "udp", testsite.UDPPort))
@@ -340,7 +340,7 @@ func (s *site) awaitDrop(what string, send testsite.Sender, to *host) {
 }
 
 func refusedDeny(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11)
 	other := s.AddVM("other", n, w1, 12)
 	peer := s.AddVM("peer", n, w2, 13)
@@ -360,7 +360,7 @@ func refusedDeny(s *site) {
 
 // oversizedGroups gives a port more lists than one rule can hold.
 func oversizedGroups(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11)
 	peer := s.AddVM("peer", n, w2, 12)
 	var groups []string

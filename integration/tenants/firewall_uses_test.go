@@ -21,7 +21,7 @@ import (
 var allIngress = object{"direction": "ingress"}
 
 func passedToGroups(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	open := s.AddVM("open", n, w1, 11)
 	closed := s.AddVM("closed", n, w1, 12, testsite.InGroups(testsite.EgressOnly))
 	office := s.AddVM("office", n, w2, 13)
@@ -42,7 +42,7 @@ func passedToGroups(s *site) {
 // allowedUDPServer has a client that sends from the server's port, as those of NTP do.
 func allowedUDPServer(s *site) {
 	const ntp = 123
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11)
 	peer := s.AddVM("peer", n, w2, 12)
 	s.addPolicy("Deny", 100, hosts{vm}, portRule("egress", "udp", ntp))
@@ -57,7 +57,7 @@ func allowedUDPServer(s *site) {
 }
 
 func quarantinedStandby(s *site) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	virtual := endpoint{MAC: vrrpMAC(n), IP: n.Address(100)}
 	standby := s.AddVM("b", n, w2, 12, virtualRouter(n), testsite.Allowed(n.Prefix())) // as the older one, it has the MAC at first
 	master := s.AddVM("a", n, w1, 11, virtualRouter(n))
@@ -80,7 +80,7 @@ func quarantinedStandby(s *site) {
 func pairUnderPolicies(s *site) {
 	for name, options := range map[string]string{"own MACs": "", "a virtual MAC": "use_vmac vmac"} {
 		s.run(name, true, func(s *site) {
-			p := s.addFirewallPair(s.AddTenant("red", testsite.VXLANOnBrInt))
+			p := s.addFirewallPair(s.AddTenant("red", vxlanOnBrInt))
 			awaitAddress := func(vm *host, want bool) {
 				s.T.Helper()
 				s.Eventually(vm.Name+"'s role", func() error {
@@ -140,7 +140,7 @@ func checksUnderDefaultDeny(s *site) {
 	}
 	var teams []team
 	for _, name := range []string{"red", "blue"} {
-		x := team{balancer: s.newBalancer(name, layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt})}
+		x := team{balancer: s.newBalancer(name, layoutPair{vxlanOnBrInt, vxlanOnBrInt})}
 		x.office = s.AddVM("office", x.clients, w1, 11)
 		x.healthy = s.AddVM("member", x.members, w2, 21)
 		x.forger = s.AddVM("dead", x.members, w1, 22, testsite.Allowed(x.members.Prefix()))
@@ -206,7 +206,7 @@ func TestTheLongestList(t *testing.T) {
 func longList(s *site) { deniesOnlyListed(s, shortestLongList) }
 
 func deniesOnlyListed(s *site, prefixes int) {
-	n := s.AddNetwork("red", testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
 	vm := s.AddVM("vm", n, w1, 11)
 	first := s.AddVM("first", n, w1, 12)
 	second := s.AddVM("second", n, w2, 14)

@@ -23,7 +23,7 @@ import (
 func TestPortForwarding(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
-	layouts := []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLAN}, {testsite.VLAN, testsite.VLAN}}
+	layouts := []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, vlan}}
 	for _, nodes := range []struct {
 		name    string
 		hosts   lab.BareConfig

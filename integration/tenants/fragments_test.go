@@ -51,7 +51,7 @@ func (p vmPair) service() netip.AddrPort { return netip.AddrPortFrom(p.server.Ad
 
 func (s *site) addVMPair(tenant, from, to string) vmPair {
 	s.T.Helper()
-	n := s.AddNetwork(tenant, testsite.VXLANOnBrInt, testsite.FirstSubnet)
+	n := s.AddNetwork(tenant, vxlanOnBrInt, testsite.FirstSubnet)
 	return vmPair{s.AddVM(tenant, n, from, 11), s.AddVM(tenant, n, to, 12)}
 }
 

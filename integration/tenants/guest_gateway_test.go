@@ -10,7 +10,7 @@ import (
 )
 
 // guestGateway has a VM take the gateway address of a network with local names, without an announcement.
-func guestGateway(s *site, l testsite.Layout) {
+func guestGateway(s *site, l layout) {
 	for _, c := range []struct {
 		grant    testsite.VMOption
 		standsIn bool

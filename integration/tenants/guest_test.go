@@ -33,7 +33,7 @@ func TestBalancedGuestMigrates(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t)
-	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	red := s.AddTenant("red", vxlanOnBrInt)
 	mac, ip, guestVIP := s.NewMAC(), red.First.Address(11), s.balanceEcho(red.First, 11)
 	s.Add("port", mac.String(), testsite.PortBody("guest", red.First, mac, ip))
 	peers := map[*host]netip.AddrPort{}

@@ -52,7 +52,7 @@ func (s *site) expectNoLeak(what string, crossings []crossing, change, done func
 	}
 }
 
-func routerMACChangesHands(s *site, l testsite.Layout) {
+func routerMACChangesHands(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	redFirst, redSecond := s.AddVM("red", red.First, w1, 11), s.AddVM("red", red.Second, w1, 21)
 	blueFirst, blueSecond := s.AddVM("blue", blue.First, w1, 12), s.AddVM("blue", blue.Second, w1, 22)
@@ -71,7 +71,7 @@ func routerMACChangesHands(s *site, l testsite.Layout) {
 	s.ExpectSNAT(blueFirst, blue.Router)
 }
 
-func segmentChangesHands(s *site, l testsite.Layout) {
+func segmentChangesHands(s *site, l layout) {
 	red, blue := s.AddNetwork("red", l, testsite.FirstSubnet), s.AddNetwork("blue", l, testsite.FirstSubnet)
 	addVM := func(role string, n *testsite.Network, worker string, last int) *host { // the plugin's interfaces follow a new VLAN id
 		vm := s.plugByCNI(role, worker, endpoint{MAC: s.NewMAC(), IP: n.Address(last)}, "")

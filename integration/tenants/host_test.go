@@ -17,7 +17,7 @@ func TestTunnelsUseTheConfiguredUDPPorts(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t, "--datapath-type=", "--vxlan-port=14789", "--geneve-port=16081")
-	for l, port := range map[testsite.Layout]layers.UDPPort{testsite.VXLANOnBrInt: 14789, testsite.GeneveOnBrInt: 16081} {
+	for l, port := range map[layout]layers.UDPPort{vxlanOnBrInt: 14789, geneveBrInt: 16081} {
 		n := s.AddNetwork("red", l, testsite.FirstSubnet)
 		a, b := s.AddVM("a", n, w1, 11), s.AddVM("b", n, w2, 12)
 		s.Settle()
@@ -42,5 +42,5 @@ func TestTunnelsUseTheConfiguredUDPPorts(t *testing.T) {
 func TestCNIPluginWithoutPortSecurity(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	pluginPort(newSite(t, "--guard=false"), testsite.VLAN)
+	pluginPort(newSite(t, "--guard=false"), vlan)
 }

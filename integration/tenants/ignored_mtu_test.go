@@ -38,7 +38,7 @@ func (s *site) expectTransfer(what string, from *host, to netip.Addr) {
 	}
 }
 
-func ignoredMTU(s *site, l testsite.Layout) {
+func ignoredMTU(s *site, l layout) {
 	first := s.AddNetwork("red", l, testsite.FirstSubnet)
 	second := s.AddNetwork("red", l, testsite.SecondSubnet, object{"mtu": secondMTU})
 	red := &testsite.Tenant{Router: s.AddRouter("red", s.NewMAC(), first, second), First: first, Second: second}

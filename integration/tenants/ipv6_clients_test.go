@@ -26,7 +26,7 @@ func TestIPv6Clients(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t, "--dhcp-renew-time=10s").overIPv6()
-	for _, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
+	for _, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
 		s.run(l.String(), true, func(s *site) {
 			for _, mode := range []model.IPv6Mode{model.ModeDHCPv6, model.ModeSLAAC} {
 				s.run(string(mode), true, func(s *site) { clientsAndGuest6(s, l, mode) })

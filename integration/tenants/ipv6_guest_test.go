@@ -19,7 +19,7 @@ import (
 func TestIPv6GuestKeepsConnections(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	for _, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VLAN}} {
+	for _, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
 		t.Run(l.String(), func(t *testing.T) {
 			s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2}).overIPv6()
 			red := s.addClientTenant(l, model.ModeDHCPv6)

@@ -26,10 +26,10 @@ func TestIPv6(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
 	var (
-		mixed  = layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
-		vlans  = layoutPair{testsite.VLAN, testsite.VLAN}
-		common = []layoutPair{mixed, {testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}, vlans}
-		all    = slices.Concat(common, []layoutPair{{testsite.Flat, testsite.VXLAN}})
+		mixed  = layoutPair{vxlan, geneveBrInt}
+		vlans  = layoutPair{vlan, vlan}
+		common = []layoutPair{mixed, {vxlanOnBrInt, vxlanOnBrInt}, vlans}
+		all    = slices.Concat(common, []layoutPair{{flat, vxlan}})
 	)
 	s := newRouterSite(t).overIPv6()
 	for _, c := range []struct {
@@ -52,12 +52,12 @@ func TestIPv6(t *testing.T) {
 		{"a neighbour that moves silently is found", silentMove, long, common},
 		{"allowed MACs", nestedMachinesIn, long, common},
 		{"two tenants fail over with one virtual MAC", firewallPairsIn, long, common[1:]},
-		{"the LAN's router", lanRouter6, long, []layoutPair{{testsite.Flat, testsite.Flat}}},
+		{"the LAN's router", lanRouter6, long, []layoutPair{{flat, flat}}},
 		{"a network gets IPv6 when its owner asks", optInToIPv6, long, common},
-		{"a router takes IPv6 only from dual-stack networks", onlyFromDualStack, long, []layoutPair{{testsite.Flat, testsite.VXLAN}, {testsite.Flat, testsite.VLAN}}},
+		{"a router takes IPv6 only from dual-stack networks", onlyFromDualStack, long, []layoutPair{{flat, vxlan}, {flat, vlan}}},
 		{"the switch answers solicitations", solicitationsWithoutServer, long, common},
-		{"the switch follows no option's length", solicitationWithLongOption, short, []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}}},
-		{"the server answers for a switch that cannot", solicitationsByServer, long, []layoutPair{{testsite.VXLANOnBrInt, testsite.VLAN}}},
+		{"the switch follows no option's length", solicitationWithLongOption, short, []layoutPair{{vxlanOnBrInt, vxlanOnBrInt}}},
+		{"the server answers for a switch that cannot", solicitationsByServer, long, []layoutPair{{vxlanOnBrInt, vlan}}},
 	} {
 		s.run(c.name, c.short, func(s *site) {
 			for i, l := range c.layouts {
@@ -78,7 +78,7 @@ func TestIPv6OnCombinedNodes(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 2}).overIPv6()
-	for _, l := range []layoutPair{{testsite.VXLAN, testsite.GeneveOnBrInt}, {testsite.VLAN, testsite.VXLANOnBrInt}} {
+	for _, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vxlanOnBrInt}} {
 		s.run(l.String(), true, func(s *site) {
 			s.run("routing", true, func(s *site) { routing6(s, l) })
 			s.run("external routing", true, func(s *site) { externalRouting6(s, l) })

@@ -19,7 +19,7 @@ import (
 func TestAMigrationTargetReceivesOnlyAfterItsRARP(t *testing.T) {
 	testenv.Alone(t)
 	s := newSite(t)
-	for i, l := range []testsite.Layout{testsite.VXLAN, testsite.VXLANOnBrInt, testsite.VLAN, testsite.Flat} {
+	for i, l := range []layout{vxlan, vxlanOnBrInt, vlan, flat} {
 		s.run(l.String(), i == 0, func(s *site) { migration(s, l) })
 	}
 }
@@ -28,12 +28,12 @@ func TestAVMMigratesAwayFromItsRouter(t *testing.T) {
 	testenv.Alone(t)
 	harness.Long(t)
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
-	for _, l := range []testsite.Layout{testsite.VXLAN, testsite.VXLANOnBrInt, testsite.VLAN} {
+	for _, l := range []layout{vxlan, vxlanOnBrInt, vlan} {
 		s.run(l.String(), false, func(s *site) { migration(s, l) })
 	}
 }
 
-func migration(s *site, l testsite.Layout) {
+func migration(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	name, vm := s.NewName("mobile"), endpoint{MAC: s.NewMAC(), IP: red.First.Address(11)}
 	mobile, err := s.AddMobile(s.Ctx, lab.HostConfig{Name: name, MAC: vm.MAC.String(), Address: vm.IP.String() + "/24"})

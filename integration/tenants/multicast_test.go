@@ -16,7 +16,7 @@ import (
 	"kvnet/integration/probe"
 )
 
-func multicastAndGroups(s *site, l testsite.Layout) {
+func multicastAndGroups(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	source := s.AddVM("source", red.First, w1, 11)
 	open := hosts{s.AddVM("open", red.First, w1, 12), s.AddVM("open", red.First, w2, 13)}
@@ -25,7 +25,7 @@ func multicastAndGroups(s *site, l testsite.Layout) {
 	udpOnly := s.AddVM("udp", red.First, w2, 16, testsite.InGroups(s.AddGroup(s.NewName("udp"), udpRule)))
 	vrrpOnly := s.AddVM("vrrp", red.First, w1, 17, testsite.InGroups(s.AddGroup(s.NewName("vrrp"), object{"direction": "ingress", "protocol": "112"})))
 	var strangers hosts
-	if l != testsite.Flat { // FLAT networks on one physical network are one broadcast domain
+	if l != flat { // FLAT networks on one physical network are one broadcast domain
 		strangers = hosts{s.AddVM("routed", red.Second, w1, 21), s.AddVM("blue", s.AddNetwork("blue", l, testsite.FirstSubnet), w2, 12)}
 	}
 	s.Settle()
@@ -50,7 +50,7 @@ func multicastAndGroups(s *site, l testsite.Layout) {
 	s.ExpectDelivery("UDP after a change of groups", source.UDPTo(testsite.Multicast), hosts{open[0], closed[1]}, hosts{open[1], closed[0]})
 }
 
-func hundredReceivers(s *site, l testsite.Layout) {
+func hundredReceivers(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	near, far := s.AddVM("near", n, w1, 11), s.AddVM("far", n, w2, 12)
 	receivers := s.addReceivers(n, w1, 100)

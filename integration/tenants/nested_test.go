@@ -45,7 +45,7 @@ func allowedMACs(macs ...net.HardwareAddr) object {
 	return object{"allowedMacs": texts}
 }
 
-func nestedMachines(s *site, l testsite.Layout) { nestedMachinesIn(s, layoutPair{l, l}) }
+func nestedMachines(s *site, l layout) { nestedMachinesIn(s, layoutPair{l, l}) }
 
 func nestedMachinesIn(s *site, l layoutPair) {
 	b, blue := s.newBalancer("red", l), s.otherTenant(l)

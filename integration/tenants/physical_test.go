@@ -60,8 +60,8 @@ func (s *site) watchOtherUplinks() hosts {
 // separateLANs checks a site in which the given workers have both LANs.
 func separateLANs(s *site, workers ...string) {
 	onSecond := object{"physicalNetwork": secondLAN}
-	first, second := s.AddNetwork("first", testsite.Flat, testsite.FirstSubnet), s.AddNetwork("second", testsite.Flat, testsite.FirstSubnet, onSecond)
-	tagged := s.AddNetwork("tagged", testsite.VLAN, testsite.FirstSubnet)
+	first, second := s.AddNetwork("first", flat, testsite.FirstSubnet), s.AddNetwork("second", flat, testsite.FirstSubnet, onSecond)
+	tagged := s.AddNetwork("tagged", vlan, testsite.FirstSubnet)
 	firstVMs := hosts{s.AddVM("first", first, w1, 11), s.AddVM("first", first, w2, 12)}
 	taggedVMs := hosts{s.AddVM("tagged", tagged, w1, 11), s.AddVM("tagged", tagged, w2, 12)}
 	var secondVMs hosts
@@ -101,8 +101,8 @@ func separateLANs(s *site, workers ...string) {
 }
 
 func routedVLANWithoutPhysicalName(s *site) {
-	first := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet, object{"name": "front"})
-	second := s.AddNetwork("red", testsite.VLAN, testsite.SecondSubnet, object{"name": "back"})
+	first := s.AddNetwork("red", vlan, testsite.FirstSubnet, object{"name": "front"})
+	second := s.AddNetwork("red", vlan, testsite.SecondSubnet, object{"name": "back"})
 	r := s.AddRouter("red", s.NewMAC(), first, second)
 	a, b, c := s.AddVM("a", first, w1, 11), s.AddVM("b", first, w2, 12), s.AddVM("c", second, w2, 21)
 	external := s.WatchUplink(gw1, lab.SegmentExternal)
@@ -124,7 +124,7 @@ func routedVLANWithoutPhysicalName(s *site) {
 }
 
 func ambiguousUplink(s *site) {
-	n := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet, object{"name": "front"})
+	n := s.AddNetwork("red", vlan, testsite.FirstSubnet, object{"name": "front"})
 	s.ExpectWarning("a network that fits two uplinks", n.Warnings, "physicalNetwork")
 	a, b := s.AddVM("a", n, w1, 11), s.AddVM("b", n, w2, 12)
 	first, others := s.WatchUplink(w1, lab.SegmentProvider), s.watchOtherUplinks()
@@ -133,8 +133,8 @@ func ambiguousUplink(s *site) {
 }
 
 func oneVLANIDOnTwoLANs(s *site) {
-	red := s.AddNetwork("red", testsite.VLAN, testsite.FirstSubnet)
-	blue := s.AddNetwork("blue", testsite.VLAN, testsite.FirstSubnet, object{"physicalNetwork": secondLAN, "segmentId": strconv.Itoa(red.Segment)})
+	red := s.AddNetwork("red", vlan, testsite.FirstSubnet)
+	blue := s.AddNetwork("blue", vlan, testsite.FirstSubnet, object{"physicalNetwork": secondLAN, "segmentId": strconv.Itoa(red.Segment)})
 	for _, w := range blue.Warnings {
 		if strings.Contains(w, red.ID) {
 			s.T.Errorf("warning %q, though the physical networks differ", w)

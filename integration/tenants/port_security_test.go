@@ -7,7 +7,7 @@ import (
 	"kvnet/integration/server"
 )
 
-func spoofedNeighbour(s *site, l testsite.Layout) {
+func spoofedNeighbour(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	victim, guest := s.AddVM("victim", red.First, w1, 11), s.AddVM("guest", red.First, w1, 12)
 	onlyVictim := testsite.InGroups(testsite.EgressOnly, s.AddGroup(s.NewName("victim"), object{"direction": "ingress", "remoteIpPrefix": victim.Addr.String() + "/32"}))
@@ -35,7 +35,7 @@ func spoofedNeighbour(s *site, l testsite.Layout) {
 	s.ExpectConnection(s.Upstream, floating, victim, s.Upstream.Addr)
 }
 
-func cloneInAnotherVLAN(s *site, l testsite.Layout) {
+func cloneInAnotherVLAN(s *site, l layout) {
 	red, blue := s.AddTenant("red", l), s.AddTenant("blue", l)
 	original, redPeer := s.AddVM("red", red.First, w1, 11), s.AddVM("red", red.First, w2, 12)
 	blueVMs := hosts{s.AddVM("blue", blue.First, w1, 13), s.AddVM("blue", blue.First, w2, 14)}
@@ -71,7 +71,7 @@ func cloneInAnotherVLAN(s *site, l testsite.Layout) {
 }
 
 // unboundPort has ports with neither deviceId nor attached-mac.
-func unboundPort(s *site, l testsite.Layout) {
+func unboundPort(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	vm, peer := s.AddVM("vm", red.First, w1, 11, testsite.Unbound), s.AddVM("peer", red.First, w2, 12, testsite.Unbound)
 	closed := s.AddVM("closed", red.First, w1, 13, testsite.Unbound, testsite.InGroups(testsite.EgressOnly))
@@ -95,7 +95,7 @@ func unboundPort(s *site, l testsite.Layout) {
 	s.ExpectDrop("with another address", vm.UDPAs(endpoint{MAC: vm.MAC, IP: red.First.Address(99)}, peer.Endpoint()), peer)
 }
 
-func unboundIntruder(s *site, l testsite.Layout) {
+func unboundIntruder(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	victim := s.AddVM("victim", red.First, w1, 11)
 	near, far := s.AddVM("near", red.First, w1, 12), s.AddVM("far", red.First, w2, 13)

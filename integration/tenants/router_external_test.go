@@ -79,7 +79,7 @@ func (s *site) gatewayOf(r *testsite.Router) (gateway string) {
 }
 
 func externalAcrossGateways(s *site) {
-	red := s.publish(s.AddTenant("red", testsite.VXLAN))
+	red := s.publish(s.AddTenant("red", vxlan))
 	gw2 := lab.GatewayName(2)
 	body, err := s.AddGateway(s.Ctx, gw2)
 	s.NoError(err)
@@ -87,7 +87,7 @@ func externalAcrossGateways(s *site) {
 	s.WaitNode(s.Ctx, gw2, "COMPLETE", "")
 	var other *testsite.Tenant
 	s.Eventually("a router on the second gateway", func() error {
-		if other = s.AddTenant("blue", testsite.VXLANOnBrInt); s.gatewayOf(other.Router) != gw2 {
+		if other = s.AddTenant("blue", vxlanOnBrInt); s.gatewayOf(other.Router) != gw2 {
 			return errors.New("all are on the first")
 		}
 		return nil

@@ -269,7 +269,7 @@ func helpersOff(s *site) {
 	s.Args = append(s.Args, "--conntrack-helpers=false")
 	s.NoError(s.Start(s.Ctx))
 	s.WaitHealthy(s.Ctx)
-	for i, f := range s.addFileTransfers(layoutPair{testsite.VXLAN, testsite.VXLANOnBrInt}) {
+	for i, f := range s.addFileTransfers(layoutPair{vxlan, vxlanOnBrInt}) {
 		client, server := f.openFTP(f.server.Addr)
 		told := f.announce(f.client, client, server, ftpActive)
 		if told.Addr() != f.client.Addr {

@@ -13,7 +13,7 @@ func TestRouterWithManyNetworks(t *testing.T) {
 	s := newSite(t)
 	var networks []*testsite.Network
 	for i := range 10 {
-		networks = append(networks, s.AddNetwork("many", []testsite.Layout{testsite.VLAN, testsite.VXLANOnBrInt}[i%2], fmt.Sprint("10.77.", i)))
+		networks = append(networks, s.AddNetwork("many", []layout{vlan, vxlanOnBrInt}[i%2], fmt.Sprint("10.77.", i)))
 	}
 	r := s.AddRouter("many", s.NewMAC(), networks...)
 	vms := []*host{s.AddVM("a", networks[0], w1, 11), s.AddVM("b", networks[3], w2, 11), s.AddVM("c", networks[8], w2, 11)}

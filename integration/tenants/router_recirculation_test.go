@@ -234,7 +234,7 @@ func TestRouterRecirculationsOnCombinedNode(t *testing.T) {
 	}
 }
 
-var recirculationLayouts = []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}, {testsite.VXLAN, testsite.VXLAN}, {testsite.VLAN, testsite.VLAN}, {testsite.VXLANOnBrInt, testsite.VLAN}}
+var recirculationLayouts = []layoutPair{{vxlanOnBrInt, vxlanOnBrInt}, {vxlan, vxlan}, {vlan, vlan}, {vxlanOnBrInt, vlan}}
 
 // checkRecirculations sends each kind of packet from each source to each destination, and counts the
 // recirculations in the flows that the datapaths have cached. With -v it prints the counts.

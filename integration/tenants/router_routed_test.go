@@ -153,7 +153,7 @@ func TestRoutedConnectionsSurviveTheirGateway(t *testing.T) {
 	t.Parallel()
 	const combined = "w3"
 	s := newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: 3})
-	red := s.addRoutedTenant("red", layoutPair{testsite.VXLANOnBrInt, testsite.VLAN}, testsite.FirstSubnet, testsite.SecondSubnet)
+	red := s.addRoutedTenant("red", layoutPair{vxlanOnBrInt, vlan}, testsite.FirstSubnet, testsite.SecondSubnet)
 	vm, member, public := s.AddVM("vm", red.First, w1, 11), s.AddVM("member", red.Second, w2, 21), s.AddVM("public", red.Second, w2, 22)
 	vip, floating := s.balancerOf(red.Second, member), s.floatingIPOf(red, public)
 	s.expectGateway(red.Router, gw1)

@@ -97,7 +97,7 @@ func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
 	}
 	current := s.Binary
 	restartWith(earlier)
-	red := s.AddTenant("red", testsite.VXLANOnBrInt)
+	red := s.AddTenant("red", vxlanOnBrInt)
 	client := s.AddVM("client", red.First, w1, 11)
 	var members hosts
 	for i := range 24 {

@@ -16,7 +16,7 @@ import (
 )
 
 // layoutPair is the layouts of a tenant's two networks.
-type layoutPair struct{ first, second testsite.Layout }
+type layoutPair struct{ first, second layout }
 
 func (p layoutPair) String() string {
 	if p.first == p.second {
@@ -31,14 +31,14 @@ func TestRouter(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
 	var (
-		dedicated  = layoutPair{testsite.VXLAN, testsite.VXLAN}
-		onBrInt    = layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt}
-		mixed      = layoutPair{testsite.VXLAN, testsite.GeneveOnBrInt}
-		vlans      = layoutPair{testsite.VLAN, testsite.VLAN}
-		fromTunnel = layoutPair{testsite.VXLANOnBrInt, testsite.VLAN}
-		tunnels    = []layoutPair{mixed, dedicated, onBrInt, {testsite.GeneveOnBrInt, testsite.GRE}}
+		dedicated  = layoutPair{vxlan, vxlan}
+		onBrInt    = layoutPair{vxlanOnBrInt, vxlanOnBrInt}
+		mixed      = layoutPair{vxlan, geneveBrInt}
+		vlans      = layoutPair{vlan, vlan}
+		fromTunnel = layoutPair{vxlanOnBrInt, vlan}
+		tunnels    = []layoutPair{mixed, dedicated, onBrInt, {geneveBrInt, gre}}
 		common     = []layoutPair{dedicated, onBrInt, vlans}
-		all        = []layoutPair{mixed, dedicated, onBrInt, vlans, fromTunnel, {testsite.Flat, testsite.VXLAN}}
+		all        = []layoutPair{mixed, dedicated, onBrInt, vlans, fromTunnel, {flat, vxlan}}
 	)
 	type testCase struct {
 		name    string

@@ -23,9 +23,19 @@ type (
 	host     = testsite.Host
 	hosts    = []*host
 	endpoint = testsite.Endpoint
+	layout   = testsite.Layout
 )
 
-var timeout = testsite.Timeout
+var (
+	flat         = testsite.Flat
+	vlan         = testsite.VLAN
+	vxlan        = testsite.VXLAN
+	vxlanOnBrInt = testsite.VXLANOnBrInt
+	gre          = testsite.GRE
+	geneveBrInt  = testsite.GeneveOnBrInt
+
+	timeout = testsite.Timeout
+)
 
 // site is by default a gateway, two workers and a server.
 type site struct {

@@ -27,7 +27,7 @@ func TestNewPeersAndSourcePortsCostNoUpcalls(t *testing.T) {
 	t.Parallel()
 	s := newRouterSite(t)
 	run := func(family string) {
-		for i, l := range []layoutPair{{testsite.VXLANOnBrInt, testsite.VXLAN}, {testsite.VLAN, testsite.GeneveOnBrInt}} {
+		for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, geneveBrInt}} {
 			s.run(family+", "+l.String(), i == 0, func(s *site) { newPeers(s, l) })
 		}
 	}
@@ -40,7 +40,7 @@ func TestNewPeersCostACombinedNodeNoUpcalls(t *testing.T) {
 	harness.Long(t)
 	needShippedStack(t)
 	t.Parallel()
-	newPeers(newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}), layoutPair{testsite.VXLANOnBrInt, testsite.VXLANOnBrInt})
+	newPeers(newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}), layoutPair{vxlanOnBrInt, vxlanOnBrInt})
 }
 
 // peerPath is a kind of connection. Each one has a new source port, and a new peer if one end is outside.

@@ -36,7 +36,7 @@ type client struct {
 	target netip.Addr
 }
 
-func (s *site) addPair(l testsite.Layout) *pair {
+func (s *site) addPair(l layout) *pair {
 	s.T.Helper()
 	red := s.AddTenant("red", l)
 	p := &pair{site: s, address: red.First.Address(100)}
@@ -93,7 +93,7 @@ func (p *pair) expectTakeover(owner *host, takeOver func()) {
 	p.expectOwner(owner)
 }
 
-func virtualAddress(s *site, l testsite.Layout) {
+func virtualAddress(s *site, l layout) {
 	p := s.addPair(l)
 	prefix := p.address.String() + "/32"
 	for i, owner := range (hosts{p.b, p.a, p.b}) {
@@ -130,7 +130,7 @@ func (p *pair) startKeepalived(vm *host, priority int, options ...string) (kill 
 		"--pid", pid+".pid", "--vrrp_pid", pid+"-vrrp.pid", "--checkers_pid", pid+"-checkers.pid", "--bfd_pid", pid+"-bfd.pid")
 }
 
-func keepalivedFailover(s *site, l testsite.Layout) {
+func keepalivedFailover(s *site, l layout) {
 	p := s.addPair(l)
 	master, backup := p.a, p.b
 	killMaster := p.startKeepalived(master, 200)
@@ -161,7 +161,7 @@ func keepalivedFailover(s *site, l testsite.Layout) {
 	})
 }
 
-func vmAsRouter(s *site, l testsite.Layout) {
+func vmAsRouter(s *site, l layout) {
 	n := s.AddNetwork("red", l, testsite.FirstSubnet)
 	const prefix = "10.77.0.0/24"
 	behind, forbidden := netip.MustParseAddr("10.77.0.5"), netip.MustParseAddr("10.78.0.5")
@@ -177,7 +177,7 @@ func vmAsRouter(s *site, l testsite.Layout) {
 	}
 }
 
-func reusedAddress(s *site, l testsite.Layout) {
+func reusedAddress(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	former := s.AddVM("former", red.First, w1, 11)
 	neighbour, routed := s.AddVM("peer", red.First, w2, 12), s.AddVM("routed", red.Second, w2, 21)

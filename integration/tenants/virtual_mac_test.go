@@ -47,7 +47,7 @@ func (s *site) awaitMACHolder(holder, standby *host) {
 	s.Settle()
 }
 
-func virtualMAC(s *site, l testsite.Layout) {
+func virtualMAC(s *site, l layout) {
 	s.floodProviderSegment()
 	red, blue := s.AddNetwork("red", l, testsite.FirstSubnet), s.AddNetwork("blue", l, testsite.FirstSubnet)
 	virtual := endpoint{MAC: vrrpMAC(red), IP: red.Address(100)}
@@ -108,7 +108,7 @@ func (p firewallPair) expectMaster(master, backup *host) {
 	}
 }
 
-func firewallPairs(s *site, l testsite.Layout) { firewallPairsIn(s, layoutPair{l, l}) }
+func firewallPairs(s *site, l layout) { firewallPairsIn(s, layoutPair{l, l}) }
 
 // firewallPairsIn gives two tenants the same VRID and addresses.
 func firewallPairsIn(s *site, l layoutPair) {
