@@ -15,8 +15,12 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, tests, shipped, apiserver]
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 90
     # The tests run as root on Debian, and create network namespaces, mounts and switches.
     container:
       image: golang:1.26-trixie
@@ -27,7 +31,16 @@ jobs:
           fetch-depth: 0 # the linter and the version need the history
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: .ci/run
+        with:
+          cache: ${{ matrix.part }}
+      - run: .ci/run ${{ matrix.part }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failed-labs-${{ matrix.part }}
+          path: bin/failed-labs
+          if-no-files-found: ignore
+          overwrite: true
 
   vulnerabilities:
     runs-on: ubuntu-24.04

@@ -9,17 +9,17 @@ permissions:
   contents: read
 
 jobs:
-  shard:
+  part:
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16]
+        part: [shipped, race, unit, labs, apiserver, variants, deadlines, faults]
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 300
     container:
-      image: golang:1.26-trixie
-      # The kubelets create cgroups, and their nodes mount overlays in /tmp, which must not be an overlay itself.
-      options: --privileged --init --cgroupns host
+      # Some tests need the faults of Debian 12's Open vSwitch.
+      image: golang:1.26-bookworm
+      options: --privileged --init
       volumes: [/tmp]
     steps:
       - uses: actions/checkout@v5
@@ -27,4 +27,31 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: make test-long SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: make test-long PARTS=${{ matrix.part }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failed-labs-${{ matrix.part }}
+          path: bin/failed-labs
+          if-no-files-found: ignore
+          overwrite: true
+      - uses: actions/upload-artifact@v4
+        with:
+          name: results-${{ matrix.part }}
+          path: bin/test-long
+          overwrite: true
+
+  skipped:
+    needs: part
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: results-*
+          path: bin/test-long
+      - run: go run -buildvcs=false ./internal/testenv/verdict skipped bin/test-long

@@ -11,24 +11,28 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yaml
 
-  chart:
+  test-release:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [kubelets, qemu, modules, packages, api, browser, bare, upgrades]
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     container:
       image: golang:1.26-trixie
-      # The nodes' disk is made from an overlay in /tmp, which must not be an overlay itself.
-      options: --privileged --init
+      # The kubelets create cgroups, and their nodes mount overlays in /tmp, which must not be an overlay itself.
+      options: --privileged --init --cgroupns host
       volumes: [/tmp]
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the test builds the last release
+          fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: make test-qemu-nodes
+      - run: make test-release PARTS=${{ matrix.part }}
 
   publish:
-    needs: [test, chart]
+    needs: [test, test-release]
     runs-on: ubuntu-24.04 # it has Helm, docker and gh
     timeout-minutes: 60
     permissions:

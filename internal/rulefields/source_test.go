@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kvnet/internal/testenv"
 )
 
 // source has the handlers and the packages of kvnet that they import, with their types.
@@ -40,6 +42,9 @@ func loadSource(t *testing.T) *source {
 }
 
 func load() (*source, error) {
+	if err := testenv.DependOnSources("../../handlers"); err != nil {
+		return nil, err
+	}
 	list := exec.Command("go", "list", "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export", "kvnet/handlers/all")
 	list.Env = append(os.Environ(), "CGO_ENABLED=0", "GOPROXY=off")
 	list.Stderr = os.Stderr

@@ -29,7 +29,7 @@ func TestOnlyAnExceptionWithAReasonExcusesAVulnerability(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		cmd := exec.CommandContext(t.Context(), repository+"/.ci/vulncheck")
+		cmd := exec.CommandContext(t.Context(), Repository(t)+"/.ci/vulncheck")
 		cmd.Env = append(os.Environ(), "GOVULNCHECK=bash "+dir+"/scanner", "EXCEPTIONS="+dir+"/exceptions")
 		out, err := cmd.CombinedOutput()
 		if (err == nil) != c.passes || !strings.Contains(string(out), c.want) {

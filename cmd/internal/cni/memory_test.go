@@ -6,12 +6,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"kvnet/internal/testenv"
 )
 
 func TestSmallPluginNeedsLessThan12MB(t *testing.T) {
 	w := newWorker(t)
 	dir := t.TempDir()
 	plugin, peak := filepath.Join(dir, "kvnet-cni"), filepath.Join(dir, "peak")
+	if err := testenv.DependOnSources("../../kvnet-cni"); err != nil {
+		t.Fatal(err)
+	}
 	build := exec.CommandContext(t.Context(), "go", "build", "-race=false", "-o", plugin, "kvnet/cmd/kvnet-cni")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {

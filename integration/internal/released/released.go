@@ -13,7 +13,7 @@ import (
 )
 
 // Binary returns the kvnet of a release, such as v0.7.0, and makes the test a long one. Name the release in
-// TESTED_RELEASES of the Makefile, because a test has no network to download its modules.
+// TESTED_RELEASES of .ci/suites.mk, because a test has no network to download its modules.
 func Binary(t testing.TB, version string) string {
 	t.Helper()
 	harness.Long(t)

@@ -39,7 +39,7 @@ func run(t *testing.T, script string) string {
 	t.Helper()
 	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
 	if text := string(out); strings.Contains(text, "Unknown device type") || strings.Contains(text, "not supported") {
-		t.Skipf("the kernel lacks what this needs: %s", script)
+		testenv.SkipUntilRelease(t, "make test-release PARTS=modules, whose kernel can run: "+script)
 	}
 	if err != nil {
 		t.Fatalf("%s: %v: %s", script, err, out)

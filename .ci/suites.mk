@@ -1,0 +1,235 @@
+# What CI's quick suites and the parts of test-long and test-release run, and what they need. The Makefile includes this file.
+
+# Takes the beginnings of tests' names without "Test", and gives the flag that runs them. A name may go on with /SUBTEST.
+select   = -run '$(subst $() ,|,$(addprefix ^Test,$(1)))'
+VERDICT := $(GO) run ./internal/testenv/verdict
+
+DATAPATH ?= userspace
+$(if $(filter userspace kernel,$(DATAPATH)),,$(error DATAPATH must be userspace or kernel, not $(DATAPATH)))
+
+# ---- What the suites need
+
+# The first run builds the kernel.
+.PHONY: shipped
+shipped: root deps
+	@set -e; for part in linux openvswitch; do dir=$$(integration/kernel/prepare $$part); cat "$$dir/version"; done
+
+.PHONY: qemu
+qemu: root deps
+	@.ci/deps qemu-system-x86_64 modprobe
+
+# The long cases boot guests in QEMU, one by PXE, and run BIRD and DHCPv6 clients. Debian installs systemd-networkd disabled.
+.PHONY: guest
+guest:
+	@.ci/deps bird dnsmasq ipxe radvd qemu-system-x86_64 ss systemd-networkd
+	@integration/guest/build bin/guest
+	@integration/guest/resolved bin/resolved
+
+.PHONY: samba
+samba:
+	@integration/guest/samba bin/samba
+
+.PHONY: firewalls
+firewalls:
+	@integration/firewall/run build
+
+# The tests have no network, so they could not download the modules of these.
+TESTED_RELEASES := v0.5.0 v0.6.0 v0.7.0 last
+
+.PHONY: releases
+releases:
+	@set -e; for release in $(TESTED_RELEASES); do GO='$(GO)' .ci/earlier $$release >/dev/null; done
+
+.PHONY: long-deps
+long-deps: root deps guest samba releases
+	@.ci/deps ipvsadm strace
+
+.PHONY: kubernetes
+kubernetes: deps
+	@integration/kubernetes/build
+
+.PHONY: kubelets
+kubelets: root deps image
+	@.ci/deps iptables qemu-system-x86_64 ssh sshd tcpdump
+	@integration/kubernetes/build nodes
+	@integration/guest/cloud build
+
+# The releases' manifests are unpacked without Go files, which ./... would take for packages of this module.
+.PHONY: last-release
+last-release:
+	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
+		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-image-released.tar
+	git -c safe.directory='$(CURDIR)' archive --prefix released/ $$(awk '/^[0-9a-f]/ {last = $$1} END {print last}' integration/compat/releases.txt) deploy | tar -x -C bin --exclude '*.go'
+
+.PHONY: qemu-nodes
+qemu-nodes: root deps image last-release
+	@integration/kubernetes/build nodes
+	@integration/kubernetes/qemu/node build
+	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
+		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-openvswitch-image-released.tar $(DEBIAN)
+
+.PHONY: browser
+browser: root deps build
+	@.ci/deps chromium node npm
+	cd integration/ui && npm ci --no-audit --no-fund
+
+# ---- CI's parts of the shipped stack and of the API server. Each fails if a name matches no test that has passed.
+
+# The upcalls, the workload, what only the kernel datapath can do, the isolation of tenants, and a case of each feature
+# that the two datapaths implement differently.
+QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeEgressWaits SwitchRestartsWithItsRules TunnelsSendFrom \
+	UplinkOnTheKernelsDatapath NoTunnelPacket ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
+	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster
+
+.PHONY: test-shipped-quick
+test-shipped-quick: shipped
+	@$(TEST) shipped ./cmd/internal/agent/duties/encryption -short $(TESTFLAGS)
+	@$(TEST) shipped '$(addprefix ./integration/,agent tenants isolation)' -short $(call select,$(QUICK_SHIPPED)) $(TESTFLAGS)
+	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_SHIPPED)))
+
+# These tests cover most of the Kubernetes code in under five minutes.
+QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
+	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
+	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild
+
+.PHONY: test-apiserver-quick
+test-apiserver-quick: root kubernetes
+	@$(TEST) all ./integration/kubernetes -count 1 -timeout 20m -apiserver $(call select,$(QUICK_APISERVER:=$$)) \
+		-skip 'TestVMsThroughTheSequencesOfKubeVirt/never-ready' $(TESTFLAGS)
+	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_APISERVER)))
+
+# ---- The parts of test-long. .github/workflows/long.yaml lists them too.
+
+LONG_PARTS := shipped race unit labs apiserver variants deadlines faults
+# A virtual clock needs such a timeout.
+LONG        = -count 1 -timeout 10h $(TESTFLAGS)
+.PHONY: $(addprefix long-,$(LONG_PARTS) selected) needs-of-long-shipped
+long-%: PARALLEL := -p 1 -parallel 3
+long-%: ALONE := -p 1 -parallel 1
+
+# The long cases that skip on the userspace datapath. test-long fails for one that is missing here.
+LONG_SHIPPED := WorkloadSurvives Migrated Encryption GuestsOutlast ANamespaceWithManyZones ARouterOnTheNodeEgressWaits \
+	AgentsFragment NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway:
+
+# The clock is virtual, so other parts can run meanwhile. It must be preemptive for kube-apiserver, which spins while it starts.
+needs-of-long-shipped: shipped kubernetes releases
+long-shipped: needs-of-long-shipped
+	@$(MAKE) --no-print-directory --keep-going GOFLAGS='$(GOFLAGS) -p=1' test-shipped long-shipped-cases long-shipped-apiserver
+
+.PHONY: long-shipped-cases long-shipped-apiserver
+long-shipped-cases:
+	@$(TEST) shipped '$(addprefix ./integration/,agent tenants faults)' $(call select,$(LONG_SHIPPED)) $(LONG)
+
+long-shipped-apiserver:
+	@CLOCK=preemptive $(TEST) shipped ./integration/kubernetes -apiserver \
+		$(call select,AQuietHour TheTasksOfTheManualWork/^pods$$ PodsReachWhatVMsReach/^seed_1$$) $(LONG)
+
+long-race: RACE := 1
+long-race: PARALLEL := -p 2 -parallel 2
+long-race: root deps vet
+	@PHASE=parallel $(TEST) all ./... -short $(LONG)
+
+long-unit: root deps
+	@PHASE=parallel $(TEST) all "$(call except,./...,integration)" $(LONG)
+
+FAULT_PACKAGES := integration/(faults|linear)$$
+
+long-labs: long-deps
+	@PHASE=parallel $(TEST) all "$(call except,./integration/...,$(FAULT_PACKAGES))" $(LONG)
+
+long-apiserver: PARALLEL :=
+long-apiserver: root kubernetes releases
+	@$(TEST) all ./integration/kubernetes -apiserver $(LONG)
+
+OVERLAYS    ?= VXLAN GRE GENEVE
+OVERLAY_RUNS = set -e; for type in $(OVERLAYS); do echo "== $$type"; \
+	$(call LONG_RUN,./integration/packets,-inside $$type $(call select,Overlay Routing SNAT LB FIP SecurityGroups)); done
+
+# Tests of the other parts in another environment. A flood never waits, and so would stop a virtual clock.
+long-variants: shipped firewalls
+	@$(TEST) all ./integration/agent -firewalls $(call select,BesideAFirewall) $(LONG)
+	@CLOCK=real KERNEL_SETUP='sysctl -w net.netfilter.nf_conntrack_max=2000' $(TEST) shipped ./integration/agent $(call select,AConntrackFlood) $(LONG)
+	@$(OVERLAY_RUNS)
+
+long-deadlines: long-deps
+	@PHASE=alone $(TEST) all "$(call except,./...,$(FAULT_PACKAGES))" $(LONG)
+	@PHASE=alone GO='$(GO)' RACE=1 .ci/test all ./... -short $(LONG)
+
+long-faults: TESTED_RELEASES := last
+long-faults: root deps releases
+	@.ci/deps strace
+	@$(TEST) all './integration/faults ./integration/linear' $(LONG)
+
+# This is test-long with PACKAGES or TESTFLAGS.
+SELECTED        := $(or $(PACKAGES),./...)
+# Other packages would refuse its flag.
+NEEDS_APISERVER := $(if $(word 2,$(PACKAGES)),,$(filter %integration/kubernetes,$(PACKAGES:/=)))
+ON_KERNEL       := $(filter kernel,$(DATAPATH))
+MACHINE_DEPS    := $(if $(ON_KERNEL),$(if $(filter qemu,$(MACHINE))$(KERNEL_SUITE),qemu,shipped))
+# Takes packages and flags.
+LONG_RUN         = $(TEST) $(if $(ON_KERNEL),shipped,all) '$(1)' $(2) $(LONG)
+
+long-selected: root deps $(MACHINE_DEPS) $(if $(findstring integration,$(SELECTED))$(filter ./...,$(SELECTED)),long-deps) $(if $(NEEDS_APISERVER),kubernetes)
+	@$(call LONG_RUN,$(SELECTED),$(if $(NEEDS_APISERVER),-apiserver))
+
+# ---- The parts of test-release
+
+RELEASE_PARTS := kubelets qemu modules packages api browser bare upgrades
+.PHONY: $(addprefix release-,$(RELEASE_PARTS))
+release-%: PARALLEL :=
+
+# The last release without the chart. A test moves its deploy/base to the chart.
+BEFORE_CHART := 5e669ac
+
+# A test runs make release without a network, so package and image-sources fetch what it needs before.
+release-kubelets: kubelets last-release package image-sources
+	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
+		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
+	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'
+	@$(TEST) all ./integration/kubernetes/kubelets -kubelets -v $(LONG)
+
+release-qemu: qemu-nodes
+	@$(TEST) all ./integration/kubernetes/kubelets -qemu-nodes -v $(call select,TheChartOnTheKernelDatapath) $(LONG)
+
+# These need the modules of a distribution's kernel. Debian 11 has Linux 5.10.
+release-modules: export MACHINE := qemu
+release-modules: qemu firewalls
+	@.ci/deps ipvsadm
+	@KERNEL_SETUP='modprobe -a br_netfilter bonding 8021q macvlan tun' $(TEST) shipped ./cmd/internal/host/uplink $(LONG)
+	@set -e; for suite in '' bullseye; do KERNEL_SUITE=$$suite KERNEL_SETUP='modprobe -a br_netfilter ip_vs ip_vs_rr' \
+		$(TEST) shipped ./integration/agent $(call select,Filter) $(LONG); done
+	@$(TEST) shipped ./integration/agent -firewalls $(call select,BesideAFirewall/ufw) $(LONG)
+
+release-packages: root deps package
+	@.ci/deps rpm systemd-analyze
+	@$(TEST) all ./integration/install -install $(LONG)
+
+# Runs a command beside an empty server, both in a network namespace of their own.
+LIVE := $(GO) run ./integration/api/live -binary bin/kvnet
+
+release-api: build
+	@.ci/deps venv
+	python3 -m venv integration/api/.venv
+	integration/api/.venv/bin/pip install --quiet --requirement integration/api/requirements.txt
+	$(LIVE) integration/api/run
+
+# Runs a command beside servers and real switches.
+UILAB := $(GO) run ./integration/ui/lab -binary bin/kvnet
+
+release-browser: browser
+	$(LIVE) node --test integration/ui/page.test.mjs
+	$(UILAB) node --test integration/ui/status.test.mjs
+	$(UILAB) -servers 1 node --test integration/ui/large.test.mjs
+
+TARGETS ?= demo test
+
+# .ci/bare describes SUITE, MIRROR, COLD and KEEP_ROOT. Other variables reach the make in the root.
+release-bare: root
+	@GO='$(GO)' exec .ci/bare make --keep-going GO=go $(TARGETS)
+
+FROM ?= $(RELEASES)
+
+release-upgrades: root deps
+	@[ -n '$(FROM)' ] || { echo 'FROM names no release to upgrade from.' >&2; exit 1; }
+	@set -e; for release in $(FROM); do echo "== from $$release"; earlier=$$(GO='$(GO)' .ci/earlier $$release); \
+		KVNET_EARLIER_BINARY=$$earlier $(TEST) all ./integration/faults $(call select,Upgrade$$) $(LONG); done

@@ -1,0 +1,90 @@
+package testenv
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestARerunRepeatsOnlyThePartsThatHaveNotPassed(t *testing.T) {
+	NeedPrograms(t, "bash", "make")
+	dir := t.TempDir()
+	const makefile = "needs-of-long-a:\nlong-%:\n\t@echo $* >>ran; test $* != '$(BROKEN)'\n"
+	if err := os.WriteFile(filepath.Join(dir, "Makefile"), []byte(makefile), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		what, variables, ran string
+		passes               bool
+	}{
+		{"a part fails in the background", "BROKEN=a", "a b c", false},
+		{"a selection passes", "PARTS=a TESTFLAGS=-short", "a", true},
+		{"a part that has passed is named, and fails", "PARTS=c BROKEN=c", "c", false},
+		{"an unknown part", "PARTS=d", "", false},
+		{"the verdict fails", "VERDICT=false", "a c", false},
+		{"the verdict passes", "", "", true},
+		{"the next run", "", "a b c", true},
+	} {
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", `: >ran; exec "$0" long a b c`, Repository(t)+"/.ci/parts")
+		cmd.Dir = dir
+		cmd.Env = append(strings.Fields(step.variables), "BACKGROUND=a", "PATH="+os.Getenv("PATH"))
+		out, failure := cmd.CombinedOutput()
+		ran, err := os.ReadFile(filepath.Join(dir, "ran"))
+		if err != nil || !slices.Equal(strings.Fields(string(ran)), strings.Fields(step.ran)) || (failure == nil) != step.passes {
+			t.Fatalf("%s: %q ran (%v), and the result is %v; want %q, passing: %t\n%s", step.what, ran, err, failure, step.ran, step.passes, out)
+		}
+	}
+}
+
+func TestTheWorkflowsRunEveryPart(t *testing.T) {
+	find := func(file, pattern string) string {
+		text, err := os.ReadFile(filepath.Join(Repository(t), file))
+		match := regexp.MustCompile(pattern).FindSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s lacks %s (%v)", file, pattern, err)
+		}
+		return strings.ReplaceAll(string(match[1]), ",", "")
+	}
+	for workflow, want := range map[string]string{
+		"ci":      find(".ci/run", `for job in \$\{\*:-(.*)\}`),
+		"long":    find(".ci/suites.mk", `LONG_PARTS := (.*)`),
+		"release": find(".ci/suites.mk", `RELEASE_PARTS := (.*)`),
+	} {
+		if got := find(".github/workflows/"+workflow+".yaml", `part: \[(.*)\]`); got != want {
+			t.Errorf("the workflow %s runs %q, want %q", workflow, got, want)
+		}
+	}
+}
+
+func TestMakeNamesWhatTheMachineLacksBeforeItBuilds(t *testing.T) {
+	NeedRoot(t)
+	NeedPrograms(t, "make", "mount", "setpriv", "unshare")
+	oldGo := filepath.Join(t.TempDir(), "go")
+	const script = "#!/bin/sh\ncase $2 in GOVERSION) echo go1.19.8 ;; -m) echo invalid go version >&2; exit 1 ;; esac\n"
+	if err := os.WriteFile(oldGo, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	// With GO=true nothing would be built if a check passed by mistake.
+	for command, want := range map[string]string{
+		"make $0 GO=missing-go": "is not in the PATH",
+		"make $0 GO=" + oldGo:   "this is go1.19.8",
+		"setpriv --reuid 65534 --inh-caps +dac_read_search --ambient-caps +dac_read_search make $0 GO=true": "needs root",
+		"setpriv --bounding-set -sys_admin --inh-caps -all make $0 GO=true":                                 "--privileged",
+		"setpriv --bounding-set -net_admin --inh-caps -all make $0 GO=true":                                 "--privileged",
+		`unshare --mount sh -c "mount -t tmpfs none /dev/net && make $0 GO=true"`:                           "needs /dev/net/tun",
+	} {
+		for _, target := range []string{"demo", "test"} {
+			cmd := exec.CommandContext(t.Context(), "sh", "-c", command, target)
+			cmd.Dir = Repository(t)
+			cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+			out, err := cmd.CombinedOutput()
+			if lines := strings.Count(string(out), "\n"); err == nil || !strings.Contains(string(out), want) || lines > 3 {
+				t.Errorf("%s for %s: %v, want only a message with %q:\n%s", command, target, err, want, out)
+			}
+		}
+	}
+}
