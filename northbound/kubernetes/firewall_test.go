@@ -94,7 +94,8 @@ func TestARestoredPortHasItsGrantsBeforeAnyRequestIsRead(t *testing.T) {
 	if err := l.writer.put(t.Context(), store.Write{Old: l.port("red", "a")}); err != nil {
 		t.Fatal(err)
 	}
-	if err := runPhases(t.Context(), l.restorer().portSteps(true)); err != nil {
+	r := l.restorer()
+	if err := r.runPhases(t.Context(), r.portSteps(true)); err != nil {
 		t.Fatal(err)
 	}
 	wantEqual(t, "the MACs", l.port("red", "a").AllowedMACs, "["+vrrpMAC+"]")

@@ -364,6 +364,7 @@ func TestEveryValueKeepsItsOwner(t *testing.T) {
 	}
 	c := &contest{restoreLab: newRestoreLab(t), random: rand.New(rand.NewPCG(testseed.Get(t), 0))}
 	c.holdDowns = true
+	c.oneWriter = testing.Short() // the long run looks for races between the writers instead
 	c.drawZone = func() uint16 { return uint16(1 + c.random.IntN(7)) }
 	c.replaceStore(nil)
 	c.applyProviders()

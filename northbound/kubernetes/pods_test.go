@@ -324,6 +324,7 @@ func TestPodsAreListedOnlyOnRequestAndFewAreKept(t *testing.T) {
 
 func TestPortsEqualLivePodsThroughLostStores(t *testing.T) {
 	stores := newRestoreLab(t)
+	stores.oneWriter = testing.Short()
 	l := newPodLab(stores.teamLab)
 	l.apply("blue", teamYAML(team.KindNetwork, "small", "{cidr: 10.1.0.0/29, namespaceSelector: {}}")) // so that addresses change hands
 	check := func(when string) {

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,6 +85,8 @@ type restorer struct {
 	log    *slog.Logger
 	// reconcile is the ordinary reconciliation of a subject.
 	reconcile func(context.Context, subject) error
+	// writers is how many steps run at once.
+	writers int
 
 	records record.Records
 	// fromBackup says that stored objects may have outdated specs, and overrules that the records are newer than they.
@@ -91,7 +94,7 @@ type restorer struct {
 }
 
 func (s *session) restorer() restorer {
-	return restorer{inputs: s.inputs, writer: s.writer, ports: s.ports, log: s.log, reconcile: func(ctx context.Context, x subject) error {
+	return restorer{inputs: s.inputs, writer: s.writer, ports: s.ports, log: s.log, writers: workers, reconcile: func(ctx context.Context, x subject) error {
 		defer s.add(x) // a worker reports its findings
 		return s.reconcile(ctx, x)
 	}}
@@ -124,7 +127,7 @@ func (r restorer) restore(ctx context.Context, f store.Freshness) error {
 	if r.overrules {
 		phases = append(phases, []restoreStep{r.decisionStep(r.records.Conntrack)})
 	}
-	return runPhases(ctx, slices.Concat(r.policyPhases(), phases)...)
+	return r.runPhases(ctx, slices.Concat(r.policyPhases(), phases)...)
 }
 
 func readRecords(in source.Input) record.Records {
@@ -157,7 +160,7 @@ func readRecords(in source.Input) record.Records {
 func (r restorer) correct(ctx context.Context) error {
 	in := r.inputs.Latest()
 	var group errgroup.Group
-	group.SetLimit(workers)
+	group.SetLimit(r.writers)
 	for _, w := range r.records.Corrections(in.DB.View) {
 		group.Go(func() error { return r.writer.put(ctx, w) })
 	}
@@ -184,8 +187,9 @@ func (r restorer) grantPhases() [][]restoreStep {
 
 // routeSteps give the routers their prefixes. Meanwhile Watcher.RouteReserved keeps the decider from granting any.
 func (r restorer) routeSteps() (steps []restoreStep) {
-	for ref, shown := range r.records.Objects {
-		if len(shown.Routed) > 0 {
+	byID := func(a, b team.Ref) int { return cmp.Compare(a.ID(), b.ID()) }
+	for _, ref := range slices.SortedFunc(maps.Keys(r.records.Objects), byID) {
+		if shown := r.records.Objects[ref]; len(shown.Routed) > 0 {
 			steps = append(steps, r.decisionStep(func(db state.View) []store.Decision { return record.Routed(db, ref.ID(), shown.Routed, r.overrules) }))
 		}
 	}
@@ -245,10 +249,10 @@ func (r restorer) stepsFor(subjects []subject) (steps []restoreStep) {
 }
 
 // runPhases runs the steps of each phase together. A phase needs what the earlier ones have stored.
-func runPhases(ctx context.Context, phases ...[]restoreStep) error {
+func (r restorer) runPhases(ctx context.Context, phases ...[]restoreStep) error {
 	for _, steps := range phases {
 		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(workers)
+		group.SetLimit(r.writers)
 		for _, step := range steps {
 			group.Go(func() error { return runRestoreStep(ctx, step) })
 		}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -39,6 +38,8 @@ type restoreLab struct {
 	stopKeeper func()
 	// drawZone returns a number from 1 on. If it is nil, nothing gets a conntrack zone.
 	drawZone func() uint16
+	// oneWriter makes a restore write in a fixed order, so that a seed replays its run.
+	oneWriter bool
 }
 
 func newRestoreLab(t *testing.T) *restoreLab {
@@ -96,6 +97,14 @@ func (l *restoreLab) openStore(backup []byte) {
 func (l *restoreLab) replaceStore(backup []byte) {
 	l.openStore(backup)
 	l.changeLeader()
+}
+
+func (l *restoreLab) restorer() restorer {
+	r := l.session.restorer()
+	if l.oneWriter {
+		r.writers = 1
+	}
+	return r
 }
 
 // lead does what a new leader does before it opens the gate.
@@ -206,10 +215,8 @@ func (s *expiringStore) AllocateWith(ctx context.Context, t store.Term, w store.
 func (l *restoreLab) converge() {
 	for before := int64(-1); before != l.db.Snapshot().Revision(); {
 		before = l.db.Snapshot().Revision()
-		for _, x := range slices.SortedFunc(maps.Keys(l.errs), func(a, b subject) int { return cmp.Compare(a.String(), b.String()) }) {
-			if l.errs[x] != nil {
-				l.session.add(x)
-			}
+		for _, x := range l.failedSubjects() {
+			l.session.add(x)
 		}
 		l.drain()
 		l.decideRoutes()

@@ -191,13 +191,19 @@ func (l *teamLab) drain() {
 	l.t.Fatal("the queue does not get empty")
 }
 
+// failedSubjects returns those whose last reconciliation failed. They are sorted, so that a seed replays its retries.
+func (l *teamLab) failedSubjects() []subject {
+	all := slices.SortedFunc(maps.Keys(l.errs), func(a, b subject) int { return strings.Compare(a.String(), b.String()) })
+	return slices.DeleteFunc(all, func(x subject) bool { return l.errs[x] == nil })
+}
+
 // retryPorts reconciles the refused ports again until nothing changes. A VM whose MAC or address is another's
 // relies on the queue's retries.
 func (l *teamLab) retryPorts() {
 	for before := -1; before != l.writes; l.drain() {
 		before = l.writes
-		for s, err := range l.errs {
-			if err != nil && s.kind == model.KindPort {
+		for _, s := range l.failedSubjects() {
+			if s.kind == model.KindPort {
 				l.session.add(s)
 			}
 		}
