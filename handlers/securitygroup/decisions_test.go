@@ -2,6 +2,7 @@ package securitygroup_test
 
 import (
 	"encoding/json"
+	"maps"
 	"net/netip"
 	"slices"
 	"testing"
@@ -59,7 +60,8 @@ func (c *testbed) write(setups []setup) {
 	c.T.Helper()
 	var objects []model.Object
 	for network, s := range setups {
-		for id, rules := range s.Rules {
+		for _, id := range slices.Sorted(maps.Keys(s.Rules)) {
+			rules := s.Rules[id]
 			g := &model.SecurityGroup{}
 			if err := json.Unmarshal([]byte(text(map[string]any{"id": id, "name": id, "rules": rules})), g); err != nil {
 				c.T.Fatal(err)

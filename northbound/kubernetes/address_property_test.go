@@ -75,8 +75,8 @@ func newAddressLab(t *testing.T, random *rand.Rand, seen map[string]bool) *addre
 	}}
 	l.byREST(&model.Node{Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1",
 		PhysIntfs: []model.PhysicalIntf{{Network: "outside"}, {Network: "dmz"}}})
-	for id, physical := range map[string]string{"rest": "outside", "dmz": ""} {
-		l.byREST(&model.Network{ID: id, Name: id, Type: model.NetworkFLAT, PhysicalNetwork: physical, MTU: 1500, CIDR: "203.0.113.0/24",
+	for _, n := range []struct{ id, physical string }{{"rest", "outside"}, {"dmz", ""}} {
+		l.byREST(&model.Network{ID: n.id, Name: n.id, Type: model.NetworkFLAT, PhysicalNetwork: n.physical, MTU: 1500, CIDR: "203.0.113.0/24",
 			GatewayIP: external(1), IPPool: model.IPPool{Start: external(104), End: external(111)}})
 	}
 	l.apply("", providerYAML("outside", "outside", 100, 107, "external: true"), providerYAML("direct", "outside", 102, 111, ""))
@@ -223,10 +223,8 @@ func (l *addressLab) settleAtOnce(clients []func()) {
 			return
 		case idle:
 			retried = db.Revision()
-			for s, err := range l.errs {
-				if err != nil {
-					l.session.add(s)
-				}
+			for _, s := range l.failedSubjects() {
+				l.session.add(s)
 			}
 		}
 		l.lookAtOnce(clients)

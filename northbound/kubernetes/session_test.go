@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +20,8 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/cluster/store"
+	"kvnet/internal/dedup"
+	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -78,6 +82,8 @@ type cluster struct {
 	clock    time.Time              // of the last creation
 	// relist undoes the last call of unsynced.
 	relist func()
+	// order shuffles the subjects of settle.
+	order *rand.Rand
 }
 
 func emptyStore(t testing.TB) {
@@ -98,6 +104,7 @@ func emptyStore(t testing.TB) {
 func newCluster(t testing.TB) *cluster {
 	emptyStore(t)
 	c := &cluster{t: t, db: engine.db, gone: map[*source.Kind]error{}, clock: time.Date(2026, 1, 15, 10, 0, 0, 0, time.UTC)}
+	c.order = rand.New(rand.NewPCG(testseed.Get(t), 0))
 	c.session = openSession(t, Config{DB: c.db, Store: c, Term: engine.term}, sourcetest.New(t).Cache, nil, c)
 	return c
 }
@@ -223,14 +230,10 @@ func (c *cluster) delete(list ...*source.Object) string {
 func (c *cluster) settle() string {
 	c.t.Helper()
 	for range 10 {
-		all := map[subject]bool{} // for a random order
-		for _, x := range c.allSubjects() {
-			if c.queueOf(x) == c.queue {
-				all[x] = true
-			}
-		}
+		all := slices.DeleteFunc(dedup.List(c.allSubjects()), func(x subject) bool { return c.queueOf(x) != c.queue })
+		c.order.Shuffle(len(all), reflect.Swapper(all))
 		before, errs := c.writes, []string{}
-		for s := range all {
+		for _, s := range all {
 			if err := c.reconcile(c.t.Context(), s); err != nil {
 				errs = append(errs, err.Error())
 			}
