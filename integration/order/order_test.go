@@ -2,6 +2,7 @@ package order
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net/netip"
 	"os"
 	"strconv"
@@ -291,5 +292,7 @@ func (w *world) meddle() {
 		return
 	}
 	w.note("meddle with %s", s.DPID())
-	s.RemoveFlows(func(flow.Rule) bool { return w.rnd.IntN(3) == 0 })
+	// A draw for each rule would make all later draws depend on how many the engine has installed by now.
+	salt := w.rnd.Uint64()
+	s.RemoveFlows(func(r flow.Rule) bool { return crc32.ChecksumIEEE(fmt.Append(nil, salt, r))%3 == 0 })
 }

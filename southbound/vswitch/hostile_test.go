@@ -124,7 +124,7 @@ func TestKeeperSurvivesAnyDatabase(t *testing.T) {
 	}
 	all := want(t, worker(), vxlan("1000"))
 	seed := testseed.Get(t)
-	h := &hostile{schema: schema, r: rand.New(rand.NewPCG(seed, 0)), names: []string{"", `{"fail_mode":[{}]}`}}
+	h := &hostile{schema: schema, names: []string{"", `{"fail_mode":[{}]}`}}
 	for _, b := range all {
 		h.names = append(h.names, b.Name)
 		for _, p := range b.Ports {
@@ -145,6 +145,8 @@ func TestKeeperSurvivesAnyDatabase(t *testing.T) {
 			if err != nil {
 				return
 			}
+			// How much a connection draws depends on when it ends, so each has its own stream.
+			h.r = rand.New(rand.NewPCG(seed, uint64(served.Load())))
 			h.serve(conn)
 			if served.Add(1) == 200 {
 				close(enough)
