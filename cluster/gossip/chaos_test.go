@@ -3,14 +3,18 @@ package gossip
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"kvnet/internal/testseed"
 )
 
-var seeds = flag.Int("seeds", 15, "number of runs of TestFoundingUnderFaults")
+const (
+	shortFoundingRuns = 5
+	longFoundingRuns  = 15
+)
 
 // TestFoundingUnderFaults lets five servers, of which three are to found a
 // cluster, start, die at any point and lose each other, and looks that no two
@@ -19,18 +23,21 @@ var seeds = flag.Int("seeds", 15, "number of runs of TestFoundingUnderFaults")
 func TestFoundingUnderFaults(t *testing.T) {
 	const servers, expect = 5, 3
 	founded := 0
-	runs := *seeds
+	runs := longFoundingRuns
 	if testing.Short() {
-		runs = min(runs, 5)
+		runs = shortFoundingRuns
 	}
-	for seed := range uint64(runs) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	seed := testseed.Get(t)
+	for run := range uint64(runs) {
+		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				r := rand.New(rand.NewPCG(seed, 0))
+				// No draw from r depends on how far the servers have come, so a seed replays the faults.
+				r := rand.New(rand.NewPCG(seed, run))
 				var disks [servers + 1]disk
 				running := map[int]context.CancelFunc{}
 				life := map[int]*server{}
 				start := func(i int) {
+					fate := rand.New(rand.NewPCG(seed, r.Uint64()))
 					s := w.start(i, join(1, 2, 3, 4, 5), func(c *Config) {
 						c.Meta.Expect = expect
 						if disks[i].rec.Committed {
@@ -42,7 +49,6 @@ func TestFoundingUnderFaults(t *testing.T) {
 					if s.ClusterID() != "" {
 						return
 					}
-					fate := rand.New(rand.NewPCG(seed, r.Uint64()))
 					go func() {
 						_, err := s.Form(ctx, FormConfig{
 							Expect: expect, Records: &disks[i], Self: sm(s.Name())[0],
@@ -82,7 +88,7 @@ func TestFoundingUnderFaults(t *testing.T) {
 					if len(ids) > 1 {
 						t.Fatalf("%d clusters have been founded", len(ids))
 					}
-					if len(ids) == 1 && r.IntN(10) == 0 {
+					if r.IntN(10) == 0 && len(ids) == 1 {
 						break
 					}
 				}
