@@ -2,7 +2,6 @@ package handlers_test
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,8 +9,6 @@ import (
 	"strings"
 	"testing"
 )
-
-var underHandlers = flag.Bool("faults", false, "plant faults under the handlers too, which takes a minute more")
 
 // faults are mistakes in how reads of the state are followed. The random test of
 // model/state must find each, and that of the handlers those that concern what handlers
@@ -112,9 +109,9 @@ func TestRandomTestsFindPlantedFaults(t *testing.T) {
 		pkg, test string
 		finds     func(fault int) bool
 	}
-	tests := []tested{{"../model/state", "TestUnitsFollowAnyOrderOfChanges", func(int) bool { return true }}}
-	if *underHandlers {
-		tests = append(tests, tested{".", "TestRulesFollowAnyOrderOfChanges", func(fault int) bool { return faults[fault].handlers }})
+	tests := []tested{
+		{"../model/state", "TestUnitsFollowAnyOrderOfChanges", func(int) bool { return true }},
+		{".", "TestRulesFollowAnyOrderOfChanges", func(fault int) bool { return faults[fault].handlers }},
 	}
 	for _, c := range tests {
 		binary := filepath.Join(dir, filepath.Base(c.test))

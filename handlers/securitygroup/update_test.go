@@ -1,7 +1,6 @@
 package securitygroup_test
 
 import (
-	"flag"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -9,7 +8,10 @@ import (
 	"kvnet/internal/testseed"
 )
 
-var updates = flag.Int("updates", 30, "number of random updates of security groups under traffic")
+const (
+	shortUpdates = 6
+	longUpdates  = 30
+)
 
 // While some rules and members of random groups are replaced, what is open before and after
 // that stays open, and what is closed stays closed.
@@ -19,9 +21,9 @@ func TestAnUpdateNeitherClosesNorOpensWhatItDoesNotChange(t *testing.T) {
 }
 
 func updatesChangeNothingElse(t *testing.T, w1 *worker) {
-	rounds := *updates
+	rounds := longUpdates
 	if testing.Short() {
-		rounds /= 5
+		rounds = shortUpdates
 	}
 	c := newTestbed(w1)
 	before := []setup{{}, {}}

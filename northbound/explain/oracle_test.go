@@ -17,30 +17,33 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/trace"
 )
 
-var (
-	states = flag.Int("states", 8, "how many random states are compared with Open vSwitch")
-	seed   = flag.Uint64("seed", 1, "of the random states")
+const (
+	shortStates     = 3 // one for each place of the gateway
+	longStates      = 27
+	packetsOfAState = 200
 )
 
-const packetsOfAState = 200
+var states = flag.Int("states", longStates, "how many random states are compared with Open vSwitch without -short")
 
 // In each bridge on its way, a first packet meets the rules that ofproto/trace names, and leaves by the
 // same ports with the same headers.
 func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
-	count := *states
+	count := max(*states, shortStates)
 	if testing.Short() {
-		count = min(count, 3)
+		count = shortStates
 	}
+	seed := testseed.Get(t)
 	o := newOracle(t)
 	ends, passes, combined := [...]map[trace.End]int{model.IPv4: {}, model.IPv6: {}}, 0, 0
 	for n := range count {
-		c := randomCloud(rand.New(rand.NewPCG(*seed, uint64(n))), []string{"w1", "gw", "w2"}[n%3])
+		c := randomCloud(rand.New(rand.NewPCG(seed, uint64(n))), []string{"w1", "gw", "w2"}[n%3])
 		f := newFabric(t.Context(), c.sources(t))
 		entries := map[*trace.Bridge][]trace.Step{}
 		for traced := 0; traced < packetsOfAState; {
@@ -64,7 +67,9 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 				ends[p.Family()][path.End]++
 			}
 		}
-		for b, list := range entries {
+		byName := func(a, b *trace.Bridge) int { return strings.Compare(bridgeName(a), bridgeName(b)) }
+		for _, b := range slices.SortedFunc(maps.Keys(entries), byName) {
+			list := entries[b]
 			o.load(b)
 			if b.Name == model.BridgeGateway {
 				combined += len(list)
