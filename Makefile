@@ -28,7 +28,7 @@ go:
 root: go
 	@GOALS='$(MAKECMDGOALS)' .ci/preflight lab
 
-# The programs that labs and demos run. Check a new target with: make test-bare TARGETS=name
+# The programs that labs and demos run. Check a new target with: .ci/bare make NAME
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
 
 lab-deps:

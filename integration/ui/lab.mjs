@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export const labURL = process.env.UI_LAB_URL;
-assert.ok(labURL, 'UI_LAB_URL must be set: use make test-ui');
+assert.ok(labURL, 'UI_LAB_URL must be set: use make test-release PARTS=browser');
 
 /** How long any state may take to appear. */
 export const patience = Number(process.env.PATIENCE_SECONDS ?? 180) * 1000;
