@@ -8,13 +8,17 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
+
+	"kvnet/internal/pause"
 )
 
 // Options say how Informers read objects.
@@ -79,7 +83,37 @@ func (i *Informers) listWatcher(k *Kind) cache.ListerWatcher {
 		l.fieldSelector = livePods
 		l.pageSize = podPageSize
 	}
-	return &cache.ListWatch{ListWithContextFunc: l.list, WatchFuncWithContext: l.watch}
+	return &cache.ListWatch{ListWithContextFunc: pauseWhileAbsent(l.list), WatchFuncWithContext: l.watch}
+}
+
+const (
+	// absentPause is added to the backoff of a kind that lacks its CRD or the permission. That can last for ever, and
+	// each request is a line in the audit log.
+	absentPause = 10 * time.Second
+	// quickRetries go before that, because an API server that starts can refuse requests for a moment.
+	quickRetries = 3
+)
+
+// pauseWhileAbsent slows a reflector down after repeated 404 and 403. Each of its failed attempts ends with a list.
+func pauseWhileAbsent(list cache.ListWithContextFunc) cache.ListWithContextFunc {
+	var refusals int
+	var last time.Time
+	return func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		objects, err := list(ctx, o)
+		// After a longer gap the kind has been watched, which needs no list.
+		if time.Since(last) > 2*absentPause {
+			refusals = 0
+		}
+		last = time.Now()
+		if !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err) {
+			refusals = 0
+			return objects, err
+		}
+		if refusals++; refusals > quickRetries {
+			pause.For(ctx, absentPause)
+		}
+		return nil, err
+	}
 }
 
 // parse keeps only what is of interest.
