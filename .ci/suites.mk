@@ -48,6 +48,10 @@ long-deps: root deps guest samba releases
 kubernetes: deps
 	@integration/kubernetes/build
 
+.PHONY: kubernetes-versions
+kubernetes-versions: deps
+	@integration/kubernetes/build versions
+
 .PHONY: kubelets
 kubelets: root deps image
 	@.ci/deps iptables qemu-system-x86_64 ssh sshd tcpdump
@@ -91,10 +95,12 @@ test-shipped-quick: shipped
 QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
 	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
 	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild
+# With -short, these run on the oldest Kubernetes that the chart admits, and on the newest.
+QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten
 
 .PHONY: test-apiserver-quick
 test-apiserver-quick: root kubernetes
-	@$(TEST) all ./integration/kubernetes -count 1 -timeout 20m -apiserver $(call select,$(QUICK_APISERVER:=$$)) \
+	@$(TEST) all ./integration/kubernetes -count 1 -timeout 20m -apiserver -short $(call select,$(QUICK_APISERVER)) \
 		-skip 'TestVMsThroughTheSequencesOfKubeVirt/never-ready' $(TESTFLAGS)
 	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_APISERVER)))
 
@@ -138,7 +144,7 @@ long-labs: long-deps
 	@PHASE=parallel $(TEST) all "$(call except,./integration/...,$(FAULT_PACKAGES))" $(LONG)
 
 long-apiserver: PARALLEL :=
-long-apiserver: root kubernetes releases
+long-apiserver: root kubernetes-versions releases
 	@$(TEST) all ./integration/kubernetes -apiserver $(LONG)
 
 OVERLAYS    ?= VXLAN GRE GENEVE
@@ -169,7 +175,7 @@ MACHINE_DEPS    := $(if $(ON_KERNEL),$(if $(filter qemu,$(MACHINE))$(KERNEL_SUIT
 # Takes packages and flags.
 LONG_RUN         = $(TEST) $(if $(ON_KERNEL),shipped,all) '$(1)' $(2) $(LONG)
 
-long-selected: root deps $(MACHINE_DEPS) $(if $(findstring integration,$(SELECTED))$(filter ./...,$(SELECTED)),long-deps) $(if $(NEEDS_APISERVER),kubernetes)
+long-selected: root deps $(MACHINE_DEPS) $(if $(findstring integration,$(SELECTED))$(filter ./...,$(SELECTED)),long-deps) $(if $(NEEDS_APISERVER),kubernetes-versions)
 	@$(call LONG_RUN,$(SELECTED),$(if $(NEEDS_APISERVER),-apiserver))
 
 # ---- The parts of test-release

@@ -139,6 +139,7 @@ spec:
                   items:
                     format: cidr
                     x-kubernetes-int-or-string: true
+                  nullable: true
                   type: array
                 vip:
                   anyOf:

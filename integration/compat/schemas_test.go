@@ -70,7 +70,7 @@ func (s surface) addSchema(name string, schema *spec.Schema, defs spec.Definitio
 	for _, part := range schema.AllOf {
 		s.addSchema(name, &part, defs, parents...)
 	}
-	if schema.Ref.String() == "" && len(schema.AllOf) == 0 {
+	if schema.Ref.String() == "" && (len(schema.AllOf) == 0 || len(schema.Type) > 0) {
 		s.add(append([]string{name}, schema.Type...)...)
 	}
 	for _, value := range schema.Enum {

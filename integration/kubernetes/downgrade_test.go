@@ -81,8 +81,7 @@ func TestUndoingUpgradesWidensNoRule(t *testing.T) {
 		for _, block := range blocksOfSection(t, "CHANGELOG.md", "Downgrading to "+release) {
 			w.sh("set -o pipefail\n" + block[2])
 		}
-		w.sh(fmt.Sprintf(`cd ../..; git archive $(awk '$2 == %q {print $1}' integration/compat/releases.txt) deploy/chart/files/crds | tar -x -C %s
-			kubectl replace -f %[2]s/deploy/chart/files/crds`, release, t.TempDir()))
+		w.sh("kubectl replace -f " + w.releasedChart(release) + "/files/crds")
 		w.kvnet.Binary = released.Binary(t, release)
 		if err := errors.Join(w.kvnet.Stop(), w.kvnet.Start(w.ctx)); err != nil {
 			t.Fatal(err)

@@ -48,8 +48,7 @@ func newWorldWith(t testing.TB, c server.Config, teams bool) *world {
 	return w
 }
 
-// newWorldWithoutKvnet also returns the kubeconfig file for kvnet.
-func newWorldWithoutKvnet(ctx context.Context, t testing.TB, teams bool) (*world, string) {
+func startAPIServer(ctx context.Context, t testing.TB) *world {
 	needAPIServer(t)
 	w := &world{t: t, ctx: ctx}
 	var err error
@@ -64,6 +63,12 @@ func newWorldWithoutKvnet(ctx context.Context, t testing.TB, teams bool) (*world
 	if err != nil {
 		t.Fatal(err)
 	}
+	return w
+}
+
+// newWorldWithoutKvnet also returns the kubeconfig file for kvnet.
+func newWorldWithoutKvnet(ctx context.Context, t testing.TB, teams bool) (*world, string) {
+	w := startAPIServer(ctx, t)
 	config := t.TempDir() + "/kubeconfig"
 	if err := w.api.Account(w.ctx, config); err != nil {
 		t.Fatal(err)

@@ -63,9 +63,7 @@ func TestTheKindsOfTeams(t *testing.T) {
 		dev + "apply -f ../../deploy/examples/team.yaml")
 
 	w.checkTeamStatuses()
-	w.checkTeamSchemas()
 	w.checkTeamRights()
-	w.checkAdmissionPolicy()
 
 	w.sh("kubectl delete namespace blue --wait=false")
 	for _, kind := range []string{"network", "router", "floating-ip", "loadbalancer", "security-group", "port"} {
@@ -99,31 +97,6 @@ func (w *world) checkTeamStatuses() {
 	w.prints(dev+"get kvnet-team", "EXTERNAL-ADDRESS", "10.20.0.0/24")
 	for _, name := range []string{"floatingips", "floatingip", "FloatingIP", "fip", "securitygroups", "securitygroup", "SecurityGroup"} {
 		w.prints("kubectl get "+name+" -v=6 2>&1", "/apis/kubevirt.io/v1/")
-	}
-}
-
-func (w *world) checkTeamSchemas() {
-	for _, c := range []struct{ kind, name, spec, want string }{
-		{"Network", "new", "{cidr: 10.0.0.1/24}", "without host bits"},
-		{"Network", "new", "{cidr: nonsense}", "without host bits"},
-		{"Network", "new", "{cidr: 'fd00::/16'}", "IPv4"},
-		{"Network", "new", "{cidr: 10.0.0.0/31}", "8 to 30 bits"},
-		{"Network", "new", "{cidr: 10.0.0.0/24, gateway: 10.0.1.1}", "spec.gateway"},
-		{"Network", "new", "{cidr: 10.0.0.0/24, pool: {start: 10.0.0.5, end: 10.0.1.5}}", "spec.pool"},
-		{"Network", "new", "{cidr: 10.0.0.0/24, namespaceSelector: {matchExpressions: [{key: a, operator: In}]}}", "need values"},
-		{"Network", "app", "{cidr: 10.11.0.0/24}", "is immutable"},
-		{"Network", "app", "{cidr: 10.10.0.0/24, gateway: 10.10.0.9}", "is immutable"},
-		{"Network", "app", "{cidr: 10.10.0.0/24, mtu: 1400, dnsServers: [9.9.9.9]}", ""},
-		{"ProviderNetwork", "outside", "{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true, vlan: 7, namespaceSelector: {}}", "is immutable"},
-		{"ProviderNetwork", "outside", "{physicalNetwork: outside, cidr: 203.0.113.0/24, namespaceSelector: {}}", "is immutable"},
-		{"Router", "new", "{networks: [red/app]}", "spec.networks[0]"},
-		{"Router", "new", "{networks: [a], routes: [{destination: 10.9.0.0/16, nextHop: 10.10.0.9}]}", ""},
-		{"FloatingIP", "new", "{address: 10.0.0.1}", "set either vm"},
-		{"SecurityGroup", "new", "{vmSelector: {}, ingress: [{port: 80}]}", "port needs the protocol"},
-		{"SecurityGroup", "new", "{vmSelector: {}, egress: [{cidr: 10.0.0.0/8, network: app}]}", "at most one"},
-		{"SecurityGroup", "new", "{vmSelector: {}, ingress: [" + strings.Repeat("{},", 65) + "]}", "at most 64"},
-	} {
-		w.refuses("kubectl -n blue apply --dry-run=server -f -", teamManifest(c.kind, c.name, c.spec), c.want)
 	}
 }
 

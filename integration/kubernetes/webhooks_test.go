@@ -21,6 +21,10 @@ func oldMachine(name, network string) string {
 }
 
 func TestTheAnnotationIsWrittenBehindKnownWebhooks(t *testing.T) {
+	onEachKubernetes(t, writeBehindWebhooks)
+}
+
+func writeBehindWebhooks(t *testing.T) {
 	w := newInstallation(t)
 	var cured atomic.Bool
 	manifest, stop := kubevirt.ServeWebhooks(kubevirt.KubeMacPool, kubevirt.EncodeSpec, func(_, next kubevirt.Object) {

@@ -459,3 +459,22 @@ func TestAListBeyondTheClustersLimitHoldsUpNoVM(t *testing.T) {
 	p := l.db.Snapshot().FirewallPolicy("p")
 	wantEqual(t, "the policy", []any{p.FromCIDRs, p.Rules[0].Except, p.Rules[6].Except}, "[true [] [fd00::/9]]")
 }
+
+func TestASelectorWithOneBlankHalfWorks(t *testing.T) {
+	l := newTeamLab(t)
+	l.apply("red", teamYAML(team.KindNetwork, "shared", "{cidr: 10.9.0.0/24, namespaceSelector: {matchLabels: null, matchExpressions: [{key: none, operator: DoesNotExist}]}}"))
+	const selector = "vmSelector: {matchLabels: {app: web}, matchExpressions: null}"
+	l.apply("", denyYAML("p", everywhere+", "+selector, 25))
+	l.apply("blue", teamYAML(team.KindSecurityGroup, "web", "{ingress: [], egress: [], "+selector+"}"),
+		guest{name: "web", network: "red/shared", meta: webLabel}.machine(), guest{name: "db", network: "red/shared"}.machine())
+	wantEqual(t, "the groups of the selected VM", l.port("blue", "web").SecurityGroups, "[blue/web]")
+	l.wantPolicies("blue", "web", "[p]")
+	l.wantPolicies("blue", "db", "[]")
+}
+
+func TestManyWarningsHideNoInvalidBlank(t *testing.T) {
+	l := newTeamLab(t)
+	rules := strings.Repeat("{protocol: TCP, port: 25, endPort: null}, ", 60) + "{cidr: null}"
+	l.apply("", teamYAML(team.KindFirewallPolicy, "p", "{priority: 1, action: Allow, namespaceSelector: {}, egress: ["+rules+"]}"))
+	l.wantStatus(team.KindFirewallPolicy, "p", "Invalid", "egress[60].cidr has no value")
+}

@@ -11,7 +11,7 @@ var (
 	}
 	EmptyValue = &lint.Check{
 		Name: "EmptyValue", Severity: lint.Advisory, Field: "spec",
-		Summary: "A key has no value, so `kubectl apply` has dropped it.",
+		Summary: "A key has no value, so it counts as absent.",
 	}
 	InvalidValue = &lint.Check{
 		Name: "InvalidValue", Severity: lint.Degraded, Field: "spec",

@@ -89,6 +89,7 @@ func (m models) schema(from map[string]any) map[string]any {
 				properties[name] = m.schema(p)
 			}
 		}
+		keepBlankRestrictions(properties)
 		out["properties"] = properties
 		if from["required"] != nil {
 			out["required"] = from["required"]
@@ -126,5 +127,19 @@ func describe(out, from map[string]any) {
 	}
 	if text != "" {
 		out["description"] = text
+	}
+}
+
+// keepBlankRestrictions makes those properties nullable without which more traffic passes. The API server would drop
+// a blank one, and kvnet could not warn of it.
+func keepBlankRestrictions(properties map[string]any) {
+	names := []string{"sourceRanges"}
+	if isSecurityRule := properties["remoteIpPrefix"] != nil; isSecurityRule {
+		names = []string{"protocol", "portRangeMin", "portRangeMax", "remoteIpPrefix", "remoteGroupId", "cluster"}
+	}
+	for _, name := range names {
+		if property, ok := properties[name].(map[string]any); ok {
+			property["nullable"] = true
+		}
 	}
 }

@@ -95,7 +95,7 @@ spec:
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
-                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                        rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cidrs:
                       description: Several prefixes in place of cidr, at most 10,000
                         in a policy. The status reports an invalid one.
@@ -112,7 +112,6 @@ spec:
                       format: int32
                       maximum: 65535
                       minimum: 1
-                      nullable: true
                       type: integer
                     except:
                       description: The peers that the rule leaves to later policies
@@ -123,7 +122,7 @@ spec:
                         x-kubernetes-validations:
                         - message: must be a prefix without host bits, such as 10.10.0.0/24
                             or 2001:db8::/64
-                          rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                          rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                       maxItems: 64
                       nullable: true
                       type: array
@@ -135,14 +134,16 @@ spec:
                       nullable: true
                       type: integer
                     protocol:
+                      allOf:
+                      - enum:
+                        - TCP
+                        - UDP
+                        - SCTP
+                        - ICMP
+                        - VRRP
                       description: The protocol. ICMP includes ICMPv6, and VRRP includes
                         CARP. Defaults to all.
-                      enum:
-                      - TCP
-                      - UDP
-                      - SCTP
-                      - ICMP
-                      - VRRP
+                      maxLength: 32
                       nullable: true
                       type: string
                   type: object
@@ -158,13 +159,17 @@ spec:
                   - fieldPath: .except
                     message: must be smaller prefixes within cidr
                     rule: '!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr)
-                      || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))'
+                      || self.except.all(e, !isCIDR(e) || cidr(self.cidr).containsIP(cidr(e).ip())
+                      && cidr(e).prefixLength() > cidr(self.cidr).prefixLength())'
                   - fieldPath: .cidrs
                     message: excludes cidr
                     rule: '!has(self.cidrs) || !has(self.cidr)'
                   - message: has a key without a value, or an unknown one; the keys
                       are cidr, cidrs, endPort, except, port, protocol
-                    rule: dyn(self).all(k, k in dyn(self))
+                    rule: 'size(dyn(self)) == (has(self.cidr) ? 1 : 0) + (has(self.cidrs)
+                      ? 1 : 0) + (has(self.endPort) ? 1 : 0) + (has(self.except) ?
+                      1 : 0) + (has(self.port) ? 1 : 0) + (has(self.protocol) ? 1
+                      : 0)'
                 maxItems: 64
                 type: array
                 x-kubernetes-validations:
@@ -185,7 +190,7 @@ spec:
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
-                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                        rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cidrs:
                       description: Several prefixes in place of cidr, at most 10,000
                         in a policy. The status reports an invalid one.
@@ -202,7 +207,6 @@ spec:
                       format: int32
                       maximum: 65535
                       minimum: 1
-                      nullable: true
                       type: integer
                     except:
                       description: The peers that the rule leaves to later policies
@@ -213,7 +217,7 @@ spec:
                         x-kubernetes-validations:
                         - message: must be a prefix without host bits, such as 10.10.0.0/24
                             or 2001:db8::/64
-                          rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                          rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                       maxItems: 64
                       nullable: true
                       type: array
@@ -225,14 +229,16 @@ spec:
                       nullable: true
                       type: integer
                     protocol:
+                      allOf:
+                      - enum:
+                        - TCP
+                        - UDP
+                        - SCTP
+                        - ICMP
+                        - VRRP
                       description: The protocol. ICMP includes ICMPv6, and VRRP includes
                         CARP. Defaults to all.
-                      enum:
-                      - TCP
-                      - UDP
-                      - SCTP
-                      - ICMP
-                      - VRRP
+                      maxLength: 32
                       nullable: true
                       type: string
                   type: object
@@ -248,13 +254,17 @@ spec:
                   - fieldPath: .except
                     message: must be smaller prefixes within cidr
                     rule: '!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr)
-                      || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))'
+                      || self.except.all(e, !isCIDR(e) || cidr(self.cidr).containsIP(cidr(e).ip())
+                      && cidr(e).prefixLength() > cidr(self.cidr).prefixLength())'
                   - fieldPath: .cidrs
                     message: excludes cidr
                     rule: '!has(self.cidrs) || !has(self.cidr)'
                   - message: has a key without a value, or an unknown one; the keys
                       are cidr, cidrs, endPort, except, port, protocol
-                    rule: dyn(self).all(k, k in dyn(self))
+                    rule: 'size(dyn(self)) == (has(self.cidr) ? 1 : 0) + (has(self.cidrs)
+                      ? 1 : 0) + (has(self.endPort) ? 1 : 0) + (has(self.except) ?
+                      1 : 0) + (has(self.port) ? 1 : 0) + (has(self.protocol) ? 1
+                      : 0)'
                 maxItems: 64
                 type: array
                 x-kubernetes-validations:
@@ -268,6 +278,17 @@ spec:
                 - All
                 type: string
               namespaceSelector:
+                anyOf:
+                - required:
+                  - matchExpressions
+                  - matchLabels
+                - maxProperties: 1
+                - not:
+                    anyOf:
+                    - required:
+                      - matchLabels
+                    - required:
+                      - matchExpressions
                 description: The namespaces of the VMs. {} selects all.
                 properties:
                   matchExpressions:
@@ -328,7 +349,10 @@ spec:
                 x-kubernetes-validations:
                 - message: has a key without a value, or an unknown one; the keys
                     are matchExpressions, matchLabels
-                  rule: dyn(self).all(k, k in dyn(self))
+                  rule: 'size(dyn(self)) == (has(self.matchExpressions) ? 1 : 0) +
+                    (has(self.matchLabels) ? 1 : 0) || size(dyn(self)) == 2 && (has(self.matchLabels)
+                    && size(self.matchLabels) > 0 || has(self.matchExpressions) &&
+                    size(self.matchExpressions) > 0)'
               priority:
                 description: From 0 to 999. Of the policies that match a connection
                   the lowest decides. In a tie Deny goes first, then Pass.
@@ -337,6 +361,17 @@ spec:
                 minimum: 0
                 type: integer
               vmSelector:
+                anyOf:
+                - required:
+                  - matchExpressions
+                  - matchLabels
+                - maxProperties: 1
+                - not:
+                    anyOf:
+                    - required:
+                      - matchLabels
+                    - required:
+                      - matchExpressions
                 description: Narrows the policy to the VMs and attached pods with
                   some labels, which their teams can change. Defaults to all.
                 nullable: true
@@ -399,7 +434,10 @@ spec:
                 x-kubernetes-validations:
                 - message: has a key without a value, or an unknown one; the keys
                     are matchExpressions, matchLabels
-                  rule: dyn(self).all(k, k in dyn(self))
+                  rule: 'size(dyn(self)) == (has(self.matchExpressions) ? 1 : 0) +
+                    (has(self.matchLabels) ? 1 : 0) || size(dyn(self)) == 2 && (has(self.matchLabels)
+                    && size(self.matchLabels) > 0 || has(self.matchExpressions) &&
+                    size(self.matchExpressions) > 0)'
             required:
             - action
             - namespaceSelector
@@ -411,7 +449,10 @@ spec:
               rule: has(self.ingress) || has(self.egress)
             - message: 'vmSelector has no value: give it one, or remove it to select
                 all VMs'
-              rule: dyn(self).all(k, k in dyn(self))
+              rule: 'size(dyn(self)) == (has(self.action) ? 1 : 0) + (has(self.egress)
+                ? 1 : 0) + (has(self.ingress) ? 1 : 0) + (has(self.log) ? 1 : 0) +
+                (has(self.namespaceSelector) ? 1 : 0) + (has(self.priority) ? 1 :
+                0) + (has(self.vmSelector) ? 1 : 0)'
           status:
             default:
               observedGeneration: -1

@@ -87,17 +87,20 @@ spec:
                 description: The limits of each VM interface. A VM's annotation interfaces
                   overrides them; if the network is not its namespace's, only with
                   lower ones.
+                nullable: true
                 properties:
                   egress:
                     description: Bits per second from a VM or a router, from 1k to
                       1T.
                     maxLength: 24
+                    nullable: true
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                   ingress:
                     description: Bits per second towards a VM or a router, from 1k
                       to 1T.
                     maxLength: 24
+                    nullable: true
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                 type: object
@@ -108,7 +111,7 @@ spec:
                 x-kubernetes-validations:
                 - message: must be an IPv4 prefix without host bits, such as 10.10.0.0/24
                   rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
-                    == cidr(self).masked()
+                    in [cidr(self).masked()]
                 - message: must have 8 to 30 bits
                   rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength()
                     <= 30'
@@ -123,7 +126,7 @@ spec:
                 - message: must be auto or an IPv6 prefix of 64 bits without host
                     bits, such as 2001:db8:1::/64
                   rule: self == 'auto' || isCIDR(self) && cidr(self).ip().family()
-                    == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()
+                    == 6 && cidr(self).prefixLength() == 64 && cidr(self) in [cidr(self).masked()]
               cidr6From:
                 description: Adds IPv6 with a free /64 from the routedPrefixes of
                   this external ProviderNetwork. The Network keeps it until the field
@@ -236,6 +239,17 @@ spec:
                 minimum: 576
                 type: integer
               namespaceSelector:
+                anyOf:
+                - required:
+                  - matchExpressions
+                  - matchLabels
+                - maxProperties: 1
+                - not:
+                    anyOf:
+                    - required:
+                      - matchLabels
+                    - required:
+                      - matchExpressions
                 description: Other namespaces whose VMs may attach. {} selects all.
                   Defaults to none.
                 properties:
@@ -297,7 +311,10 @@ spec:
                 x-kubernetes-validations:
                 - message: has a key without a value, or an unknown one; the keys
                     are matchExpressions, matchLabels
-                  rule: dyn(self).all(k, k in dyn(self))
+                  rule: 'size(dyn(self)) == (has(self.matchExpressions) ? 1 : 0) +
+                    (has(self.matchLabels) ? 1 : 0) || size(dyn(self)) == 2 && (has(self.matchLabels)
+                    && size(self.matchLabels) > 0 || has(self.matchExpressions) &&
+                    size(self.matchExpressions) > 0)'
               pool:
                 description: The addresses that kvnet allocates. Defaults to all host
                   addresses. A change takes no address away.

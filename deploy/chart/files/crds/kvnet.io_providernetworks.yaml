@@ -84,24 +84,27 @@ spec:
                   type: string
                   x-kubernetes-validations:
                   - message: must be a prefix without host bits, such as 198.51.100.0/24
-                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 256
                 type: array
               bandwidth:
                 description: The limits of each VM interface. A VM's annotation interfaces
                   overrides them; if the network is not its namespace's, only with
                   lower ones.
+                nullable: true
                 properties:
                   egress:
                     description: Bits per second from a VM or a router, from 1k to
                       1T.
                     maxLength: 24
+                    nullable: true
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                   ingress:
                     description: Bits per second towards a VM or a router, from 1k
                       to 1T.
                     maxLength: 24
+                    nullable: true
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                 type: object
@@ -114,8 +117,9 @@ spec:
                   type: string
                   x-kubernetes-validations:
                   - message: must be a prefix without host bits, such as 198.51.100.0/24
-                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 256
+                nullable: true
                 type: array
               cidr:
                 description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
@@ -124,7 +128,7 @@ spec:
                 x-kubernetes-validations:
                 - message: must be an IPv4 prefix without host bits, such as 10.10.0.0/24
                   rule: isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self)
-                    == cidr(self).masked()
+                    in [cidr(self).masked()]
                 - message: must have 8 to 30 bits
                   rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength()
                     <= 30'
@@ -139,7 +143,7 @@ spec:
                 - message: must be an IPv6 prefix of 64 bits without host bits, such
                     as 2001:db8:1::/64
                   rule: isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength()
-                    == 64 && cidr(self) == cidr(self).masked()
+                    == 64 && cidr(self) in [cidr(self).masked()]
               clusterIngress:
                 description: Lets ordinary Services reach the VMs, on the ports that
                   a rule with cluster allows. A running VM gets this when it restarts
@@ -262,7 +266,7 @@ spec:
                   type: string
                   x-kubernetes-validations:
                   - message: must be a prefix without host bits, such as 198.51.100.16/28
-                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 64
                 type: array
               grantedMacs:
@@ -311,6 +315,17 @@ spec:
                 minimum: 576
                 type: integer
               namespaceSelector:
+                anyOf:
+                - required:
+                  - matchExpressions
+                  - matchLabels
+                - maxProperties: 1
+                - not:
+                    anyOf:
+                    - required:
+                      - matchLabels
+                    - required:
+                      - matchExpressions
                 description: The namespaces that may use the network. {} selects all.
                   A namespace that is no longer selected loses its traffic. Its addresses
                   stay reserved until their objects are deleted.
@@ -373,7 +388,10 @@ spec:
                 x-kubernetes-validations:
                 - message: has a key without a value, or an unknown one; the keys
                     are matchExpressions, matchLabels
-                  rule: dyn(self).all(k, k in dyn(self))
+                  rule: 'size(dyn(self)) == (has(self.matchExpressions) ? 1 : 0) +
+                    (has(self.matchLabels) ? 1 : 0) || size(dyn(self)) == 2 && (has(self.matchLabels)
+                    && size(self.matchLabels) > 0 || has(self.matchExpressions) &&
+                    size(self.matchExpressions) > 0)'
               physicalNetwork:
                 description: The name of the nodes' uplink that carries the network.
                   Immutable.
@@ -410,23 +428,26 @@ spec:
                   type: string
                   x-kubernetes-validations:
                   - message: must be a prefix without host bits, such as 198.51.100.0/24
-                    rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                    rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 256
                 type: array
               routerBandwidth:
                 description: 'For an external network: the limits of each Router''s
                   traffic with it, which a team cannot change.'
+                nullable: true
                 properties:
                   egress:
                     description: Bits per second from a VM or a router, from 1k to
                       1T.
                     maxLength: 24
+                    nullable: true
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                   ingress:
                     description: Bits per second towards a VM or a router, from 1k
                       to 1T.
                     maxLength: 24
+                    nullable: true
                     pattern: ^[0-9]{1,13}([.][0-9]{1,6})?([kMGT]|[KMGT]i)?$
                     type: string
                 type: object

@@ -117,7 +117,7 @@ spec:
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
-                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                        rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     nextHop:
                       description: An address of the same family in one of the router's
                         Networks.

@@ -78,15 +78,17 @@ spec:
                       description: The peers' prefix. Its family is the rule's, whatever
                         ipFamilies says.
                       maxLength: 49
+                      nullable: true
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
-                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                        rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cluster:
                       description: 'For ingress: the peers are all pods and nodes,
                         and the clients of ordinary Services. The network needs clusterIngress.
                         No other rule admits them.'
+                      nullable: true
                       type: boolean
                     endPort:
                       description: The end of a range that starts at port.
@@ -98,6 +100,7 @@ spec:
                       description: A Network of this namespace whose addresses are
                         the peers.
                       maxLength: 253
+                      nullable: true
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
                     port:
@@ -105,20 +108,25 @@ spec:
                       format: int32
                       maximum: 65535
                       minimum: 1
+                      nullable: true
                       type: integer
                     protocol:
+                      allOf:
+                      - enum:
+                        - TCP
+                        - UDP
+                        - SCTP
+                        - ICMP
+                        - VRRP
                       description: The protocol. VRRP includes CARP. Defaults to all.
-                      enum:
-                      - TCP
-                      - UDP
-                      - SCTP
-                      - ICMP
-                      - VRRP
+                      maxLength: 32
+                      nullable: true
                       type: string
                     securityGroup:
                       description: A SecurityGroup of this namespace whose VMs are
                         the peers.
                       maxLength: 253
+                      nullable: true
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
                   type: object
@@ -144,6 +152,7 @@ spec:
                     rule: '!has(self.cluster) || !self.cluster || !has(self.protocol)
                       || self.protocol in [''TCP'', ''UDP'']'
                 maxItems: 64
+                nullable: true
                 type: array
               ingress:
                 description: What the VMs accept, in at most 64 rules. A VM none of
@@ -157,15 +166,17 @@ spec:
                       description: The peers' prefix. Its family is the rule's, whatever
                         ipFamilies says.
                       maxLength: 49
+                      nullable: true
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
                           or 2001:db8::/64
-                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                        rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cluster:
                       description: 'For ingress: the peers are all pods and nodes,
                         and the clients of ordinary Services. The network needs clusterIngress.
                         No other rule admits them.'
+                      nullable: true
                       type: boolean
                     endPort:
                       description: The end of a range that starts at port.
@@ -177,6 +188,7 @@ spec:
                       description: A Network of this namespace whose addresses are
                         the peers.
                       maxLength: 253
+                      nullable: true
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
                     port:
@@ -184,20 +196,25 @@ spec:
                       format: int32
                       maximum: 65535
                       minimum: 1
+                      nullable: true
                       type: integer
                     protocol:
+                      allOf:
+                      - enum:
+                        - TCP
+                        - UDP
+                        - SCTP
+                        - ICMP
+                        - VRRP
                       description: The protocol. VRRP includes CARP. Defaults to all.
-                      enum:
-                      - TCP
-                      - UDP
-                      - SCTP
-                      - ICMP
-                      - VRRP
+                      maxLength: 32
+                      nullable: true
                       type: string
                     securityGroup:
                       description: A SecurityGroup of this namespace whose VMs are
                         the peers.
                       maxLength: 253
+                      nullable: true
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
                   type: object
@@ -220,6 +237,7 @@ spec:
                     rule: '!has(self.cluster) || !self.cluster || !has(self.protocol)
                       || self.protocol in [''TCP'', ''UDP'']'
                 maxItems: 64
+                nullable: true
                 type: array
               ipFamilies:
                 description: The families of the rules that have no cidr. Defaults
@@ -241,6 +259,17 @@ spec:
                 - All
                 type: string
               vmSelector:
+                anyOf:
+                - required:
+                  - matchExpressions
+                  - matchLabels
+                - maxProperties: 1
+                - not:
+                    anyOf:
+                    - required:
+                      - matchLabels
+                    - required:
+                      - matchExpressions
                 description: VMs and attached pods of this namespace. A VM has the
                   labels of its instance, or else of its template. {} selects all.
                 properties:
@@ -302,7 +331,10 @@ spec:
                 x-kubernetes-validations:
                 - message: has a key without a value, or an unknown one; the keys
                     are matchExpressions, matchLabels
-                  rule: dyn(self).all(k, k in dyn(self))
+                  rule: 'size(dyn(self)) == (has(self.matchExpressions) ? 1 : 0) +
+                    (has(self.matchLabels) ? 1 : 0) || size(dyn(self)) == 2 && (has(self.matchLabels)
+                    && size(self.matchLabels) > 0 || has(self.matchExpressions) &&
+                    size(self.matchExpressions) > 0)'
             required:
             - vmSelector
             type: object

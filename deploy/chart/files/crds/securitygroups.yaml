@@ -73,6 +73,7 @@ spec:
                     properties:
                       cluster:
                         description: 'For ingress rules: the peers are the clients of ordinary Kubernetes Services, in a network with clusterIngress. No other rule admits them. Responses show their address, 198.19.255.1/32, as remoteIpPrefix. ONOS has no such field. Example: false'
+                        nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       direction:
                         description: 'ingress or egress. Example: ingress'
@@ -85,19 +86,24 @@ spec:
                         x-kubernetes-int-or-string: true
                       portRangeMax:
                         description: 'The last destination port; for ICMP, the code. Example: 80'
+                        nullable: true
                         x-kubernetes-int-or-string: true
                       portRangeMin:
                         description: 'The first destination port, or the only one without portRangeMax; for ICMP, the type. If both are absent, all are allowed. Example: 80'
+                        nullable: true
                         x-kubernetes-int-or-string: true
                       protocol:
                         description: 'TCP, UDP, SCTP, ICMP, ANY or an IP protocol number. Example: TCP'
+                        nullable: true
                         x-kubernetes-int-or-string: true
                       remoteGroupId:
                         description: 'The id of a security group whose ports are the allowed peers. It overrides remoteIpPrefix. Example: sg-2'
+                        nullable: true
                         x-kubernetes-int-or-string: true
                       remoteIpPrefix:
                         description: 'The allowed peers: the sources of an ingress rule, or the destinations of an egress rule. Example: 198.51.100.0/24'
                         format: cidr
+                        nullable: true
                         x-kubernetes-int-or-string: true
                       securityGroupId:
                         description: 'The id of the group that the rule belongs to. Example: sg-1'

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,18 +22,14 @@ const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
 // peerKeys restrict the peers of a security rule, in the teams' kinds and in ONOS's.
 var peerKeys = []string{"cidr", "network", "securityGroup", "cluster", "remoteIpPrefix", "remoteGroupId"}
 
-// inSelector matches the paths without which a selector selects more.
-var inSelector = regexp.MustCompile(`^(namespace|vm)Selector\.(matchLabels|matchExpressions$)`)
-
 // checkBlankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
-// One in a selector or in a FirewallPolicy makes the object invalid instead.
+// Some in a selector or in a FirewallPolicy make the object invalid instead.
 func (o *Object) checkBlankValues(raw []byte, lastApplied string) warning.List {
 	blanks := findBlanks(o.Kind, raw, lastApplied)
-	i := slices.IndexFunc(blanks.dropped, func(path string) bool { return o.Kind == FirewallPolicies || inSelector.MatchString(path) })
-	if i < 0 || o.Spec == nil {
+	if blanks.invalid == "" || o.Spec == nil {
 		return blanks.found
 	}
-	o.Err = cmp.Or(o.Err, fmt.Errorf("%s has no value: give it one or remove it, and apply the file again", blanks.dropped[i]))
+	o.Err = cmp.Or(o.Err, fmt.Errorf("%s has no value: give it one or remove it, and apply the file again", blanks.invalid))
 	o.Spec.Err = o.Err
 	o.Spec.Spec = nil // as for a selector that cannot be read
 	return nil
@@ -44,15 +39,31 @@ func findBlanks(k *Kind, raw []byte, lastApplied string) blankFinder {
 	var live, applied struct{ Spec any }
 	_ = json.Unmarshal(raw, &live)                    // the kind's reader reports that
 	_ = json.Unmarshal([]byte(lastApplied), &applied) // not every client writes it
-	b := blankFinder{hasRules: k.Makes == model.KindSecurityGroup || k == TeamKinds[team.KindSecurityGroup]}
+	b := blankFinder{isPolicy: k == FirewallPolicies, hasRules: k.Makes == model.KindSecurityGroup || k == TeamKinds[team.KindSecurityGroup]}
 	b.walk("", live.Spec, applied.Spec, k == SecurityGroupRules)
 	return b
 }
 
 type blankFinder struct {
+	isPolicy bool
 	hasRules bool
 	found    warning.List
-	dropped  []string // the paths of the keys without a value
+	invalid  string // the path of the first key that makes the object invalid
+}
+
+// invalidates reports whether a blank key of the object at path does more than count as absent.
+func (b *blankFinder) invalidates(path, key string, live map[string]any) bool {
+	switch path {
+	case "vmSelector.matchLabels", "namespaceSelector.matchLabels":
+		return true
+	case "vmSelector", "namespaceSelector":
+		// A template may fill only one half of a selector. With neither, it would select everything.
+		labels, _ := live["matchLabels"].(map[string]any)
+		expressions, _ := live["matchExpressions"].([]any)
+		return len(labels)+len(expressions) == 0
+	}
+	// Without endPort a rule has one port, and the CRD requires values wherever they matter.
+	return b.isPolicy && key != "endPort" && key != "values"
 }
 
 // walk compares a value with the same one in the manifest, which may be outdated or missing.
@@ -85,16 +96,17 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		at := strings.TrimPrefix(path+"."+model.Shown(key), ".")
 		switch isPeer := isRule && slices.Contains(peerKeys, key); {
-		case len(b.found) > MaxReasons && !strings.Contains(at, "Selector"), isPeer && hasPeer:
+		case all[key] == nil && b.invalidates(path, key, live):
+			b.invalid = cmp.Or(b.invalid, at)
+		case all[key] != nil && !isPeer:
+			b.walk(at, live[key], written[key], false)
+		case len(b.found) > MaxReasons, isPeer && hasPeer:
 		case isPeer && all[key] == false:
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "false")))
 		case isPeer:
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "empty")))
-		case all[key] == nil:
-			b.dropped = append(b.dropped, at)
-			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: give it one, or remove it", at)
 		default:
-			b.walk(at, live[key], written[key], false)
+			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: give it one, or remove it", at)
 		}
 	}
 }

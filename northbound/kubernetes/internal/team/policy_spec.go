@@ -46,7 +46,7 @@ type Selection struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.port) || has(self.protocol) && self.protocol in ['TCP', 'UDP', 'SCTP']",message="needs the protocol TCP, UDP or SCTP",fieldPath=".port"
 // +kubebuilder:validation:XValidation:rule="!has(self.endPort) || has(self.port) && self.port <= self.endPort",message="needs a port that is not greater",fieldPath=".endPort"
-// +kubebuilder:validation:XValidation:rule="!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr) || self.except.all(e, !isCIDR(e) || e != self.cidr && cidr(self.cidr).containsCIDR(e))",message="must be smaller prefixes within cidr",fieldPath=".except"
+// +kubebuilder:validation:XValidation:rule="!has(self.except) || !has(self.cidr) || !isCIDR(self.cidr) || self.except.all(e, !isCIDR(e) || cidr(self.cidr).containsIP(cidr(e).ip()) && cidr(e).prefixLength() > cidr(self.cidr).prefixLength())",message="must be smaller prefixes within cidr",fieldPath=".except"
 // +kubebuilder:validation:XValidation:rule="!has(self.cidrs) || !has(self.cidr)",message="excludes cidr",fieldPath=".cidrs"
 type PolicyRule struct {
 	// The protocol. ICMP includes ICMPv6, and VRRP includes CARP. Defaults to all.
@@ -63,7 +63,7 @@ type PolicyRule struct {
 	// The peers' prefix. Defaults to all addresses of both families.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	CIDR netip.Prefix `json:"cidr"`
 	// Several prefixes in place of cidr, at most 10,000 in a policy. The status reports an invalid one.
 	// +kubebuilder:validation:MinItems=1
@@ -75,7 +75,7 @@ type PolicyRule struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
-	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	Except []netip.Prefix `json:"except"`
 }
 

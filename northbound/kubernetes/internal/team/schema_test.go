@@ -32,7 +32,11 @@ func (s *schema) UnmarshalJSON(raw []byte) error {
 		return err
 	}
 	err := json.Unmarshal(raw, &s.Keywords)
-	for _, name := range []string{"properties", "items", "additionalProperties", "required", "x-kubernetes-validations"} {
+	if all, ok := s.Keywords["allOf"].([]any); ok { // a nullable enum, whose length only bounds the cost of CEL
+		s.Keywords["enum"] = all[0].(map[string]any)["enum"]
+		delete(s.Keywords, "maxLength")
+	}
+	for _, name := range []string{"allOf", "properties", "items", "additionalProperties", "required", "x-kubernetes-validations"} {
 		delete(s.Keywords, name)
 	}
 	return err
@@ -109,7 +113,8 @@ func TestSchemasAreCurrentDescribedAndBounded(t *testing.T) {
 
 // relaxedRules maps a CEL rule to the released one that it replaces, and whose objects it still accepts.
 var relaxedRules = map[string]string{
-	"isCIDR(self) && cidr(self) == cidr(self).masked()": "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
+	"isCIDR(self) && cidr(self) in [cidr(self).masked()]":                                  "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
+	"isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) in [cidr(self).masked()]": "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
 }
 
 // restrictions says where next may refuse, prune or change what released accepts.
@@ -129,7 +134,8 @@ func restrictions(path string, released, next *schema) (out []string) {
 		oldValues, _ := old.([]any)
 		switch {
 		case name == "description", reflect.DeepEqual(old, value):
-		case inSelector && (name == "nullable" || name == "x-kubernetes-preserve-unknown-fields"):
+		case name == "nullable":
+		case inSelector && (name == "anyOf" || name == "x-kubernetes-preserve-unknown-fields"):
 		case name == "default" && old == nil && strings.HasSuffix(path, ".yaml.status"): // no manifest sets a status
 		case bounded && strings.HasPrefix(name, "max") && is > was, bounded && strings.HasPrefix(name, "min") && is < was:
 		case name == "enum" && old != nil && !slices.ContainsFunc(oldValues, func(v any) bool { return !slices.Contains(value.([]any), v) }):

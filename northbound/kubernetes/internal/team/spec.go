@@ -79,7 +79,7 @@ type SubnetSpec struct {
 	// +required
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=18
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) in [cidr(self).masked()]",message="must be an IPv4 prefix without host bits, such as 10.10.0.0/24"
 	// +kubebuilder:validation:XValidation:rule="!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength() <= 30",message="must have 8 to 30 bits"
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is immutable"
 	CIDR netip.Prefix `json:"cidr"`
@@ -160,7 +160,7 @@ type NetworkSpec struct {
 	IPv4Mode IPv4Mode `json:"ipv4Mode"`
 	// Adds IPv6: a /64, or auto for a unique local one. A change renumbers the VMs.
 	// +kubebuilder:validation:MaxLength=49
-	// +kubebuilder:validation:XValidation:rule="self == 'auto' || isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()",message="must be auto or an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
+	// +kubebuilder:validation:XValidation:rule="self == 'auto' || isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) in [cidr(self).masked()]",message="must be auto or an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
 	CIDR6 string `json:"cidr6"`
 	// Adds IPv6 with a free /64 from the routedPrefixes of this external ProviderNetwork. The Network keeps it until the field changes.
 	CIDR6From objectName `json:"cidr6From"`
@@ -229,12 +229,12 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
-	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.16/28"
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 198.51.100.16/28"
 	GrantedAddresses []netip.Prefix `json:"grantedAddresses"`
 	// Adds IPv6: the network's /64. A change renumbers its VMs and routers.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) == cidr(self).masked()",message="must be an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self).ip().family() == 6 && cidr(self).prefixLength() == 64 && cidr(self) in [cidr(self).masked()]",message="must be an IPv6 prefix of 64 bits without host bits, such as 2001:db8:1::/64"
 	CIDR6 netip.Prefix `json:"cidr6"`
 	// The IPv6 gateway. Defaults to the first address of cidr6. With ipv6Mode External it may be link-local.
 	// +kubebuilder:validation:Type=string
@@ -266,7 +266,7 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
-	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 198.51.100.0/24"
 	RoutedPrefixes []netip.Prefix `json:"routedPrefixes"`
 	// For an external network: a range outside cidr, from which new FloatingIPs and Services get their addresses instead of pool.
 	// The upstream router needs a route for each, as from BGP. An address that leaves the range stays with its object, but carries no traffic.
@@ -275,13 +275,13 @@ type ProviderNetworkSpec struct {
 	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
-	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 198.51.100.0/24"
 	BlockedPrefixes []netip.Prefix `json:"blockedPrefixes"`
 	// Exceptions to what an external network blocks. The longest prefix decides. At most 256.
 	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
-	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 198.51.100.0/24"
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 198.51.100.0/24"
 	AllowedPrefixes []netip.Prefix `json:"allowedPrefixes"`
 	// The MTU. Defaults to 1500.
 	// +kubebuilder:validation:Minimum=576
@@ -327,7 +327,7 @@ type Route struct {
 	// +required
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	Destination netip.Prefix `json:"destination"`
 	// An address of the same family in one of the router's Networks.
 	// +required
@@ -410,7 +410,7 @@ type Rule struct {
 	// The peers' prefix. Its family is the rule's, whatever ipFamilies says.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	CIDR netip.Prefix `json:"cidr"`
 	// A Network of this namespace whose addresses are the peers.
 	Network objectName `json:"network"`

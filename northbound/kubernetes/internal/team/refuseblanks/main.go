@@ -1,6 +1,6 @@
-// Command refuseblanks edits the generated CRDs in a directory, so that they refuse blank and unknown keys in selectors and in
-// the rules of policies. The API server would drop those, and the object would select more. controller-gen has no marker that
-// makes the values of a map nullable.
+// Command refuseblanks edits the generated CRDs in a directory. The API server drops blank and unknown keys, and an object
+// would then select or admit more. So the CRDs refuse such keys in selectors and in the rules of policies, and keep other
+// blank restrictions, of which the controller warns. controller-gen has no marker that makes the values of a map nullable.
 package main
 
 import (
@@ -15,11 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const (
-	// knownKeys works because iteration sees a null or unknown key, and the operator in does not.
-	knownKeys    = "dyn(self).all(k, k in dyn(self))"
-	filledLabels = "self.all(k, dyn(self[k]) != null)"
-)
+const filledLabels = "self.all(k, dyn(self[k]) != null)"
 
 // node is an object in a CRD.
 type node map[string]any
@@ -38,32 +34,91 @@ func (n node) require(rule, message string) {
 	n[key] = append(rules, node{"rule": rule, "message": message})
 }
 
-// keepNull lets a null reach the validation.
-func (n node) keepNull() { n["nullable"] = true }
-
-func (n node) refuseDroppedKeys() {
-	fields := slices.Sorted(maps.Keys(n.at("properties")))
-	for _, name := range fields {
-		n.at("properties", name).keepNull()
-	}
-	n["x-kubernetes-preserve-unknown-fields"] = true
-	n.require(knownKeys, "has a key without a value, or an unknown one; the keys are "+strings.Join(fields, ", "))
-}
-
-func editSpec(spec node, isPolicy bool) {
-	fields := spec.at("properties")
-	for name := range fields {
-		if labels := fields.at(name, "properties", "matchLabels"); labels != nil {
-			fields.at(name).refuseDroppedKeys()
-			labels.at("additionalProperties").keepNull()
-			labels.require(filledLabels, `has a label without a value: give it one, write "" for an empty one, or remove it`)
+// keepNull lets a null reach the validation and the controller, for those of the named properties that exist.
+func (n node) keepNull(names ...string) {
+	for _, name := range names {
+		field := n.at("properties", name)
+		if field == nil {
+			continue
+		}
+		field["nullable"] = true
+		// An enum refuses null, except within allOf.
+		if values, ok := field["enum"].([]any); ok {
+			field["allOf"] = []node{{"enum": values}}
+			field["maxLength"] = maxEnumLength
+			delete(field, "enum")
 		}
 	}
-	if isPolicy { // in the other kinds, a selector is required or selects nothing if it is absent
-		fields.at("vmSelector").keepNull()
-		spec.require(knownKeys, "vmSelector has no value: give it one, or remove it to select all VMs")
-		fields.at("ingress", "items").refuseDroppedKeys()
-		fields.at("egress", "items").refuseDroppedKeys()
+}
+
+// maxEnumLength replaces the bound that an enum gives to the estimated cost of CEL.
+const maxEnumLength = 32
+
+func (n node) keys() []string { return slices.Sorted(maps.Keys(n.at("properties"))) }
+
+// allKeysFilled returns a rule that fails for a null or unknown key, which size counts and has does not.
+// A loop over the keys would exceed the cost budget of Kubernetes 1.32.
+func (n node) allKeysFilled() string {
+	var terms []string
+	for _, name := range n.keys() {
+		terms = append(terms, fmt.Sprintf("(has(self.%s) ? 1 : 0)", name))
+	}
+	return "size(dyn(self)) == " + strings.Join(terms, " + ")
+}
+
+// checkKeys lets blank and unknown keys reach a rule.
+func (n node) checkKeys(rule string) {
+	n.keepNull(n.keys()...)
+	n["x-kubernetes-preserve-unknown-fields"] = true
+	n.require(rule, "has a key without a value, or an unknown one; the keys are "+strings.Join(n.keys(), ", "))
+}
+
+// editSelector allows one blank half if the other has a requirement, as a template writes it that fills only one.
+func editSelector(selector node) {
+	const hasRequirement = "(has(self.matchLabels) && size(self.matchLabels) > 0 || has(self.matchExpressions) && size(self.matchExpressions) > 0)"
+	selector.checkKeys(selector.allKeysFilled() + " || size(dyn(self)) == 2 && " + hasRequirement)
+	// CEL cannot tell that blank half from an unknown key, but required can, because it accepts a null.
+	hasAHalf := node{"anyOf": []node{{"required": []string{"matchLabels"}}, {"required": []string{"matchExpressions"}}}}
+	selector["anyOf"] = []node{{"required": selector.keys()}, {"maxProperties": 1}, {"not": hasAHalf}}
+
+	labels := selector.at("properties", "matchLabels")
+	labels.at("additionalProperties")["nullable"] = true
+	labels.require(filledLabels, `has a label without a value: give it one, write "" for an empty one, or remove it`)
+}
+
+func editPolicy(spec node) {
+	// In the other kinds, a selector is required, or selects nothing if it is absent.
+	spec.keepNull("vmSelector")
+	spec.require(spec.allKeysFilled(), "vmSelector has no value: give it one, or remove it to select all VMs")
+	for _, rule := range rulesOf(spec) {
+		rule.checkKeys(rule.allKeysFilled())
+		// The API server drops a blank endPort, and the rule matches its one port.
+		delete(rule.at("properties", "endPort"), "nullable")
+	}
+}
+
+func rulesOf(spec node) []node {
+	return []node{spec.at("properties", "ingress", "items"), spec.at("properties", "egress", "items")}
+}
+
+func editSpec(spec node, kind string) {
+	for _, name := range spec.keys() {
+		if field := spec.at("properties", name); field.at("properties", "matchLabels") != nil {
+			editSelector(field)
+		}
+	}
+	switch kind {
+	case "FirewallPolicy":
+		editPolicy(spec)
+	case "SecurityGroup":
+		spec.keepNull("ingress", "egress")
+		for _, rule := range rulesOf(spec) {
+			rule.keepNull("protocol", "port", "cidr", "network", "securityGroup", "cluster")
+		}
+	case "Network", "ProviderNetwork":
+		spec.keepNull("blockedPrefixes", "bandwidth", "routerBandwidth")
+		spec.at("properties", "bandwidth").keepNull("ingress", "egress")
+		spec.at("properties", "routerBandwidth").keepNull("ingress", "egress")
 	}
 }
 
@@ -78,7 +133,7 @@ func editFile(path string) error {
 	}
 	for _, version := range crd.at("spec")["versions"].([]any) {
 		spec := node(version.(map[string]any)).at("schema", "openAPIV3Schema", "properties", "spec")
-		editSpec(spec, crd.at("spec", "names")["kind"] == "FirewallPolicy")
+		editSpec(spec, crd.at("spec", "names")["kind"].(string))
 	}
 	if text, err = yaml.Marshal(crd); err != nil {
 		return fmt.Errorf("encode %s: %w", path, err)

@@ -1,0 +1,178 @@
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvnet/integration/internal/released"
+	"kvnet/integration/server"
+	"kvnet/internal/testenv"
+)
+
+// blankOutcome is what becomes of an object with a blank field.
+type blankOutcome string
+
+const (
+	rejected blankOutcome = "refused or Invalid"
+	warned   blankOutcome = "Ready with a warning"
+	silent   blankOutcome = "Ready without a warning"
+	// dropped is for a blank that admits nothing more. The API server drops it, or refuses it in a server-side apply.
+	dropped blankOutcome = "Ready, or refused server-side"
+)
+
+type blankField struct {
+	form   specForm
+	fields string
+	want   blankOutcome
+}
+
+func blankFields() []blankField {
+	all := []blankField{
+		{aGroup, "ingress: [{protocol: null}]", warned},
+		{aGroup, "ingress: [{protocol: null, port: 22}]", rejected},
+		{aGroup, "ingress: [{protocol: TCP, port: null}]", warned},
+		{aGroup, "ingress: [{protocol: TCP, port: 22, endPort: null}]", dropped},
+		{aGroup, "ingress: [{protocol: TCP, port: 22, cidr: null}]", warned},
+		{aGroup, "egress: [{network: null}]", warned},
+		{aGroup, "egress: [{securityGroup: null}]", warned},
+		{aGroup, "ingress: [{cluster: null}]", warned},
+		{aGroup, "ingress: [{network: app, cidr: null, securityGroup: null, cluster: null}]", silent},
+		{aGroup, "ingress: [], egress: null", warned},
+		{aGroup, "ingress: null, egress: []", warned},
+		{aPolicy, "egress: [{protocol: null}]", rejected},
+		{aPolicy, "egress: [{protocol: TCP, port: null}]", rejected},
+		{aPolicy, "egress: [{protocol: TCP, port: 25, endPort: null}]", dropped},
+		{aPolicy, "egress: [{protocol: TCP, port: 25, endPort: null, cidr: null}]", rejected},
+		{aPolicy, "ingress: [{cidr: null}]", rejected},
+		{aPolicy, "ingress: [{cidrs: null}]", rejected},
+		{aPolicy, "ingress: [{except: null}]", rejected},
+		{aPolicy, "ingress: [{}], vmSelector: null", rejected},
+		{aNetwork, "bandwidth: null", warned},
+		{aNetwork, "bandwidth: {ingress: 1M, egress: null}", warned},
+		{specForm{"ProviderNetwork", "physicalNetwork: NAME, cidr: 10.0.0.0/24, "}, "namespaceSelector: {}, external: true, blockedPrefixes: null", warned},
+	}
+	for _, form := range []specForm{
+		{"SecurityGroup", "ingress: [], vmSelector: "},
+		{"Network", "cidr: 10.0.0.0/24, namespaceSelector: "},
+		{"ProviderNetwork", "physicalNetwork: NAME, cidr: 10.0.0.0/24, namespaceSelector: "},
+		{"FirewallPolicy", "priority: 1, action: Deny, egress: [{}], namespaceSelector: "},
+		{"FirewallPolicy", "priority: 1, action: Deny, egress: [{}], namespaceSelector: {}, vmSelector: "},
+	} {
+		all = append(all, []blankField{
+			{form, "{matchLabels: {app: web}, matchExpressions: null}", warned},
+			{form, "{matchLabels: null, matchExpressions: [{key: app, operator: Exists}]}", warned},
+			{form, "{matchLabels: null, matchExpressions: null}", rejected},
+			{form, "{matchLabels: {}, matchExpressions: null}", rejected},
+			{form, "{matchLabels: null}", rejected},
+			{form, "{matchLabels: {app: null}, matchExpressions: [{key: app, operator: Exists}]}", rejected},
+			{form, "{matchExpressions: [{key: null, operator: Exists}]}", rejected},
+			{form, "{matchExpressions: [{key: app, operator: null}]}", rejected},
+			{form, "{matchExpressions: [{key: app, operator: NotIn, values: null}]}", rejected},
+			{form, "{matchExpressions: [{key: app, operator: NotIn, values: [null]}]}", rejected},
+			{form, "{matchExpressions: [{key: app, operator: Exists, values: null}]}", dropped},
+		}...)
+	}
+	return all
+}
+
+var kubectlWrites = map[string]string{"c": "create", "a": "apply", "s": "apply --server-side"}
+
+// writeBlankFields writes each case in each way. An object's name is the prefix, the way and the number of the case.
+func (w *world) writeBlankFields(prefix string) {
+	for way, command := range kubectlWrites {
+		var manifests strings.Builder
+		for i, f := range blankFields() {
+			name := fmt.Sprint(prefix, way, i)
+			manifests.WriteString(strings.ReplaceAll(f.form.manifest(name, f.fields), "NAME", name))
+		}
+		_, err := w.api.Feed(w.ctx, manifests.String(), "kubectl "+command+" -f - || true")
+		w.must(err)
+	}
+	w.awaitStatuses()
+}
+
+// acceptedObjects says of each object whether kvnet has accepted it. A ProviderNetwork may then still wait for an uplink.
+func (w *world) acceptedObjects() map[string]bool {
+	accepted := map[string]bool{}
+	for pair := range strings.FieldsSeq(w.sh(`kubectl get kfw,knet,kpnet,ksg -o jsonpath='{range .items[*]}{.metadata.name}={.status.conditions[0].reason} {end}'`)) {
+		name, reason, _ := strings.Cut(pair, "=")
+		accepted[name] = reason == "Ready" || reason == "Waiting"
+	}
+	return accepted
+}
+
+// objectsWarnedOfBlanks prints their names.
+const objectsWarnedOfBlanks = `kubectl get events -o json | jq -r '.items[] | select(.message | test("EmptyValue|RuleWithoutPeer")).involvedObject.name'`
+
+// expectBlankOutcomes waits until the objects that were written in some ways have their outcomes.
+func (w *world) expectBlankOutcomes(prefix string, ways ...string) {
+	w.t.Helper()
+	testenv.Eventually(w.t, "the outcomes of blank fields", func() error {
+		accepted := w.acceptedObjects()
+		warnings := strings.Fields(w.sh(objectsWarnedOfBlanks))
+		var errs []error
+		for _, way := range ways {
+			for i, f := range blankFields() {
+				name := fmt.Sprint(prefix, way, i)
+				isAccepted, exists := accepted[name]
+				got := silent
+				switch {
+				case f.want == dropped && (isAccepted || way == "s" && !exists):
+					got = dropped
+				case !isAccepted:
+					got = rejected
+				case slices.Contains(warnings, name):
+					got = warned
+				}
+				if got != f.want {
+					errs = append(errs, fmt.Errorf("%s of a %s with %s is %s, want %s", kubectlWrites[way], f.form.kind, f.fields, got, f.want))
+				}
+			}
+		}
+		return errors.Join(errs...)
+	})
+}
+
+func TestEachBlankFieldIsRejectedOrWarnedOfIfItAdmitsMore(t *testing.T) {
+	onEachKubernetes(t, func(t *testing.T) {
+		w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
+		w.kubectlWith("create", aNetwork.manifest("app", ""))
+		w.writeBlankFields("new")
+		w.expectBlankOutcomes("new", "c", "a", "s")
+
+		w.kubectlWith("create", `{apiVersion: kubevirt.io/v1, kind: SecurityGroup, metadata: {name: onos-group}, spec: {id: g, name: g,
+			rules: [{id: a, securityGroupId: g, direction: ingress, remoteIpPrefix: null}]}}`,
+			`{apiVersion: kubevirt.io/v1, kind: SecurityGroupRule, metadata: {name: onos-rule}, spec: {id: b, securityGroupId: g, direction: ingress, protocol: null}}`)
+		w.prints(objectsWarnedOfBlanks, "onos-group", "onos-rule")
+		w.until(networking+"/security-group/g", `"id":"a"`, `"id":"b"`)
+	})
+}
+
+func TestBlankFieldsThatWorkedUnderAReleaseKeepWorking(t *testing.T) {
+	needAPIServer(t)
+	w := newWorldWith(t, server.Config{Binary: released.Binary(t, "v0.8.0"), SecurityGroups: server.Default}, false)
+	w.must(errors.Join(w.kvnet.Stop(), w.api.InstallTeamKinds(w.ctx)))
+	w.sh("kubectl replace -f " + w.releasedChart("v0.8.0") + "/files/crds; kubectl apply -f " + recorded + "nodes.yaml")
+	w.must(w.kvnet.Start(w.ctx))
+	w.kubectlWith("create", aNetwork.manifest("app", ""))
+	w.writeBlankFields("old")
+	before := w.acceptedObjects()
+
+	var err error
+	w.kvnet.Binary, err = server.Binary()
+	w.must(err)
+	w.sh("kubectl replace -f ../../deploy/chart/files/crds")
+	w.awaitCurrentCRDs()
+	w.must(errors.Join(w.kvnet.Stop(), w.kvnet.Start(w.ctx)))
+	w.writeBlankFields("new")
+	w.expectBlankOutcomes("old", "a") // only kubectl apply has left a trace of each blank
+	after := w.acceptedObjects()
+	for name, worked := range before {
+		if again := strings.Replace(name, "old", "new", 1); worked && (!after[name] || !after[again]) {
+			t.Errorf("%s worked. It works after the upgrade: %t, and when it is written anew: %t", name, after[name], after[again])
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package kubernetes
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+)
+
+// onEachKubernetes runs a test with each API server that the chart admits. -short leaves the oldest and the newest.
+func onEachKubernetes(t *testing.T, test func(*testing.T)) {
+	needAPIServer(t)
+	out, err := exec.CommandContext(t.Context(), "./versions").Output()
+	requireNil(t, err)
+	versions := strings.Fields(string(out))
+	for i, version := range versions {
+		t.Run(version, func(t *testing.T) {
+			harness.LongUnless(t, i == 0 || i == len(versions)-1)
+			t.Setenv("KUBERNETES", version)
+			test(t)
+		})
+	}
+}
+
+// newEmptyWorld is an API server with the namespace kvnet, and without kvnet.
+func newEmptyWorld(t *testing.T) *world {
+	w := startAPIServer(harness.Context(t, 10*time.Minute), t)
+	w.prints("kubectl get --raw /version", `"gitVersion": "v`+os.Getenv("KUBERNETES"))
+	w.sh("kubectl create namespace kvnet; kubectl delete crd $(kubectl get crd -o name | grep -oP '/\\K(floatingips|loadbalancers|securitygroup|virtualrouters).*')")
+	w.kubectlWith("create", `{apiVersion: v1, kind: Node, metadata: {name: cp1, labels: {node-role.kubernetes.io/control-plane: ""}},
+		status: {addresses: [{type: InternalIP, address: 127.0.0.1}]}}`)
+	return w
+}
+
+// releasedChart returns the directory of a release's chart.
+func (w *world) releasedChart(version string) string {
+	dir := w.t.TempDir()
+	w.sh(fmt.Sprintf(`cd ../..; git archive $(awk '$2 == %q {print $1}' integration/compat/releases.txt) deploy/chart | tar -x -C %s`, version, dir))
+	return dir + "/deploy/chart"
+}
+
+// installChart installs or upgrades all objects of a chart. No pod runs.
+func (w *world) installChart(dir string) {
+	w.t.Helper()
+	w.sh("helm upgrade --install kvnet " + dir + " -n kvnet -f values.yaml --set 'servers.nodes={cp1},openvswitch.enabled=true,nodeEgress=true,openFirewall=true'")
+	w.prints("kubectl get knet,kpnet,krouter,kfip,ksg,kfw")
+}
+
+const applyExamples = "kubectl apply -f ../../deploy/examples/provider-network.yaml -f ../../deploy/examples/team.yaml"
+
+// specForm is a kind with the fields that it requires.
+type specForm struct{ kind, required string }
+
+var (
+	anyNetwork  = specForm{"Network", ""}
+	aNetwork    = specForm{"Network", "cidr: 10.0.0.0/24, "}
+	aProvider   = specForm{"ProviderNetwork", "physicalNetwork: lan, cidr: 10.0.0.0/24, namespaceSelector: {}, "}
+	aRouter     = specForm{"Router", ""}
+	aFloatingIP = specForm{"FloatingIP", ""}
+	aGroup      = specForm{"SecurityGroup", "vmSelector: {}, "}
+	aPolicy     = specForm{"FirewallPolicy", "priority: 1, action: Deny, namespaceSelector: {}, "}
+)
+
+func (f specForm) manifest(name, fields string) string {
+	return teamManifest(f.kind, name, "{"+f.required+fields+"}") + "\n---\n"
+}
+
+// largestRules must stay within the cost of CEL that an API server allows at run time.
+var largestRules = "[" + strings.Repeat("{cidr: '::/0', except: ["+strings.Repeat("'fd00::/8',", 64)+"]},", 64) + "]"
+
+// verdicts has the refusal of each spec. Those without one are accepted.
+var verdicts = []struct {
+	form            specForm
+	fields, refusal string
+}{
+	{anyNetwork, "cidr: 10.0.0.1/24", "without host bits"},
+	{anyNetwork, "cidr: nonsense", "without host bits"},
+	{anyNetwork, "cidr: 'fd00::/16'", "IPv4"},
+	{anyNetwork, "cidr: 10.0.0.0/31", "8 to 30 bits"},
+	{anyNetwork, "cidr: 198.19.0.0/16, clusterIngress: true", "overlaps cidr"},
+	{aNetwork, "gateway: 10.0.1.1", "spec.gateway"},
+	{aNetwork, "pool: {start: 10.0.0.5, end: 10.0.1.5}", "spec.pool"},
+	{aNetwork, "dnsServers: [nonsense]", "must be an IP address"},
+	{aNetwork, "cidr6: 'fd00::1/64'", "of 64 bits"},
+	{aNetwork, "cidr6: auto, cidr6From: outside", "excludes cidr6"},
+	{aNetwork, "ipv6Mode: SLAAC", "needs cidr6 or"},
+	{aNetwork, "ipv4Mode: External, namespaceSelector: {}", "excludes namespaceSelector"},
+	{aNetwork, "namespaceSelector: {matchExpressions: [{key: a, operator: In}]}", "need values"},
+	{aNetwork, "namespaceSelector: {matchLabels: {a: null}}", "has a label without a value"},
+	{aNetwork, "namespaceSelector: {team: red}", "the keys are"},
+	{aNetwork, "namespaceSelector: {team: red, tier: test}", "the keys are"},
+	{aNetwork, "namespaceSelector: {matchLabels: {a: b}, expressions: []}", "matchExpressions"},
+	{aNetwork, "namespaceSelector: {matchLabels: {a: b}, matchExpressions: null, team: red}", "the keys are"},
+	{aNetwork, "gateway: 10.0.0.9, pool: {start: 10.0.0.10, end: 10.0.0.20}, cidr6: 'fd00::/64', clusterIngress: true, dnsServers: ['fd00::53']", ""},
+	{aProvider, "cidr6: 'fd00::/48'", "of 64 bits"},
+	{aProvider, "gatewayIp6: 'fd00::1'", "needs cidr6"},
+	{aProvider, "blockedPrefixes: [10.0.0.0/8]", "needs external: true"},
+	{aProvider, "grantedAddresses: [10.0.0.1/28]", "without host bits"},
+	{aProvider, "external: true, routedPrefixes: [10.1.0.1/16]", "without host bits"},
+	{aProvider, "external: true, clusterIngress: true", "is for VMs"},
+	{aProvider, "external: true, floatingPool: {start: 10.0.0.5, end: 10.0.0.9}", "must be outside cidr"},
+	{aProvider, "external: true, blockedPrefixes: [0.0.0.0/0], routedPrefixes: ['fd00::/48'], floatingPool: {start: 10.1.0.5, end: 10.1.0.9}", ""},
+	{aRouter, "networks: [red/app]", "spec.networks[0]"},
+	{aRouter, "networks: [a], routeExternal: true", "needs external"},
+	{aRouter, "networks: [a], routes: [{destination: 10.9.0.0/16, nextHop: 10.10.0.9}]", ""},
+	{aFloatingIP, "address: 10.0.0.1", "set either vm"},
+	{aGroup, "ingress: [{port: 80}]", "port needs the protocol"},
+	{aGroup, "ingress: [{port: 80, protocol: null}]", "port needs the protocol"},
+	{aGroup, "ingress: [{protocol: tcp}]", "supported values"},
+	{aGroup, "ingress: [{protocol: TCP, port: 81, endPort: 80}]", "not greater"},
+	{aGroup, "ingress: [{cluster: true, network: app}]", "excludes cidr"},
+	{aGroup, "ingress: [{cluster: true, protocol: ICMP}]", "or none"},
+	{aGroup, "egress: [{cluster: true}]", "is for ingress"},
+	{aGroup, "egress: [{cidr: 10.0.0.0/8, network: app}]", "at most one"},
+	{aGroup, "egress: [{cidr: 'fd00::1/8'}]", "without host bits"},
+	{aGroup, "ingress: [" + strings.Repeat("{},", 65) + "]", "at most 64"},
+	{aGroup, "ingress: [{cidr: '::/0', protocol: TCP, port: 80, endPort: 80}, {cluster: true}]", ""},
+	{aPolicy, "log: All", "set ingress or egress"},
+	{aPolicy, "egress: []", "would match nothing"},
+	{aPolicy, "egress: [{}], vmSelector: null", "vmSelector has no value"},
+	{aPolicy, "egress: [{ports: 25}]", "the keys are"},
+	{aPolicy, "egress: [{port: 25}]", "needs the protocol"},
+	{aPolicy, "egress: [{protocol: TCP, endPort: 25}]", "not greater"},
+	{aPolicy, "egress: [{cidr: 10.0.0.0/8, cidrs: [10.0.0.0/8]}]", "excludes cidr"},
+	{aPolicy, "egress: [{cidr: 10.0.0.0/8, except: [10.0.0.0/8]}]", "smaller prefixes"},
+	{aPolicy, "egress: [{cidr: 10.0.0.0/8, except: [10.0.0.0/7]}]", "smaller prefixes"},
+	{aPolicy, "egress: [{cidr: 10.0.0.0/8, except: [11.0.0.0/9]}]", "smaller prefixes"},
+	{aPolicy, "egress: [{cidr: 0.0.0.0/0, except: ['fd00::/8']}]", "smaller prefixes"},
+	{aPolicy, "egress: [{cidr: 0.0.0.0/0, except: [10.0.0.0/8]}, {cidr: '::/0', except: ['fd00::/8']}]", ""},
+	{aPolicy, "ingress: " + largestRules + ", egress: " + largestRules, ""},
+}
+
+func TestEachKubernetesTakesTheChartAndGivesTheSameVerdicts(t *testing.T) {
+	onEachKubernetes(t, func(t *testing.T) {
+		w := newEmptyWorld(t)
+		w.installChart("../../deploy/chart")
+		// ONOS-style definitions are allowed in the chart's namespace.
+		w.sh("kubectl -n kvnet apply --dry-run=server $(printf -- '-f %s\\n' ../../deploy/examples/*.yaml | grep -v kustomization)")
+		w.sh("kubectl create namespace blue; " + applyExamples)
+		w.checkVerdicts()
+		w.checkImmutableFields()
+		w.checkAdmissionPolicy()
+	})
+}
+
+// checkVerdicts also fails for a message of the CRDs that no case gets.
+func (w *world) checkVerdicts() {
+	var manifests strings.Builder
+	for i, v := range verdicts {
+		manifests.WriteString(v.form.manifest(fmt.Sprintf("case-%03d", i), v.fields))
+	}
+	out, err := w.api.Feed(w.ctx, manifests.String(), "kubectl create --dry-run=server --validate=false -f - 2>&1 || true")
+	w.must(err)
+	for i, v := range verdicts {
+		got := regexp.MustCompile(fmt.Sprintf("case-%03d.*", i)).FindString(out)
+		if want := cmp.Or(v.refusal, " created"); !strings.Contains(got, want) {
+			w.t.Errorf("a %s with %.200s: %.500s, want %q", v.form.kind, v.fields, got, want)
+		}
+	}
+	messages := w.sh(`kubectl get crd -o json | jq -r '.items[].spec | select(.group == "kvnet.io") | .. | objects | select(.rule).message' | sort -u`)
+	for message := range strings.SplitSeq(messages, "\n") {
+		if !strings.Contains(out, message) && message != "is immutable" {
+			w.t.Errorf("no case is refused with %q", message)
+		}
+	}
+}
+
+func (w *world) checkImmutableFields() {
+	for _, c := range []struct{ object, change, refusal string }{
+		{"knet app", "cidr: 10.11.0.0/24", "is immutable"},
+		{"knet app", "gateway: 10.10.0.9", "is immutable"},
+		{"knet app", "mtu: 1400, dnsServers: [9.9.9.9]", ""},
+		{"kpnet outside", "vlan: 7", "is immutable"},
+		{"kpnet outside", "external: null", "is immutable"},
+	} {
+		w.refuses(fmt.Sprintf("kubectl patch %s --type merge -p 'spec: {%s}'", c.object, c.change), "", c.refusal)
+	}
+}
+
+func TestReleasedChartsAreUpgradedOnTheOldestKubernetesThatTookThem(t *testing.T) {
+	harness.Long(t)
+	for release, version := range map[string]string{"v0.7.0": "1.32", "v0.8.0": "1.33"} {
+		t.Run(release, func(t *testing.T) {
+			t.Setenv("KUBERNETES", version)
+			w := newEmptyWorld(t)
+			w.installChart(w.releasedChart(release))
+			w.sh(applyExamples)
+			w.installChart("../../deploy/chart")
+			w.awaitCurrentCRDs()
+			w.sh("kubectl get knet,kpnet,krouter,kfip,ksg -o yaml | kubectl replace -f -")
+			w.checkVerdicts()
+		})
+	}
+}
+
+// awaitCurrentCRDs waits until the API server validates with the last of the updated CRDs, which keeps a blank peer.
+func (w *world) awaitCurrentCRDs() {
+	w.t.Helper()
+	w.prints("echo '"+aGroup.manifest("probe", "ingress: [{cidr: null}]")+"' | kubectl create --dry-run=server -o yaml -f -", "cidr: null")
+}
