@@ -42,10 +42,12 @@ func (r *Recent) Add(port PortID, connections ...Connection) {
 	defer r.mu.Unlock()
 	kept := slices.Clone(r.ports[port])
 	for _, c := range connections {
-		kept = insert(kept, c)
+		if !wasFolded(r.ports[port], c) {
+			kept = insert(kept, c)
+		}
 	}
 	kept = dropOldest(kept, Deny, maxDenied)
-	kept = dropOldest(foldPorts(kept), Audit, maxAudited)
+	kept = limitAudited(kept)
 	if !slices.Equal(kept, r.ports[port]) {
 		r.ports[port] = kept
 		r.unread[port] = true
@@ -81,17 +83,6 @@ func (c *Connection) addPeers(o Connection) {
 	}
 	hosts := []netip.Prefix{netip.PrefixFrom(c.Peer, c.Peer.BitLen()), netip.PrefixFrom(o.Peer, o.Peer.BitLen())}
 	c.Peers = cover(slices.Concat(hosts, c.Peers.Prefixes(), o.Peers.Prefixes()))
-}
-
-// foldPorts makes room by merging the oldest audited connections into one without a port, so that the list still covers them.
-func foldPorts(list []Connection) []Connection {
-	for i := len(list) - 1; i >= 0 && count(list, Audit) > maxAudited; i-- {
-		if c := list[i]; c.Verdict == Audit && c.Port != 0 {
-			c.Port = 0
-			list = insert(slices.Delete(list, i, i+1), c)
-		}
-	}
-	return list
 }
 
 func dropOldest(list []Connection, v Verdict, limit int) []Connection {

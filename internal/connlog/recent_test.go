@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -95,5 +96,63 @@ func TestPeersJoinOnlyTheNearestAddresses(t *testing.T) {
 	want := []string{"10.0.0.4/30", "10.1.0.1/32", "10.2.0.1/32", "192.0.2.1/32"}
 	if got := r.Of(PortID{}); len(got) != 1 || !slices.Equal(got[0].Peers.Strings(), want) {
 		t.Errorf("got %v, want one entry with %v", got, want)
+	}
+}
+
+func TestAScanDisplacesOnlyItsOwnEntries(t *testing.T) {
+	audited := func(d Direction, protocol string, peer byte, port uint16) Connection {
+		return Connection{Verdict: Audit, Direction: d, Protocol: protocol, Peer: netip.AddrFrom4([4]byte{192, 0, 2, peer}), Port: port}
+	}
+	ntp := audited(Egress, "udp", 201, 123)
+	dns := audited(Egress, "udp", 201, 53)
+	web := audited(Ingress, "tcp", 202, 443)
+	for name, c := range map[string]struct {
+		scan func(i byte) Connection
+		kept []Connection
+	}{
+		"inbound":    {func(i byte) Connection { return audited(Ingress, "tcp", 1, uint16(i)) }, []Connection{ntp, dns, web, audited(Ingress, "udp", 1, 161)}},
+		"outbound":   {func(i byte) Connection { return audited(Egress, "udp", 1, 1000+uint16(i)) }, []Connection{ntp, dns, web}},
+		"many peers": {func(i byte) Connection { return audited(Ingress, "tcp", i, uint16(i)) }, []Connection{ntp, dns}},
+		"protocols":  {func(i byte) Connection { return audited(Ingress, strconv.Itoa(int(i)), 1, 0) }, []Connection{ntp, web}},
+	} {
+		agent := NewRecent()
+		server := NewRecent()
+		agent.Add(PortID{}, c.kept...)
+		for i := range byte(150) {
+			probe := c.scan(i + 1)
+			probe.Time = time.Unix(int64(i), 0)
+			agent.Add(PortID{}, probe)
+			if i%50 == 49 {
+				server.Add(PortID{}, agent.Of(PortID{})...)
+			}
+		}
+		for _, list := range [][]Connection{agent.Of(PortID{}), server.Of(PortID{})} {
+			for _, want := range c.kept {
+				if len(list) != maxAudited || !slices.Contains(list, want) {
+					t.Errorf("%s: want %s/%d among %d entries, of %d", name, want.Protocol, want.Port, maxAudited, len(list))
+				}
+			}
+		}
+	}
+}
+
+// After a live migration, a server has the entries of two agents, and so folds others than either has.
+func TestARepeatedReportChangesNoFullList(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	server := NewRecent()
+	for round := range 20 {
+		report := make([]Connection, maxAudited)
+		for i := range report {
+			report[i] = Connection{
+				Time: time.Unix(int64(round*maxAudited+i), 0), Verdict: Audit, Direction: []Direction{Ingress, Egress}[random.IntN(2)], Protocol: "tcp",
+				Peer: netip.AddrFrom4([4]byte{192, 0, 2, byte(random.IntN(9))}), Port: uint16(1 + round*maxAudited + i),
+			}
+		}
+		server.Add(PortID{}, report...)
+		server.TakeChanged()
+		server.Add(PortID{}, report...)
+		if len(server.TakeChanged()) > 0 {
+			t.Fatalf("report %d changes the list again", round)
+		}
 	}
 }
