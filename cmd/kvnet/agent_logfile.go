@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -54,5 +55,25 @@ func (c *logFileFlags) writer(stdout io.Writer) io.Writer {
 	if c.path == "" {
 		return stdout
 	}
-	return &lumberjack.Logger{Filename: c.path, MaxSize: int(c.maxMiB), MaxBackups: int(c.backups)}
+	return &logFile{rotated: &lumberjack.Logger{Filename: c.path, MaxSize: int(c.maxMiB), MaxBackups: int(c.backups)}}
+}
+
+// logFile writes to the file that its path names now. The library alone would keep writing to a deleted or renamed one.
+// It serves one writer.
+type logFile struct {
+	rotated *lumberjack.Logger
+	// last is what the path named before the last write, or nil.
+	last os.FileInfo
+}
+
+func (f *logFile) Write(lines []byte) (int, error) {
+	current, err := os.Stat(f.rotated.Filename)
+	if err != nil || !os.SameFile(current, f.last) {
+		// The write below opens the path again, or says why it cannot.
+		if err := f.rotated.Close(); err != nil {
+			return 0, fmt.Errorf("reopen the connection log: %w", err)
+		}
+	}
+	f.last = current
+	return f.rotated.Write(lines)
 }
