@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"net/netip"
 	"reflect"
 	"regexp"
 	"slices"
@@ -295,10 +294,8 @@ func (f field) normalize(text string) string {
 		if n, ok := document.Int(trimmed); ok && f.Format == "number" && strings.Contains(trimmed, ".") { // 100.0, from a spreadsheet
 			return strconv.FormatInt(n, 10)
 		}
-		// An address that ends in 0 is more likely a prefix whose length was forgotten.
-		a, err := netip.ParseAddr(trimmed)
-		if err == nil && f.Format == "cidr" && f.Name != "cidr" && f.Name != "cidr6" && a.As16()[15] != 0 {
-			return fmt.Sprintf("%s/%d", a, a.BitLen())
+		if host := fields.HostPrefix(trimmed); host.IsValid() && f.Format == "cidr" && f.Name != "cidr" && f.Name != "cidr6" {
+			return host.String()
 		}
 		return trimmed
 	}

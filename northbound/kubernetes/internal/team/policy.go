@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"iter"
 	"net/netip"
-	"slices"
+
+	"go4.org/netipx"
 
 	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/fields"
 )
 
 // This file translates a FirewallPolicy. Package firewall decides which ports name it.
@@ -56,7 +58,7 @@ type rulePath struct {
 
 func (p rulePath) String() string { return fmt.Sprintf("%s[%d]", p.direction, p.index) }
 
-// translate returns one rule, or one for each of CIDRs with the exceptions that concern it.
+// translate returns one rule, or one for each of its entries with the exceptions that concern it.
 func (r PolicyRule) translate(direction string) []model.FirewallRule {
 	rule := model.FirewallRule{Direction: direction, Protocol: model.CanonicalProtocol(r.Protocol), RemoteIPPrefix: r.CIDR, Except: r.Except}
 	if r.Port != 0 {
@@ -66,19 +68,47 @@ func (r PolicyRule) translate(direction string) []model.FirewallRule {
 	if r.CIDRs == nil {
 		return []model.FirewallRule{rule}
 	}
-	rules := make([]model.FirewallRule, len(r.CIDRs))
-	for i, text := range r.CIDRs {
-		rule.RemoteIPPrefix, _ = netip.ParsePrefix(text) // validateCIDRs has read it
+	rules := make([]model.FirewallRule, 0, len(r.CIDRs))
+	for _, prefix := range r.entries() {
+		rule.RemoteIPPrefix = prefix
 		rule.Except = nil
 		for _, except := range r.Except {
 			if except.Overlaps(rule.RemoteIPPrefix) {
 				rule.Except = append(rule.Except, except)
 			}
 		}
-		rules[i] = rule
+		rules = append(rules, rule)
 	}
 	return rules
 }
+
+// entries iterates over the prefixes of CIDRs and their indexes. It skips those that Except covers, such as the private
+// ranges of a published list, and invalid ones, which in a stored rule would stand for all peers.
+func (r PolicyRule) entries() iter.Seq2[int, netip.Prefix] {
+	return func(yield func(int, netip.Prefix) bool) {
+		var union netipx.IPSetBuilder
+		for _, p := range r.Except {
+			union.AddPrefix(p)
+		}
+		excepted, _ := union.IPSet() // it skips invalid prefixes, which validateCIDRs refuses
+		for i, text := range r.CIDRs {
+			p := parseEntry(text)
+			if isExactPrefix(p) && !excepted.ContainsPrefix(p) && !yield(i, p) {
+				return
+			}
+		}
+	}
+}
+
+// parseEntry reads a prefix or a plain address. The result is invalid for any other text.
+func parseEntry(text string) netip.Prefix {
+	if p, err := netip.ParsePrefix(text); err == nil {
+		return p
+	}
+	return fields.HostPrefix(text)
+}
+
+func isExactPrefix(p netip.Prefix) bool { return p.IsValid() && !p.Addr().Is4In6() && p == p.Masked() }
 
 // validateCIDRs does what would exceed the API server's budget for CEL. An error begins with its field.
 func (r PolicyRule) validateCIDRs() error {
@@ -90,18 +120,21 @@ func (r PolicyRule) validateCIDRs() error {
 	case r.CIDR.IsValid():
 		return errors.New("cidrs excludes cidr")
 	}
-	outside := slices.Clone(r.Except)
 	for i, text := range r.CIDRs {
-		p, err := netip.ParsePrefix(text)
-		if err != nil || p.Addr().Is4In6() || p != p.Masked() {
-			return fmt.Errorf("cidrs[%d] %q must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32", i, model.Shown(text))
+		if !isExactPrefix(parseEntry(text)) {
+			return fmt.Errorf("cidrs[%d] %q must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32, or an address whose last byte is not 0", i, model.Shown(text))
 		}
-		outside = slices.DeleteFunc(outside, p.Overlaps)
 	}
-	if len(outside) > 0 {
-		return fmt.Errorf("except has %s, which is outside of cidrs", outside[0])
+	// An exception that concerns no entry is in no stored rule, so nothing else checks it.
+	for i, p := range r.Except {
+		if !isExactPrefix(p) {
+			return fmt.Errorf("except[%d] must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32", i)
+		}
 	}
-	return nil
+	for range r.entries() {
+		return nil
+	}
+	return errors.New("except leaves no address, so the rule would match nothing")
 }
 
 func (s *FirewallPolicySpec) translate(name string) *model.FirewallPolicy {
@@ -142,10 +175,10 @@ func (s *FirewallPolicySpec) validate() error {
 
 // selectorFault names the selector of a spec that cannot be read, which encoding/json does not.
 func selectorFault(spec []byte) error {
-	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(spec, &fields) // the caller has that error
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(spec, &members) // the caller has that error
 	for _, name := range []string{"namespaceSelector", "vmSelector"} {
-		if err := new(Selector).UnmarshalJSON(fields[name]); err != nil && fields[name] != nil {
+		if err := new(Selector).UnmarshalJSON(members[name]); err != nil && members[name] != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -165,12 +198,14 @@ func (t Translator) translatePolicy(r *Result, o *Object, spec *FirewallPolicySp
 	}
 	position := 0
 	for path, rule := range spec.rules() {
-		for i := range max(1, len(rule.CIDRs)) {
+		if rule.CIDRs == nil {
+			r.Paths[fmt.Sprintf("rules[%d]", position)] = path.String()
+			position++
+		}
+		for i := range rule.entries() {
 			at := fmt.Sprintf("rules[%d]", position)
 			r.Paths[at] = path.String()
-			if rule.CIDRs != nil {
-				r.Paths[at+".remoteIpPrefix"] = fmt.Sprintf("%s.cidrs[%d]", path, i)
-			}
+			r.Paths[at+".remoteIpPrefix"] = fmt.Sprintf("%s.cidrs[%d]", path, i)
 			position++
 		}
 	}
