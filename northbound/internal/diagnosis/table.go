@@ -128,6 +128,12 @@ var stateChecks = lint.Table{
 			"firewall-policy/p {priority: 2, action: Deny, rules: [{direction: egress, protocol: TCP, portRangeMin: 25}]}",
 	},
 	{
+		Name: "DenyOfOwnNetwork", Severity: lint.Advisory, Field: "rules[0].remoteIpPrefix", Run: lint.For(denyOfOwnNetwork),
+		Summary: fmt.Sprintf("A Deny of more than %d prefixes has one that covers a network of its own VMs.", maxHandwrittenPrefixes),
+		Example: "firewall-policy/p {priority: 1, action: Deny, rules: [{direction: ingress, remoteIpPrefix: 10.0.0.0/8}" +
+			strings.Repeat(", {direction: ingress, remoteIpPrefix: 192.0.2.0/24}", maxHandwrittenPrefixes) + "]}",
+	},
+	{
 		Name: "DenyWithoutPortSecurity", Severity: lint.Degraded, Field: "action", Run: lint.For(denyWithoutPortSecurity),
 		Summary: "Port security is off, or VMs without a port are open, so a VM can get past a Deny.",
 		Example: "firewall-policy/p {priority: 1, action: Deny, rules: [{direction: egress}]}",

@@ -118,6 +118,19 @@ examples:
   objects:
   - {<<: *policy, metadata: {name: early}, spec: {<<: *denyNobody, priority: 2, action: Pass, egress: [{protocol: TCP, cidr: 'fd00::/8'}]}}
   - {<<: *policy, metadata: {name: late}, spec: {<<: *denyNobody, priority: 3, egress: [{protocol: TCP, port: 25, cidrs: ['fd01::/16', 'fd03::/16']}]}}
+- check: DenyOfOwnNetwork
+  says: 'ingress[0].cidrs[1] 10.0.0.0/8 covers a network of the selected VMs'
+  objects:
+  - *app
+  - {<<: *vm, spec: {runStrategy: Halted, template: {spec: *inApp, metadata: {labels: {blocklist: long}}}}}
+  - <<: *policy
+    metadata: {name: blocklist}
+    spec:
+      priority: 1
+      action: Deny
+      namespaceSelector: {}
+      vmSelector: {matchLabels: {blocklist: long}}
+      ingress: [{cidrs: [&a 192.0.2.7, 10.0.0.0/8]}, &16 {cidrs: [*a, *a, *a, *a, *a, *a, *a, *a, *a, *a, *a, *a, *a, *a, *a, *a]}, *16, *16, *16, *16, *16, *16, *16]
 - check: DenyWithoutPortSecurity
   says: 'a VM can get past the Deny'
   needs: port security off
