@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -44,7 +45,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 	if story.Spec == nil { // an older server, or a kind that nobody writes
 		story.Spec = story.Object
 	}
-	object, err := YAML.encode(story.Spec)
+	object, err := YAML.encode(withoutLongLists(story.Spec))
 	if err != nil {
 		return err
 	}
@@ -77,6 +78,20 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 		p.section("Events", events.lines(Table, eventRows(story.Events)))
 	}
 	return s.print(p.String())
+}
+
+// withoutLongLists replaces each long list of an object by its length. It edits the text, so the fields keep their order.
+func withoutLongLists(object json.RawMessage) json.RawMessage {
+	const mostShown = model.MaxSecurityGroupRules // so that a group is always shown whole
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(object, &members) // any other value stays as it is
+	for _, value := range members {
+		var items []json.RawMessage
+		if json.Unmarshal(value, &items) == nil && len(items) > mostShown {
+			object = bytes.Replace(object, value, fmt.Appendf(nil, `"%d entries (-o yaml lists them)"`, len(items)), 1)
+		}
+	}
+	return object
 }
 
 // waitingRows has one row for each thing that rules wait for, with the owners of those rules.
