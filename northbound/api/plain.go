@@ -28,13 +28,13 @@ func plainSentence(path string, fe validator.FieldError) string {
 			return fmt.Sprintf("%s %q is not an IP address: write auto for one from the network's ipPool", path, value)
 		}
 		if addressErr != nil {
-			return fmt.Sprintf("%s %q is not an IP address: %s", path, value, addressHint(value))
+			return fmt.Sprintf("%s %q is not an IP address: %s", path, value, addressHint(path, value))
 		}
 	case tagPrefix, tagCIDR:
 		if addressErr == nil && fe.StructField() != "CIDR" {
 			return fmt.Sprintf("%s %s has no prefix length: %s", path, value, lengthHint(address))
 		}
-		return fmt.Sprintf("%s %q is not an IP prefix: %s", path, value, prefixHint(value))
+		return fmt.Sprintf("%s %q is not an IP prefix: %s", path, value, prefixHint(path, value))
 	case tagMAC, tagMACAuto:
 		if _, err := model.ParseMAC(value); err != nil {
 			return fmt.Sprintf("%s %q is not a MAC address: write six pairs of hexadecimal digits, such as 02:00:00:00:00:01", path, value)
@@ -55,10 +55,21 @@ func lengthHint(a netip.Addr) string {
 	return "write " + single
 }
 
-const oneItemEach = "write one at a time, as separate items of a list"
+// severalHint says how to write several values in place of the one at a path.
+func severalHint(path string) string {
+	switch {
+	case strings.HasSuffix(path, "]"):
+		return "write one at a time, as separate items of a list"
+	case strings.HasSuffix(path, ".remoteIpPrefix"):
+		return "write one rule for each"
+	case strings.HasSuffix(path, ".destination"):
+		return "write one route for each"
+	}
+	return "the field takes only one"
+}
 
 // prefixHint says what to write instead of another notation for addresses.
-func prefixHint(value string) string {
+func prefixHint(path, value string) string {
 	if slices.Contains([]string{"any", "all", "default", "*", "0/0"}, strings.ToLower(value)) {
 		return `write 0.0.0.0/0 for all IPv4 addresses, or "::/0" for IPv6`
 	}
@@ -66,10 +77,13 @@ func prefixHint(value string) string {
 		return "write " + p.String()
 	}
 	if r, err := netipx.ParseIPRange(strings.ReplaceAll(value, " ", "")); err == nil {
-		return "write the prefixes of that range, " + cutValue(fmt.Sprint(r.Prefixes()))
+		if p, ok := r.Prefix(); ok {
+			return "write " + p.String()
+		}
+		return fmt.Sprintf("that range has the prefixes %s; %s", cutValue(fmt.Sprint(r.Prefixes())), severalHint(path))
 	}
 	if isList(value) {
-		return oneItemEach
+		return severalHint(path)
 	}
 	return "write an address and a length, such as 10.1.0.0/24"
 }
@@ -96,9 +110,9 @@ func isList(value string) bool {
 
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9][-a-zA-Z0-9]*(\.[-a-zA-Z0-9]+)*\.[a-zA-Z]{2,}$`)
 
-func addressHint(value string) string {
+func addressHint(path, value string) string {
 	if isList(value) {
-		return oneItemEach
+		return severalHint(path)
 	}
 	if hostName.MatchString(value) {
 		return "kvnet does not resolve names here, so write the host's address"
