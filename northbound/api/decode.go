@@ -181,6 +181,7 @@ func (d *decoder) object(raw json.RawMessage, v reflect.Value, path string) {
 			d.value(x, field, name, strings.Contains(f.Validate, "dive,"+tagAddress))
 		}
 	}
+	d.warnings.blankRestrictions(v, given, path)
 }
 
 // hasType reports whether a value has the JSON type of a field, and adds a fault if not.

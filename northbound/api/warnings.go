@@ -79,7 +79,7 @@ func (g *SecurityGroup) warn(w *warnings) {
 	for i, r := range g.Rules {
 		w.hostBits(fmt.Sprintf("rules[%d].remoteIpPrefix", i), text(r.RemoteIPPrefix))
 		hasPeer := text(r.RemoteIPPrefix) != "" || text(r.RemoteGroupID) != "" || r.Cluster != nil && *r.Cluster
-		switch { // null is no mistake here, because ONOS's clients write it for every absent field
+		switch { // blankRestrictions warns of null
 		case hasPeer || !strings.EqualFold(text(r.Direction), "ingress"):
 		case r.Cluster != nil:
 			w.add("%s", lint.OpenRule(fmt.Sprintf("rules[%d].cluster", i), "false"))

@@ -91,7 +91,7 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 			case f.Restricts && value.Kind == document.Scalar && strings.TrimSpace(value.Text) == "" && r.doubt == nil:
 				r.doubt = emptyRestriction(member.Line, path)
 			case f.Restricts && value.Kind == document.List && len(value.Items) == 0:
-				r.warn("%s is an empty list, which restricts nothing", path)
+				r.warn("%s", lint.Unrestricted(path, "an empty list"))
 			}
 			if err := r.value(value, v.Field(f.Index), f, path); err != nil {
 				return err
@@ -126,37 +126,17 @@ func isFalse(n *document.Node) bool {
 
 // restrictsRule reports whether a rule allows more without one of its restricting fields, given its other fields.
 func restrictsRule(rule *document.Node, name string) bool {
-	value := func(name string) string {
-		if v := rule.Get(name); v != nil && v.Kind == document.Scalar {
+	return lint.RestrictsRule(name, func(other string) string {
+		if v := rule.Get(other); v != nil && v.Kind == document.Scalar {
 			return strings.TrimSpace(v.Text)
 		}
 		return ""
-	}
-	// A port range with one end is that port alone. The type and the code of ICMP each restrict by themselves.
-	needed := func(other string) bool {
-		port, _ := document.Int(value(other))
-		use := lint.PortUseOf(value("protocol"))
-		return use == lint.TypeAndCode || use == lint.Ports && port == 0
-	}
-	switch name {
-	case "remoteGroupId":
-		return value("remoteIpPrefix") == ""
-	case "remoteIpPrefix":
-		return value("remoteGroupId") == ""
-	case "portRangeMin":
-		return needed("portRangeMax")
-	case "portRangeMax":
-		return needed("portRangeMin")
-	}
-	return true
+	})
 }
-
-// noAddress is the meaning of a port without ipAddress.
-const noAddress = "the VM gets no address from kvnet and may use any free one"
 
 func emptyRestriction(line int, path string) error {
 	if path == "ipAddress" {
-		return document.Errorf(line, `ipAddress is empty: give it an address or "auto", or remove the field, so that %s`, noAddress)
+		return document.Errorf(line, `ipAddress is empty: give it an address or "auto", or remove the field, so that %s`, lint.NoAddress)
 	}
 	return document.Errorf(line, "%s is empty, which would allow everything: give it a value, or remove the field", path)
 }
@@ -167,10 +147,8 @@ func (r *fieldReader) absent(member document.Field, f field, list bool, path str
 	switch {
 	case f.Restricts && blank:
 		return emptyRestriction(member.Line, path)
-	case f.Restricts && path == "ipAddress":
-		r.warn("ipAddress is null, so %s", noAddress)
 	case f.Restricts:
-		r.warn("%s is null, which restricts nothing", path)
+		r.warn("%s", lint.Unrestricted(path, "null"))
 	case f.Required(): // an unset variable must not turn into a default
 		return document.Errorf(member.Line, "%s has no value", path)
 	case blank && !list && member.Name != "description":

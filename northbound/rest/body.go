@@ -40,6 +40,7 @@ func warnOf(c *gin.Context, findings lint.Findings) { warnAll(c, findings.String
 // warnOfWrite adds the warnings about a write that has just been stored.
 func (s *Server) warnOfWrite(c *gin.Context, w diagnosis.Write) {
 	w.After = s.db.Snapshot()
+	warnOfReadOnly(c, w)
 	warnOf(c, diagnosis.Written(w))
 }
 

@@ -334,6 +334,7 @@ func (s *Server) requestInit(ctx context.Context, host string) (request uint64, 
 }
 
 func (s *Server) warnOfNodes(c *gin.Context, before state.Snapshot, written []*model.Node, hostnames []string) {
+	warnOfReadOnlyInNodes(c, before, written)
 	warnOf(c, diagnosis.WrittenNodes(before, s.db.Snapshot(), written))
 	if s.managesBridges && !s.requiresAgents {
 		warnOf(c, diagnosis.NewUplinks(before, s.db.Snapshot(), hostnames))
