@@ -26,7 +26,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
 		{"security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
-		{"lan", "block-smtp"}, {"quarantine"}, {"lan", "ssh", "default-deny"}, {"lan", "no-internet"},
+		{"lan", "block-smtp"}, {"quarantine"}, {"lan", "ssh", "default-deny"}, {"lan", "no-internet"}, {"lan", "ipv6", "blocklist"},
 		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "pods"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
 	// integration/commands follows the first of these, and package kubelets the next eight. restore_test.go makes Velero's writes.
@@ -96,6 +96,8 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 		}
 	case "pods":
 		r.checkShop(ctx, t)
+	case "blocklist":
+		r.checkBlocklist(ctx, t)
 	case "ipv6":
 		nextHop := r.must(t, ctx, "kubectl get krouter edge -o 'jsonpath={.status.upstreamRoutes[0].nextHop}'")
 		r.run(ctx, t, "ip netns exec $external sysctl -w net.ipv6.conf.all.disable_ipv6=0")
@@ -133,9 +135,11 @@ type taskRun struct {
 	pods         []*labPod
 	// typed has all files and commands so far.
 	typed string
+	// cleanups delete what a check has added outside the namespace default.
+	cleanups []func()
 }
 
-// follow saves each yaml block under the name in its first line, and runs each command of an sh block once. It repeats
+// follow saves each yaml, text and bash block under the name in its first line, and runs each command of an sh block once. It repeats
 // a command of a console block until it prints what the page shows.
 func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 	raw, err := os.ReadFile("../../docs/tasks/" + name + ".md")
@@ -150,7 +154,7 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 		"~/.ssh/", "", "kubectl exec deploy/shop --", "ip netns exec $pod busybox", "patch vm ", "patch virtualmachine ").Replace(page)
 	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
 		switch language, text := block[1], block[2]; language {
-		case "yaml":
+		case "yaml", "text", "bash":
 			r.typed += text
 			if err := os.WriteFile(filepath.Join(r.dir, strings.Fields(text)[1]), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
@@ -311,6 +315,9 @@ func (r *taskRun) pattern(line string) *regexp.Regexp {
 }
 
 func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
+	for _, cleanup := range slices.Backward(r.cleanups) {
+		cleanup()
+	}
 	for _, v := range r.vms {
 		finish(ctx, t, v.Stop())
 	}
