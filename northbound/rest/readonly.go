@@ -40,7 +40,7 @@ func warnOfReadOnlyInNodes(c *gin.Context, before state.Snapshot, written []*mod
 	var nodes []rawObject
 	_ = json.Unmarshal(rawBodyOf(c)["nodes"], &nodes) // api.Read has accepted it
 	var found lint.Findings
-	for i, node := range nodes {
+	for i, node := range nodes[:min(len(nodes), len(written))] { // two parsers have read the body
 		for _, text := range readOnlyWarnings[api.Node](node, before, before.Get(model.KindNode, written[i].Hostname)) {
 			found.Add("nodes[%d].%s", i, text)
 		}

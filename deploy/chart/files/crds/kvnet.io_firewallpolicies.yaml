@@ -98,7 +98,8 @@ spec:
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cidrs:
                       description: Several prefixes in place of cidr, at most 10,000
-                        in a policy. The status reports an invalid one.
+                        in a policy. A plain address stands for itself, unless its
+                        last byte is 0. The status reports an invalid entry.
                       items:
                         maxLength: 49
                         minLength: 1
@@ -115,7 +116,8 @@ spec:
                       type: integer
                     except:
                       description: The peers that the rule leaves to later policies
-                        and to the groups. At most 64 prefixes.
+                        and to the groups. At most 64 prefixes. With cidrs, they may
+                        cover whole entries or none, but must leave an address.
                       items:
                         maxLength: 49
                         type: string
@@ -193,7 +195,8 @@ spec:
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cidrs:
                       description: Several prefixes in place of cidr, at most 10,000
-                        in a policy. The status reports an invalid one.
+                        in a policy. A plain address stands for itself, unless its
+                        last byte is 0. The status reports an invalid entry.
                       items:
                         maxLength: 49
                         minLength: 1
@@ -210,7 +213,8 @@ spec:
                       type: integer
                     except:
                       description: The peers that the rule leaves to later policies
-                        and to the groups. At most 64 prefixes.
+                        and to the groups. At most 64 prefixes. With cidrs, they may
+                        cover whole entries or none, but must leave an address.
                       items:
                         maxLength: 49
                         type: string

@@ -65,13 +65,13 @@ type PolicyRule struct {
 	// +kubebuilder:validation:MaxLength=49
 	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
 	CIDR netip.Prefix `json:"cidr"`
-	// Several prefixes in place of cidr, at most 10,000 in a policy. The status reports an invalid one.
+	// Several prefixes in place of cidr, at most 10,000 in a policy. A plain address stands for itself, unless its last byte is 0. The status reports an invalid entry.
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=10000
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=49
 	CIDRs []string `json:"cidrs"`
-	// The peers that the rule leaves to later policies and to the groups. At most 64 prefixes.
+	// The peers that the rule leaves to later policies and to the groups. At most 64 prefixes. With cidrs, they may cover whole entries or none, but must leave an address.
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
