@@ -13,17 +13,14 @@ import (
 	"time"
 )
 
-// A message has a round, the time at which it was sent, and padding.
+// A message has a round and padding.
 const (
 	messageSize = 1000
 	bulkSize    = 32 << 10
 )
 
-// epoch is the moment from which the times in messages count.
-var epoch = time.Now()
-
-// ServerSends reports whether the server sends the messages on a TCP connection of this kind.
-func (k Kind) ServerSends() bool { return k == Push || k == Bulk || k == ServerFirst }
+// serverSends reports whether the server sends the messages on a TCP connection of this kind.
+func (k Kind) serverSends() bool { return k == Push || k == Bulk || k == ServerFirst }
 
 func (k Kind) idle() bool { return k == ClientFirst || k == ServerFirst }
 
@@ -39,14 +36,13 @@ type Connection struct {
 	arrived          atomic.Uint64 // messages at either end
 	progress         chan struct{} // wakes waitReturned
 
-	mu      sync.Mutex
-	longest time.Duration
-	err     error
+	mu  sync.Mutex
+	err error
 }
 
 func newConnection(kind Kind, client, server net.Conn) *Connection {
 	c := &Connection{kind: kind, sender: client, receiver: server, size: messageSize, progress: make(chan struct{}, 1)}
-	if kind.ServerSends() {
+	if kind.serverSends() {
 		c.sender = server
 		c.receiver = client
 	}
@@ -76,15 +72,6 @@ func (c *Connection) Verify(ctx context.Context) error {
 		return c.exchange(ctx)
 	}
 	return c.waitReturned(ctx, c.round.Add(1))
-}
-
-// LongestDelay returns the longest time that a message has taken since the last call.
-func (c *Connection) LongestDelay() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	longest := c.longest
-	c.longest = 0
-	return longest
 }
 
 // Close closes both ends.
@@ -131,7 +118,6 @@ func (c *Connection) waitReturned(ctx context.Context, round uint64) error {
 func (c *Connection) send(end net.Conn) {
 	message := make([]byte, c.size)
 	binary.BigEndian.PutUint64(message, c.round.Load())
-	binary.BigEndian.PutUint64(message[8:], uint64(time.Since(epoch)))
 	c.write(end, message)
 }
 
@@ -165,10 +151,6 @@ func (c *Connection) read(end net.Conn, handle func(round uint64, message []byte
 			return
 		}
 		c.arrived.Add(1)
-		delay := time.Since(epoch) - time.Duration(binary.BigEndian.Uint64(message[8:]))
-		c.mu.Lock()
-		c.longest = max(c.longest, delay)
-		c.mu.Unlock()
 		handle(binary.BigEndian.Uint64(message), message)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvnet/integration/netns"
@@ -70,7 +71,10 @@ type Path struct {
 	Servers []*netns.NS
 	// TargetPort is the servers' port, if a load balancer translates it.
 	TargetPort uint16
-	Kinds      []Kind
+	// FirstSourcePort, if set, gives the TCP connections consecutive source ports, so that those of two clients collide in SNAT.
+	FirstSourcePort uint16
+	// Kinds has an entry for each flow, and may repeat a kind.
+	Kinds []Kind
 	// Interval is the time between two messages of a flow; by default, 100 ms.
 	Interval time.Duration
 }
@@ -91,8 +95,9 @@ func byFamily[T any](address netip.AddrPort, ipv4, ipv6 T) T {
 // servedPath is a path whose servers listen.
 type servedPath struct {
 	Path
-	services *Services
-	checks   int
+	services  *Services
+	checks    int
+	usedPorts *atomic.Int32
 }
 
 func (p servedPath) open(ctx context.Context, kind Kind) (checker, error) {

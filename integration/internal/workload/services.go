@@ -90,8 +90,8 @@ func (s *Services) identify(conn net.Conn) {
 	}
 }
 
-// Open connects to a service, and waits until data has passed in both directions.
-func (s *Services) Open(ctx context.Context, kind Kind, from *netns.NS, to netip.AddrPort) (*Connection, error) {
+// Open connects to a service, and waits until data has passed in both directions. With port 0 the kernel chooses the source port.
+func (s *Services) Open(ctx context.Context, kind Kind, from *netns.NS, port int, to netip.AddrPort) (*Connection, error) {
 	id := lastID.Add(1)
 	accepted := make(chan net.Conn, 1)
 	s.mu.Lock()
@@ -102,9 +102,13 @@ func (s *Services) Open(ctx context.Context, kind Kind, from *netns.NS, to netip
 		defer s.mu.Unlock()
 		delete(s.dialing, id)
 	}()
+	dialer := net.Dialer{KeepAlive: -1}
+	if port != 0 {
+		dialer.LocalAddr = &net.TCPAddr{Port: port}
+	}
 	var client net.Conn
 	if err := from.Do(func() (err error) {
-		client, err = (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", to.String())
+		client, err = dialer.DialContext(ctx, "tcp", to.String())
 		return err
 	}); err != nil {
 		return nil, err

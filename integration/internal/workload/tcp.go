@@ -9,7 +9,11 @@ import (
 )
 
 func (p servedPath) connect(ctx context.Context, kind Kind) (*Connection, error) {
-	return p.services.Open(ctx, kind, p.Client, p.To)
+	port := 0
+	if p.FirstSourcePort != 0 {
+		port = int(p.FirstSourcePort) + int(p.usedPorts.Add(1)) - 1
+	}
+	return p.services.Open(ctx, kind, p.Client, port, p.To)
 }
 
 // connectWhenReady retries, because a new path may lack some of its rules.

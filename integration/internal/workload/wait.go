@@ -12,6 +12,9 @@ const (
 	lateArrival = 2 * time.Second
 )
 
+// epoch is the moment from which ticks count.
+var epoch = time.Now()
+
 // sleep reports whether ctx has lasted.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -91,9 +92,10 @@ func (w *Workload) open(paths []Path, checks int) error {
 	flows := make([][]flow, len(paths))
 	var opening errgroup.Group
 	for i, p := range paths {
+		served := servedPath{Path: p, services: w.services, checks: checks, usedPorts: new(atomic.Int32)}
 		opening.Go(func() error {
 			for _, kind := range p.Kinds {
-				c, err := servedPath{Path: p, services: w.services, checks: checks}.open(ctx, kind)
+				c, err := served.open(ctx, kind)
 				if err != nil {
 					return fmt.Errorf("start %s on %q: %w", kind, p.Name, err)
 				}

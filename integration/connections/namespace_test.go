@@ -1,5 +1,0 @@
-package connections
-
-import "kvnet/internal/testns"
-
-func init() { testns.Enter() }
