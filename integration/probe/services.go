@@ -18,6 +18,10 @@ import (
 	"kvnet/integration/netns"
 )
 
+// noKeepAlive keeps an idle connection silent. With Go's default, both ends would send every 15 s, and so repair a
+// connection of which a test lets only one end speak.
+const noKeepAlive = -1
+
 // Service answers on TCP or UDP in a namespace and remembers who asked.
 type Service struct {
 	Address netip.AddrPort
@@ -35,7 +39,8 @@ type Service struct {
 func ServeTCP(ns *netns.NS, address netip.AddrPort) (*Service, error) {
 	var ln net.Listener
 	if err := ns.Bind(func() (err error) {
-		ln, err = net.Listen(inFamily("tcp", address.Addr()), address.String())
+		config := net.ListenConfig{KeepAlive: noKeepAlive}
+		ln, err = config.Listen(context.Background(), inFamily("tcp", address.Addr()), address.String())
 		return err
 	}); err != nil {
 		return nil, fmt.Errorf("serve TCP in %s: %w", ns.Name, err)
@@ -206,6 +211,7 @@ func StartUDP(ns *netns.NS, service netip.AddrPort, pulse time.Duration) (*Strea
 // dialIn connects from ns. The address is a literal, so the socket is made by the
 // calling goroutine, which is on a thread in ns.
 func dialIn(ctx context.Context, ns *netns.NS, d *net.Dialer, network string, to netip.AddrPort) (net.Conn, error) {
+	d.KeepAlive = noKeepAlive
 	var conn net.Conn
 	err := ns.Do(func() (err error) {
 		conn, err = d.DialContext(ctx, network, to.String())
