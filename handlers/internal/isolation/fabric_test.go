@@ -71,7 +71,7 @@ func newFabric(c *cluster) *fabric {
 	if c.sharedRules {
 		db = db.SharingRules()
 	}
-	handlers.Compute(db, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
+	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
 		if slices.ContainsFunc(waiting, func(w handlers.Waiting) bool { return !strings.Contains(string(w), missingPolicy) }) {
 			c.T.Errorf("%s waits for %v", o, waiting)
 		}
