@@ -189,7 +189,7 @@ func (n network) addIPv6() {
 }
 
 func TestFilterCoversIPv6(t *testing.T) {
-	harness.Long(t)
+	t.Parallel()
 	n := newNetwork(t)
 	n.addIPv6()
 	n.checkFilter(true, []filterCase{
@@ -275,7 +275,7 @@ func TestFilterIsNotBypassedByIPVS(t *testing.T) {
 }
 
 func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
-	harness.Long(t)
+	t.Parallel()
 	n := newNetwork(t)
 	n.checkFilter(true, n.podCases())
 

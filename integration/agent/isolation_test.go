@@ -63,7 +63,7 @@ func (s *site) sendUDP(from *netns.NS, to string, payload []byte) {
 }
 
 func TestNoTunnelPacketOfAPodReachesAVM(t *testing.T) {
-	harness.Long(t)
+	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 	s.StartAgentsOn(s.Nodes(), "--tunnel-filter=false")
 	s.waitComplete(s.Nodes()...)

@@ -210,7 +210,7 @@ func TestRenewalExpiryAndAKilledAgentLoseNoPacket(t *testing.T) {
 }
 
 func TestCredentialsAreValidForOneNodeOnly(t *testing.T) {
-	harness.Long(t)
+	t.Parallel()
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 
 	expired := s.JoinToken(w1, "--ttl=1s")
