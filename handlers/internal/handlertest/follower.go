@@ -62,7 +62,7 @@ func (f *Follower) Update() {
 // FromScratch computes what all owners have from the state alone.
 func FromScratch(db state.View, hs ...handlers.Handler) map[flow.Owner]string {
 	sets := map[flow.Owner]string{}
-	handlers.Compute(db, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
+	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
 		if text := Text(set, waiting); text != "" {
 			sets[o] = text
 		}
