@@ -1,0 +1,54 @@
+package agents
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvnet/cmd/internal/agentapi/kube"
+)
+
+// reviewingClient is a client of an API server that gives every TokenReview the same status.
+func reviewingClient(t *testing.T, status string) *kube.Client {
+	t.Helper()
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprintf(w, `{"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "status": %s}`, status)
+	}))
+	t.Cleanup(api.Close)
+	const config = "current-context: c\ncontexts: [{name: c, context: {cluster: c, namespace: kvnet}}]\nclusters: [{name: c, cluster: {server: %q}}]"
+	file := filepath.Join(t.TempDir(), "kubeconfig")
+	must(t, os.WriteFile(file, fmt.Appendf(nil, config, api.URL), 0o600))
+	client, err := kube.NewClient(file)
+	must(t, err)
+	return client
+}
+
+func TestOnlyAPodBoundTokenOfTheAgentsAccountEnrolsANode(t *testing.T) {
+	t.Parallel()
+	const valid = `{"authenticated": true, "audiences": ["kvnet"], "user": {"username": "system:serviceaccount:kvnet:agent",
+		"extra": {"authentication.kubernetes.io/pod-name": ["p"], "authentication.kubernetes.io/node-name": ["w1"]}}}`
+	for name, status := range map[string]string{
+		"valid":             valid,
+		"revoked":           strings.Replace(valid, "true", "false", 1),
+		"another audience":  strings.Replace(valid, `["kvnet"]`, `["api"]`, 1),
+		"another account":   strings.Replace(valid, "kvnet:agent", "kvnet:other", 1),
+		"another namespace": strings.Replace(valid, "kvnet:agent", "blue:agent", 1),
+		"without a pod":     strings.Replace(valid, "pod-name", "other", 1),
+		"without a node":    strings.Replace(valid, "node-name", "other", 1),
+	} {
+		s := &Service{c: Config{Kubernetes: &Kubernetes{Client: reviewingClient(t, status), Account: kube.ServiceAccount{Namespace: "kvnet", Name: "agent"}}}}
+		request := httptest.NewRequest(http.MethodPost, "/", nil)
+		request.Header.Set("Authorization", "Bearer token")
+		id, refusal := s.authenticate(request)
+		isEnrolled := refusal == nil && id.Node == "w1"
+		isRefused := refusal != nil && refusal.status == http.StatusForbidden
+		if status == valid && !isEnrolled || status != valid && !isRefused {
+			t.Errorf("%s: node %q, refusal %v", name, id.Node, refusal)
+		}
+	}
+}
