@@ -1,0 +1,65 @@
+package cni
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/netns"
+	"kvnet/integration/probe"
+)
+
+func TestAPodKeepsItsNetworkAndThePodNetworkApart(t *testing.T) {
+	w := newWorker(t)
+	c, node := w.podIn("web")
+	_, err := w.addWith(c, w.storedResponse())
+	w.must(err)
+	pod := c.Container
+	w.in(pod, "ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward; for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done")
+
+	// The Network's gateway takes the switch's end of the link, so that only the pod can drop a packet. The plugin has turned ARP off there.
+	gateway := w.newPod("gateway").Container
+	port := attachment{"lab", pod.Name, c.IfName}.hostName()
+	w.sh("ovs-vsctl del-port " + port)
+	w.must(w.NS.IP(w.ctx, "link", "set", port, "netns", gateway.Name))
+	w.in(gateway, fmt.Sprintf(`ip link set %s up arp on; ip address add 10.10.0.1/24 dev %[1]s; ip address add 10.20.0.9/32 dev %[1]s
+		ip route add default via 10.10.0.5`, port))
+	w.in(node, "ip route add default via 10.244.0.5 src 10.244.9.1")
+
+	// A sender has its own address, and a service of the pod that it may reach.
+	type sender struct {
+		*netns.NS
+		ip     string
+		marker netip.AddrPort
+	}
+	inNetwork := sender{gateway, "10.10.0.1", harness.ServeUDP(t, pod, netip.MustParseAddrPort("10.10.0.5:7")).Address}
+	inPodNetwork := sender{node, "10.244.9.1", harness.ServeUDP(t, pod, netip.MustParseAddrPort("10.244.0.5:7")).Address}
+	ctx := harness.Context(t, harness.Timeout)
+	for _, path := range []struct {
+		name        string
+		from        sender
+		to          *netns.NS
+		destination string
+	}{
+		{"the Network reaches the pod IP", inNetwork, pod, "10.244.0.5:9"},
+		{"the Network reaches the pod network", inNetwork, node, "10.244.9.1:9"},
+		{"the pod network reaches the pod's address in the Network", inPodNetwork, pod, "10.10.0.5:9"},
+		{"the pod network reaches a network behind the router", inPodNetwork, gateway, "10.20.0.9:9"},
+	} {
+		service := harness.ServeUDP(t, path.to, netip.MustParseAddrPort(path.destination))
+		conn, err := path.from.Dial(w.ctx, "udp", path.destination)
+		w.must(err)
+		_, err = conn.Write([]byte("x"))
+		w.must(err)
+		w.must(conn.Close())
+		// A marker follows on each hop.
+		w.must(probe.AskUDP(ctx, path.from.NS, 0, path.from.marker))
+		w.must(probe.AskUDP(ctx, pod, 0, service.Address))
+		for _, peer := range service.Peers() {
+			if peer.Addr().String() == path.from.ip {
+				t.Error(path.name)
+			}
+		}
+	}
+}
