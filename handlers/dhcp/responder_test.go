@@ -272,3 +272,20 @@ func TestAVMCannotReadAnotherPortsLease(t *testing.T) {
 		}
 	}
 }
+
+func TestAVMCannotRequestItsNeighboursLeaseFromItsOwnMAC(t *testing.T) {
+	l := newLab(t)
+	neighbour := *l.DB.Snapshot().PortByKey(vmF)
+	neighbour.MAC[4]++
+	neighbour.IP = neighbour.IP.Next()
+	l.Put(&neighbour)
+	for chaddr, responses := range map[string]int{neighbour.MAC.String(): 1, vmF: 0} {
+		l.sent = nil
+		frame := query{kind: layers.DHCPMsgTypeDiscover, mac: chaddr}.frame(t)
+		copy(frame[6:], neighbour.MAC[:])
+		l.responder.HandlePacketIn(0xc1, 7, frame)
+		if len(l.sent) != responses {
+			t.Errorf("a request for %s got %d responses, want %d", chaddr, len(l.sent), responses)
+		}
+	}
+}
