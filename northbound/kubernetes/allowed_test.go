@@ -109,3 +109,24 @@ func TestAChangedGrantReachesThePortsOfOtherNamespaces(t *testing.T) {
 		l.wantAllowed(step[1])
 	}
 }
+
+// A VM that requests a taken MAC keeps its stored port.
+func TestAVMWhoseRequestIsRefusedDoesNotKeepARevokedGrant(t *testing.T) {
+	const takenMAC = "02:00:00:00:00:02"
+	vm := func(name, mac string) *source.Object {
+		return one(t, fmt.Sprintf(`
+kind: VirtualMachine
+metadata: {name: %s, namespace: guest}
+spec:
+  template:
+    metadata: {annotations: {interfaces: '[{"network":"n","allowedAddresses":["10.0.0.100"]}]'}}
+    spec: {domain: {devices: {interfaces: [{name: i, macAddress: %q}]}}, networks: [{name: i, multus: {networkName: default/n}}]}
+`, name, mac))
+	}
+	c := newCluster(t)
+	c.refused(c.apply(networkWith(t, `,"grantedAddresses":["10.0.0.100"]`), vm("v", annotatedMAC), vm("other", takenMAC)))
+	c.apply(vm("v", takenMAC))
+	c.wantAllowed("[10.0.0.100/32]")
+	c.apply(networkWith(t, ""))
+	c.wantAllowed("[]")
+}
