@@ -236,7 +236,7 @@ func TestUnderlayStaysUntrackedAfterAVMHasUsedManyMACs(t *testing.T) {
 }
 
 func TestUnderlayProtectsTheIPv6AddressesOfNodes(t *testing.T) {
-	harness.Long(t)
+	t.Parallel()
 	u := newUnderlay(t, lab.BareConfig{Workers: 2}, "--guard=false", "--security-groups=false")
 	node, free := netip.MustParseAddr("2001:db8::13"), netip.MustParseAddr("2001:db8::14")
 	third := testbed.Object{"hostname": "third", "type": "OTHER", "managementIp": node}
