@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+)
+
+func TestAZoneAtItsLimitBlocksOnlyItsOwnNewConnections(t *testing.T) {
+	if !ovs.InKernel() {
+		t.Skip("only on the kernel datapath does the agent enforce the limit: make test-shipped")
+	}
+	t.Parallel()
+	const limit = 40
+	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
+	s.startAgents(s.nodes(), fmt.Sprint("--conntrack-zone-limit=", limit))
+	s.waitComplete(s.nodes()...)
+	greedy := s.addTenant(1)
+	other := s.addTenant(2)
+	service := netip.AddrPortFrom(vm2IP, 80)
+	harness.ServeTCP(t, greedy.vm2.NS, service)
+	harness.ServeTCP(t, other.vm2.NS, service)
+	established, err := probe.OpenTCP(s.within(timeout), greedy.vm1.NS, service)
+	s.must(err)
+	defer established.Close()
+
+	s.eventually("a connection is refused", func() error {
+		conn, err := greedy.vm1.NS.Dial(s.within(time.Second), "tcp", service.String())
+		if err != nil {
+			return contains(s.shell(w1, zoneLimits)+s.shell(w2, zoneLimits), "limits=1.")
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		return errors.New("it is open")
+	})
+	_, err = probe.AskTCP(s.within(timeout), other.vm1.NS, 0, service)
+	s.must(err)
+	s.must(established.Echo("still open", timeout))
+}
