@@ -82,7 +82,7 @@ browser: root deps build
 # The upcalls, the workload, what only the kernel datapath can do, the isolation of tenants, and a case of each feature
 # that the two datapaths implement differently.
 QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeEgressWaits SwitchRestartsWithItsRules TunnelsSendFrom \
-	UplinkOnTheKernelsDatapath NoTunnelPacket ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
+	UplinkOnTheKernelsDatapath NoTunnelPacket AZoneAtItsLimit ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
 	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster
 
 .PHONY: test-shipped-quick

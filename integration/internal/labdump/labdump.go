@@ -72,7 +72,7 @@ func save(from, to string) error {
 }
 
 func dumpBridge(socket string) (text []byte, err error) {
-	for _, command := range []string{"dump-ports-desc", "dump-flows", "dump-groups", "dump-meters"} {
+	for _, command := range []string{"dump-ports-desc", "dump-flows", "dump-groups", "dump-meters", "meter-stats"} {
 		// The timeout is for a switch that the test has paused.
 		out, err := exec.Command("ovs-ofctl", "--timeout=5", "-O", "OpenFlow13,OpenFlow15", command, "unix:"+socket).CombinedOutput()
 		text = append(text, out...)
