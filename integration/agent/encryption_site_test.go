@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -17,16 +18,32 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 	"kvnet/model"
 )
 
 const encryptTunnels = "--encrypt-tunnels"
 
-func newWireGuardSite(t testing.TB, nodes lab.BareConfig, flags ...string) *site {
+func needWireGuard(t testing.TB) {
 	t.Helper()
 	if !ovs.InKernel() {
 		t.Skip("encryption needs the kernel datapath: run make test-shipped")
 	}
+}
+
+// newEncryptedSite has two workers at the step require, and a tenant.
+func newEncryptedSite(t *testing.T) (*site, tenant, *cables) {
+	t.Helper()
+	s := newWireGuardSite(t, lab.BareConfig{Workers: 2}, encryptTunnels)
+	s.StartAgentsOn(s.Nodes())
+	s.waitComplete(s.Nodes()...)
+	s.waitEncryption(model.EncryptionRequire, 0)
+	return s, s.addTenant(1), s.watchCables()
+}
+
+func newWireGuardSite(t testing.TB, nodes lab.BareConfig, flags ...string) *site {
+	t.Helper()
+	needWireGuard(t)
 	s := newSite(t, nodes, 1, append([]string{agentListen, tlsOnly}, flags...)...)
 	s.useStrictReversePathFilters()
 	return s
@@ -66,6 +83,19 @@ func (s *site) waitEncryption(step model.EncryptionStep, pending int) {
 		}
 		return err
 	})
+}
+
+func (s *site) setDataIP(node, address string) {
+	s.T.Helper()
+	body := s.NodeBody()
+	for i, n := range body.Nodes {
+		if n.Hostname == node {
+			body.Nodes = body.Nodes[i : i+1]
+			break
+		}
+	}
+	body.Nodes[0].DataIP = address
+	s.Must(s.Ctx, http.MethodPut, server.NodePath, body)
 }
 
 // cables judges encryption only by what passes between the hosts.

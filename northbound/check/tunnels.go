@@ -108,9 +108,13 @@ func (c *checker) blockedTunnels(results map[probeType]map[path]bool, networks m
 			losses[at] = losses[at].with(paths, fmt.Sprintf("%s (%s)", kind, c.outer(kind)), networks[t]...)
 		}
 	}
+	remedy := "allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them"
+	if c.DB.Policy().TunnelEncryption().Step >= model.EncryptionSend {
+		remedy = "if ip rule shows another program's rule before those for table 8186, give it a priority above 8; otherwise " + remedy
+	}
 	for at, l := range losses {
 		f := c.addLoss("tunnel", at, l, fmt.Sprintf("%s is blocked %s", some(sortedSet(l.packets)), l.where()),
-			"allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them"+c.firewallCommands(at.nodes(l.paths)))
+			remedy+c.firewallCommands(at.nodes(l.paths)))
 		for _, node := range at.nodes(l.paths) {
 			f.establishes(faultTunnels.on(node)).causedBy(faultTunnelSource.on(node), faultTunnelPort.on(node), faultEncryption.on(node))
 		}

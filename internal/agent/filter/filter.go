@@ -211,10 +211,15 @@ func wrongInterface() []expr.Any {
 }
 
 // foreignSource matches if the source is not an address of the host.
-func foreignSource() []expr.Any {
+func foreignSource() []expr.Any { return compareSourceWithLocal(expr.CmpOpNeq) }
+
+// localSource matches if the source is an address of the host.
+func localSource() []expr.Any { return compareSourceWithLocal(expr.CmpOpEq) }
+
+func compareSourceWithLocal(op expr.CmpOp) []expr.Any {
 	return []expr.Any{
 		&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagSADDR: true},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
+		&expr.Cmp{Op: op, Register: 1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
 	}
 }
 

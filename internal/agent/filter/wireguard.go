@@ -43,6 +43,9 @@ func ApplyWireGuard(c WireGuard) (*ruleset.Fingerprint, error) {
 	w := replace(wireGuardTable)
 	input := w.hook("input", nftables.ChainHookInput, afterFirewalls)
 	output := w.hook("output", nftables.ChainHookOutput, afterFirewalls)
+	// After SNAT, a guest's own tunnel through the node egress has a local source too.
+	postrouting := w.hook("postrouting", nftables.ChainHookPostrouting, beforeSNAT)
+	w.keepDecryptedOnHost(c.DataIP)
 	reachable := reachableSet()
 	if c.RecordPeers {
 		if err := w.AddSet(reachable, nil); err != nil {
@@ -61,11 +64,23 @@ func ApplyWireGuard(c WireGuard) (*ruleset.Fingerprint, error) {
 		if c.DropPlaintext {
 			w.add(input, tunnel, notFrom(WireGuardName), notFrom("lo"), drop)
 			w.add(output, tunnel, notTo(WireGuardName), notTo("lo"), drop)
+			// Linux routes a packet again if a firewall marks it. The output hook still shows the first route.
+			w.add(postrouting, tunnel, notTo(WireGuardName), notTo("lo"), localSource(), drop)
 		}
 		// While the switch has no tunnel port, or a firewall rejects it, the host would quote decrypted packets in plaintext.
 		w.add(output, unreachableFor(netip.AddrPortFrom(c.DataIP, number)), drop)
 	}
 	return w.result(w.Flush())
+}
+
+// keepDecryptedOnHost drops the packets from the link that are not for the host. WireGuard follows a host to a new address,
+// and goes on delivering the packets for its former one.
+func (w *writer) keepDecryptedOnHost(dataIP netip.Addr) {
+	// This must precede routing, whose ICMP errors would quote the packet.
+	toOtherAddress := ipv4.prefix(ipv4.destination, expr.CmpOpNeq, netip.PrefixFrom(dataIP, dataIP.BitLen()))
+	w.add(w.hook("prerouting", nftables.ChainHookPrerouting, afterDNAT), from(WireGuardName), toOtherAddress, drop)
+	// The host may no longer have its dataIp.
+	w.add(w.hook("forward", nftables.ChainHookForward, afterDNAT), from(WireGuardName), drop)
 }
 
 // unreachableFor matches the ICMP error "destination unreachable" about a UDP packet without IP options.
