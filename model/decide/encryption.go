@@ -76,7 +76,7 @@ func EncryptionPeers(db state.View) iter.Seq2[*model.Node, model.NodeEncryption]
 	}
 }
 
-// ChangesEncryptionPeers reports whether a change may alter the nodes or the keys of EncryptionPeers.
+// ChangesEncryptionPeers reports whether a change may alter the nodes or the keys of EncryptionPeers, or whether a key is confirmed.
 func ChangesEncryptionPeers(c model.Change) bool {
 	if c.Kind != model.KindNodeStatus {
 		return c.Kind == model.KindNode
@@ -84,7 +84,7 @@ func ChangesEncryptionPeers(c model.Change) bool {
 	old, now := model.OldNew[*model.NodeStatus](c)
 	old = statusOrZero(old)
 	now = statusOrZero(now)
-	return old.Encryption.PublicKey != now.Encryption.PublicKey || old.Unsupported != now.Unsupported
+	return old.Encryption.PublicKey != now.Encryption.PublicKey || old.Unsupported != now.Unsupported || old.Unconfirmed != now.Unconfirmed
 }
 
 func statusOrZero(st *model.NodeStatus) *model.NodeStatus {

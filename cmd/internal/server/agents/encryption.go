@@ -19,6 +19,10 @@ func encryptionOf(snap state.Snapshot, e agentapi.Encryption) agentapi.Encryptio
 	e.ProbeMTU = cluster.ProbeMTU
 	e.Peers = map[netip.Addr]string{}
 	for n, reported := range decide.EncryptionPeers(snap.View) {
+		// The node may have replaced the key that the backup has. Agents that get none keep the one that they know.
+		if st := snap.NodeStatus(n.Hostname); st != nil && st.Unconfirmed {
+			reported.PublicKey = ""
+		}
 		if e.Peers[n.DataIP] == "" { // a second node with that address must not erase the key
 			e.Peers[n.DataIP] = reported.PublicKey
 		}

@@ -1,0 +1,35 @@
+package agents
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"kvnet/cmd/internal/agentapi"
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+func TestAgentsGetAKeyOnlyWhileItsNodeIsConfirmed(t *testing.T) {
+	db := state.New()
+	n := &model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker, DataIP: netip.MustParseAddr("192.0.2.1")}
+	if err := db.Replace(1, []model.Object{n}); err != nil {
+		t.Fatal(err)
+	}
+	sub, _ := db.Subscribe()
+	defer sub.Close()
+	for i, want := range []string{"key", "", "key"} {
+		st := &model.NodeStatus{Hostname: "w1", Life: 1, Unconfirmed: want == "", Encryption: model.NodeEncryption{PublicKey: "key"}}
+		if err := db.Apply(int64(2+i), []state.Event{{Kind: st.Kind(), Key: st.Key(), Object: st}}); err != nil {
+			t.Fatal(err)
+		}
+		snap, changes := sub.Take()
+		if !slices.ContainsFunc(changes, affectsSettings) {
+			t.Errorf("change %d does not reach the agents", i)
+		}
+		peers := encryptionOf(snap, agentapi.Encryption{Enabled: true}).Peers
+		if got, exists := peers[n.DataIP]; !exists || got != want {
+			t.Errorf("after change %d the peers are %q, want one with %q", i, peers, want)
+		}
+	}
+}
