@@ -36,6 +36,8 @@ type Duty struct {
 	rules   filter.WireGuard
 	table   *ruleset.Fingerprint
 	probed  time.Time
+	// handshakes are those of the last round.
+	handshakes handshakes
 	// clean says that the host is known to have nothing of this duty.
 	clean bool
 
@@ -85,7 +87,7 @@ func (d *Duty) encrypt(in duty.Input) duty.Result {
 	key, keyErr := loadKey(d.env.State, pki.IdentityOf(in.Credentials.Leaf).Node)
 	var linkErr error
 	if keyErr == nil {
-		linkErr = cmp.Or(applyLink(key, s.DataIP, s.Encryption), d.tunnels.checkSource(s.DataIP))
+		linkErr = cmp.Or(d.applyLink(key, s.DataIP, s.Encryption), d.tunnels.checkSource(s.DataIP))
 	}
 	// This needs no link. So a host that cannot encrypt loses only its tunnels, and the leader can still turn encryption off.
 	err := d.divertTunnels(s)

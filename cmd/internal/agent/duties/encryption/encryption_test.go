@@ -71,10 +71,10 @@ func TestAChangeAmong1000NodesTouchesOnlyItsPeer(t *testing.T) {
 		for _, want := range []int{count, 0} {
 			device, err := client.Device(linkName)
 			must(t, err)
-			if got := len(peerChanges(device.Peers, endpoints(self, e))); got != want {
+			if got := len(peerChanges(device.Peers, endpoints(self, e), nil)); got != want {
 				t.Fatalf("%s: %d peers change, want %d", what, got, want)
 			}
-			must(t, configureDevice(key, self, e))
+			must(t, new(Duty).configureDevice(key, self, e))
 		}
 	}
 	next := self.Next()

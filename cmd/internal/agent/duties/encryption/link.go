@@ -27,7 +27,7 @@ const linkMTU = 65000
 var linkAddress = netip.MustParseAddr("127.81.86.1")
 
 // applyLink creates or repairs the link, its peers and its route.
-func applyLink(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) error {
+func (d *Duty) applyLink(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) error {
 	// A copy of a node's disk has its key. With one handshake it would attract the original's traffic.
 	if routes, err := netlink.RouteGet(dataIP.AsSlice()); err != nil || len(routes) == 0 || routes[0].Type != unix.RTN_LOCAL {
 		return fmt.Errorf("the host does not have the address %s; correct the node's dataIp", dataIP)
@@ -36,7 +36,7 @@ func applyLink(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) error 
 	if err != nil {
 		return err
 	}
-	if err = configureDevice(key, dataIP, e); err == nil {
+	if err = d.configureDevice(key, dataIP, e); err == nil {
 		err = bringUp(link)
 	}
 	if errors.Is(err, unix.EADDRINUSE) {

@@ -17,12 +17,12 @@ import (
 const (
 	// keepalive also makes a new link start its handshakes at once. Its peers would use their former sessions for 15 s.
 	keepalive = 25 * time.Second
-	// sessionLifetime is how long WireGuard uses the keys of one handshake.
-	sessionLifetime = 3 * time.Minute
+	// drainTime is longer than a packet takes between two nodes.
+	drainTime = 250 * time.Millisecond
 )
 
 // configureDevice sends only what differs, so the sessions with other peers continue.
-func configureDevice(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) error {
+func (d *Duty) configureDevice(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) error {
 	client, err := wgctrl.New()
 	if err != nil {
 		return err
@@ -32,7 +32,13 @@ func configureDevice(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) 
 	if err != nil {
 		return err
 	}
-	change := wgtypes.Config{Peers: peerChanges(device.Peers, endpoints(dataIP, e))}
+	want := endpoints(dataIP, e)
+	installed, err := removeMovedPeers(client, device.Peers, want)
+	if err != nil {
+		return err
+	}
+	d.handshakes = d.handshakes.updated(installed)
+	change := wgtypes.Config{Peers: peerChanges(installed, want, d.handshakes)}
 	if device.PublicKey != key.PublicKey() {
 		change.PrivateKey = &key
 	}
@@ -43,6 +49,27 @@ func configureDevice(key wgtypes.Key, dataIP netip.Addr, e agentapi.Encryption) 
 		return nil
 	}
 	return client.ConfigureDevice(linkName, change)
+}
+
+// removeMovedPeers ends the sessions with the peers whose dataIp has changed, and waits until their last packets have arrived.
+// A new endpoint would not move a busy tunnel, because each packet that is still in flight sets the former one again.
+func removeMovedPeers(client *wgctrl.Client, installed []wgtypes.Peer, want map[wgtypes.Key]netip.AddrPort) (remaining []wgtypes.Peer, err error) {
+	var removals []wgtypes.PeerConfig
+	for _, p := range installed {
+		if endpoint, wanted := want[p.PublicKey]; wanted && !allowsOnly(p, endpoint.Addr()) {
+			removals = append(removals, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
+		} else {
+			remaining = append(remaining, p)
+		}
+	}
+	if len(removals) == 0 {
+		return remaining, nil
+	}
+	if err := client.ConfigureDevice(linkName, wgtypes.Config{Peers: removals}); err != nil {
+		return nil, err
+	}
+	time.Sleep(drainTime)
+	return remaining, nil
 }
 
 // otherPeers returns the addresses of the other nodes, ascending.
@@ -61,13 +88,22 @@ func endpoints(dataIP netip.Addr, e agentapi.Encryption) map[wgtypes.Key]netip.A
 	return byKey
 }
 
-func peerChanges(installed []wgtypes.Peer, want map[wgtypes.Key]netip.AddrPort) (changes []wgtypes.PeerConfig) {
+func peerChanges(installed []wgtypes.Peer, want map[wgtypes.Key]netip.AddrPort, last handshakes) (changes []wgtypes.PeerConfig) {
 	missing := maps.Clone(want)
 	for _, p := range installed {
-		if endpoint, ok := want[p.PublicKey]; !ok {
+		endpoint, wanted := want[p.PublicKey]
+		if !wanted || last[p.PublicKey].expiredAfterClockStep() {
 			changes = append(changes, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
-		} else if isCurrent(p, endpoint) {
-			delete(missing, p.PublicKey)
+			continue
+		}
+		if !allowsOnly(p, endpoint.Addr()) || p.PersistentKeepaliveInterval != keepalive {
+			continue
+		}
+		delete(missing, p.PublicKey)
+		// WireGuard follows the source of a peer's last packet, even back to a former address.
+		// Only the endpoint is sent, because packets are dropped while the allowed IPs are replaced.
+		if !hasEndpoint(p, endpoint) {
+			changes = append(changes, wgtypes.PeerConfig{PublicKey: p.PublicKey, Endpoint: net.UDPAddrFromAddrPort(endpoint)})
 		}
 	}
 	for key, endpoint := range missing {
@@ -82,13 +118,14 @@ func peerChanges(installed []wgtypes.Peer, want map[wgtypes.Key]netip.AddrPort) 
 	return changes
 }
 
-func isCurrent(p wgtypes.Peer, endpoint netip.AddrPort) bool {
-	if len(p.AllowedIPs) != 1 || p.Endpoint == nil || p.Endpoint.Port != int(endpoint.Port()) || p.PersistentKeepaliveInterval != keepalive {
+func allowsOnly(p wgtypes.Peer, dataIP netip.Addr) bool {
+	if len(p.AllowedIPs) != 1 {
 		return false
 	}
-	if allowed, _ := netipx.FromStdIPNet(&p.AllowedIPs[0]); !allowed.IsSingleIP() || allowed.Addr() != endpoint.Addr() {
-		return false
-	}
-	// WireGuard follows a peer that sends from another of its addresses. That endpoint stays for as long as it works.
-	return p.Endpoint.IP.Equal(endpoint.Addr().AsSlice()) || time.Since(p.LastHandshakeTime) < sessionLifetime
+	allowed, _ := netipx.FromStdIPNet(&p.AllowedIPs[0])
+	return allowed.IsSingleIP() && allowed.Addr() == dataIP
+}
+
+func hasEndpoint(p wgtypes.Peer, endpoint netip.AddrPort) bool {
+	return p.Endpoint != nil && p.Endpoint.IP.Equal(endpoint.Addr().AsSlice()) && p.Endpoint.Port == int(endpoint.Port())
 }
