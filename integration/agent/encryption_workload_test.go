@@ -1,9 +1,13 @@
 package agent
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
+	"testing"
 
+	"kvnet/integration/internal/released"
+	"kvnet/integration/ovs"
 	"kvnet/model"
 )
 
@@ -71,5 +75,52 @@ func encryptionOnAndOff() disturbance {
 	return disturbance{
 		name: "encryption on and off", nodes: twoGateways, prepare: (*workloadSite).useStrictReversePathFilters,
 		steps: []step{{"turning it on", turnOn, noLoss}, {"turning it off", turnOff, noLoss}},
+	}
+}
+
+// This is no row of the disturbances, because those can start only with the last release. Later ones have other routing rules.
+func TestEncryptionOfV080IsUpgradedUnderTheWorkload(t *testing.T) {
+	needWireGuard(t)
+	if !ovs.VirtualClock() {
+		t.Skip("the workload's rates need the virtual clock: run make test-long PARTS=shipped")
+	}
+	t.Setenv("KVNET_EARLIER_BINARY", released.Binary(t, "v0.8.0"))
+	const hostState = "ip rule; ip -4 route show table all; ip link show type wireguard; nft list tables | grep kvnet-wg || true"
+	before := map[string]string{}
+	var c *cables
+	turnOn := func(s *workloadSite) {
+		s.useStrictReversePathFilters()
+		for _, node := range s.Nodes() {
+			before[node] = s.Shell(node, hostState)
+		}
+		c = s.watchCables()
+		s.setEncryption(true)
+		s.waitEncryption(model.EncryptionRequire, 0)
+	}
+	mark := func(s *workloadSite) {
+		for _, node := range s.Nodes() {
+			s.Shell(node, markPackets)
+		}
+	}
+	turnOff := func(s *workloadSite) {
+		c.expectEncrypted("through the upgrade")
+		s.setEncryption(false)
+		s.waitEncryption(model.EncryptionOff, 0)
+		s.waitManaged()
+	}
+	steps := []step{{"the upgrade", upgrade, noLoss}, {"marking all packets", mark, noLoss}, {"turning it off", turnOff, noLoss}}
+	s := newWorkloadSite(t, disturbance{nodes: oneGateway, released: true, prepare: turnOn, steps: steps})
+	for _, step := range steps {
+		step.do(s)
+		report := s.traffic.Check(step.Allowance)
+		t.Logf("after %s: %s", step.name, report)
+		if err := errors.Join(report.Err(), s.checkLog()); err != nil {
+			t.Errorf("after %s:\n%v", step.name, err)
+		}
+	}
+	for node, want := range before {
+		if got := s.Shell(node, hostState); got != want {
+			t.Errorf("%s has:\n%s\nand before:\n%s", node, got, want)
+		}
 	}
 }
