@@ -8,6 +8,7 @@ import (
 	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/internal/defaults"
 )
 
 const checkEncryption = "encryption"
@@ -17,6 +18,7 @@ func (c *checker) encryption() {
 	cluster := c.DB.Policy().TunnelEncryption()
 	if cluster.Enabled {
 		c.unencryptableNetworks()
+		c.fragmentedNetworks()
 	}
 	names := map[netip.Addr]string{}
 	for n := range c.DB.Nodes() {
@@ -36,6 +38,32 @@ func (c *checker) unencryptableNetworks() {
 				"move its VMs to a VXLAN or GENEVE network, and delete it").affects("the encryption of all tunnels")
 		}
 	}
+}
+
+// fragmentedNetworks warns under the check mtu, because a finding of checkEncryption means that tunnels are not protected.
+func (c *checker) fragmentedNetworks() {
+	plaintext, known := defaults.MaxTunnelMTU(c.DB.View)
+	if !known {
+		return
+	}
+	fitting := defaults.UnfragmentedMTU(plaintext)
+	needed := 0
+	var networks []string
+	for n := range c.DB.Networks() {
+		if n.Type.IsTunnel() && !n.HasUnencryptableTunnel() && n.MTU > fitting {
+			networks = append(networks, n.ID)
+			needed = max(needed, defaults.EncryptedLength(int(n.MTU)+tunnelKinds[n.Type].overhead))
+		}
+	}
+	if len(networks) == 0 {
+		return
+	}
+	remedy := fmt.Sprintf("raise the MTU between the nodes to %d, or lower the networks' mtu to %d", needed, fitting)
+	if fitting < defaults.MinIPv6MTU {
+		remedy += ", which is too small for IPv6"
+	}
+	c.add(warning, "mtu", "tunnels", "full-size packets need fragments with WireGuard's headers, so congestion can stop all such packets to a node for 30 s", remedy).
+		affects(networks...)
 }
 
 func effectOfLateNode(n *model.Node, cluster model.Encryption) string {
@@ -78,7 +106,8 @@ func (c *checker) lateNode(n *model.Node, cluster model.Encryption, names map[ne
 			causes = append(causes, faultEncryptionStep.on(name))
 		}
 	}
-	remedy := fmt.Sprintf("check that their agents run; allow UDP port %d and IP fragments between the nodes, and the tunnel ports on the interface kvnet-wg", cluster.Port)
+	remedy := fmt.Sprintf("check that their agents run; if firewalls admit only the dataIp, make it the src of the routes to other nodes; "+
+		"allow UDP port %d and IP fragments between the nodes, and the tunnel ports on the interface kvnet-wg", cluster.Port)
 	return add("no encrypted probe arrives from "+some(peers), remedy+c.firewallCommands([]string{n.Hostname})).causedBy(causes...)
 }
 

@@ -11,10 +11,16 @@ func EncryptedLength(length int) int {
 	return (length+wireGuardBlock-1)/wireGuardBlock*wireGuardBlock + wireGuardOverhead
 }
 
-// encryptedMTU lowers an MTU that fits in plaintext so that encrypted packets are not fragmented, unless that would rule out IPv6.
-func encryptedMTU(plaintext int32) int32 {
-	const minForIPv6 = 1280
+// UnfragmentedMTU lowers the largest MTU that fits in plaintext so that encrypted packets are not fragmented.
+func UnfragmentedMTU(plaintext int32) int32 {
 	underlay := plaintext + vxlanOverhead
-	fitting := (underlay-wireGuardOverhead)/wireGuardBlock*wireGuardBlock - vxlanOverhead
-	return max(fitting, min(plaintext, minForIPv6))
+	return (underlay-wireGuardOverhead)/wireGuardBlock*wireGuardBlock - vxlanOverhead
+}
+
+// MinIPv6MTU is the smallest MTU of a link with IPv6.
+const MinIPv6MTU = 1280
+
+// encryptedMTU is UnfragmentedMTU, unless that would rule out IPv6.
+func encryptedMTU(plaintext int32) int32 {
+	return max(UnfragmentedMTU(plaintext), min(plaintext, MinIPv6MTU))
 }

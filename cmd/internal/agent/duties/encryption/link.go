@@ -20,7 +20,7 @@ import (
 
 const linkName = filter.WireGuardName
 
-// linkMTU admits every tunnel packet. One that is too large for the underlay is fragmented after encryption, unnoticed by guests.
+// linkMTU admits every tunnel packet. One that is too large for the underlay is fragmented after encryption.
 const linkMTU = 65000
 
 // linkAddress is never used, but rp_filter drops all packets on a link without an address.
