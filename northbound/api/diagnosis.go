@@ -78,6 +78,8 @@ type Checkup struct {
 	Findings []Finding `json:"findings" validate:"required"`
 	// How many working nodes have no agent to report their conntrack tables.
 	NodesWithoutAgent int `json:"nodesWithoutAgent,omitempty"`
+	// The cluster's step of tunnel encryption. It is absent while that is off.
+	EncryptionStep string `json:"encryptionStep,omitempty" enums:"receive,send,require"`
 } // @name Checkup
 
 // Sort puts the worst findings first, and drops those that are there twice.

@@ -65,6 +65,9 @@ func findingsText(c api.Checkup) string {
 		p.line("")
 	}
 	p.line("Problems: %d. Warnings: %d. Skipped: %d.", count[api.SeverityProblem], count[api.SeverityWarning], count[api.SeveritySkipped])
+	if c.EncryptionStep != "" {
+		p.line("Tunnel encryption is at the step %s.", c.EncryptionStep)
+	}
 	if c.NodesWithoutAgent > 0 {
 		p.line("To check the conntrack table of a node without an agent, run kvnet check on that node.")
 	}

@@ -14,3 +14,12 @@ func TestCheckSendsNobodyToANodeWithAnAgent(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckPrintsTheStepOfEncryptionUnlessItIsOff(t *testing.T) {
+	const summary = "Problems: 0. Warnings: 0. Skipped: 0.\n"
+	for step, want := range map[string]string{"": summary, "require": summary + "Tunnel encryption is at the step require.\n"} {
+		if got := findingsText(api.Checkup{EncryptionStep: step}); got != want {
+			t.Errorf("it prints %q, want %q", got, want)
+		}
+	}
+}
