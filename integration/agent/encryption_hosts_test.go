@@ -49,6 +49,7 @@ func TestEncryptionHoldsBesideMarksAndRoutingRules(t *testing.T) {
 	pings := s.pingAcross(red.vm1, vm2IP)
 	s.setEncryption(true)
 	s.waitEncryption(model.EncryptionRequire, 0)
+	s.waitResponse("/kvnet/v1/check", `"encryptionStep":"require"`)
 	c := s.watchCables()
 	c.expectTunnel(red, true, "beside an existing mark and rule")
 	s.Shell(w2, markPackets)

@@ -85,6 +85,9 @@ func (s *Server) answerCheck(c *gin.Context, probe bool) error {
 			out.NodesWithoutAgent++
 		}
 	}
+	if step := db.Policy().TunnelEncryption().Step; step != model.EncryptionOff {
+		out.EncryptionStep = step.String()
+	}
 	out.Time = time.Now()
 	out.Sort()
 	return s.answer(c, http.StatusOK, out)
