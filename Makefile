@@ -164,6 +164,12 @@ test-release: root ## Test under kubelets, in QEMU, the packages, a browser, a b
 
 refuse_packages = $(if $(PACKAGES),$(error Each part of $@ has its own packages. Choose tests with PARTS and TESTFLAGS))
 
+ifneq ($(filter test test-unit test-shipped,$(MAKECMDGOALS)),)
+# A part that calls one of these inherits PARTS.
+$(if $(and $(PARTS),$(filter 0,$(MAKELEVEL))),$(error Only test-long and test-release have PARTS))
+$(if $(and $(filter kernel,$(DATAPATH)),$(filter test test-unit,$(MAKECMDGOALS))),$(error For the kernel datapath, run make test-shipped))
+endif
+
 include .ci/suites.mk .ci/aliases.mk
 
 ##@ Check

@@ -231,7 +231,7 @@ TARGETS ?= demo test
 
 # .ci/bare describes SUITE, MIRROR, COLD and KEEP_ROOT. Other variables reach the make in the root.
 release-bare: root
-	@GO='$(GO)' exec .ci/bare make --keep-going GO=go $(TARGETS)
+	@GO='$(GO)' exec .ci/bare make --keep-going GO=go PARTS= $(TARGETS)
 
 FROM ?= $(RELEASES)
 

@@ -88,3 +88,25 @@ func TestMakeNamesWhatTheMachineLacksBeforeItBuilds(t *testing.T) {
 		}
 	}
 }
+
+func TestResultsAreReusedUntilAnInputOfAChildProcessChanges(t *testing.T) {
+	NeedPrograms(t, "bash")
+	programs := t.TempDir()
+	isCachedWith := func(version string) bool {
+		// The directory makes the version one that no earlier run has seen.
+		script := "#!/bin/sh\necho " + programs + version + "\n"
+		if err := os.WriteFile(filepath.Join(programs, "ovs-vswitchd"), []byte(script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.CommandContext(t.Context(), Repository(t)+"/.ci/test", "unit", "./internal/testenv/verdict/testdata/sample")
+		cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"), "RESULTS="+t.TempDir(), "RACE=0", "CGO_ENABLED=0")
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return strings.Contains(string(out), "(cached)")
+	}
+	if isCachedWith("1") || !isCachedWith("1") || isCachedWith("2") {
+		t.Error("want a cached result for the second run with a version of Open vSwitch, and for no other")
+	}
+}
