@@ -265,6 +265,8 @@ func TestAgentsFragmentUpToTheirLimits(t *testing.T) {
 			t.Errorf("of %d datagrams a second to %d routers, %d have arrived in 2 s; want %d to %d", perSecond, len(tenants), n, least, most)
 		}
 	}
+	// Linux queues only about 90 such datagrams while the sender waits for ARP.
+	expect(1, 4, 4, red, blue)
 	expect(3000, 6000, 6000, red)
 	s.expectFindings([]string{"mtu"})
 	expect(5000, 8000, 9200, red)
