@@ -71,7 +71,7 @@ func (j *journal) reportWidening(old, next *source.Object) {
 		return
 	}
 	if lost := team.LostRestrictions(before.Spec, after.Spec); len(lost) > 0 {
-		text := "an edit has removed " + source.JoinFirst(lost) + ", so it may apply more widely: if that is not meant, look for a blank value in its template"
+		text := "an edit has removed " + source.JoinFirst(lost) + ", so it may apply more widely or allow more: if that is not meant, look for a blank value in its template"
 		j.log.Warn("a Kubernetes object has lost a restriction", "object", next.String(), "warning", text)
 		j.events.Add(eventAbout(next, reasonWidened, text))
 	}

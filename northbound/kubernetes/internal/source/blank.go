@@ -105,6 +105,8 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "false")))
 		case isPeer:
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "empty")))
+		case isRule && (key == "port" || key == "protocol"):
+			b.found.Add(diagnosis.EmptyValue, "%s has no value, so the rule admits every %s: give it one, or remove it", at, key)
 		default:
 			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: give it one, or remove it", at)
 		}

@@ -5,10 +5,11 @@ import (
 	"reflect"
 	"slices"
 
+	"kvnet/model"
 	"kvnet/northbound/internal/defaults"
 )
 
-// LostRestrictions names what an edit has removed from a selector or from a policy's rule. To a merge patch, as of Helm's
+// LostRestrictions names what an edit has removed from a selector or from a policy. To a merge patch, as of Helm's
 // client-side upgrade, a blank value means just that, so no schema can refuse it. Either spec may be nil.
 func LostRestrictions(old, next Spec) (lost []string) {
 	before := selectorsOf(old)
@@ -16,7 +17,7 @@ func LostRestrictions(old, next Spec) (lost []string) {
 	for _, field := range []string{"namespaceSelector", "vmSelector"} {
 		selector, selects := after[field]
 		for _, label := range before[field].labels() {
-			if selects && !slices.Contains(selector.labels(), label) {
+			if selects && selector.requirementsOf(label) < before[field].requirementsOf(label) {
 				lost = append(lost, "the label "+label+" of "+field)
 			}
 		}
@@ -25,6 +26,14 @@ func LostRestrictions(old, next Spec) (lost []string) {
 	has, _ := next.(*FirewallPolicySpec)
 	if had == nil || has == nil {
 		return lost
+	}
+	if had.Action == model.FirewallDeny {
+		if len(had.Ingress) > 0 && len(has.Ingress) == 0 {
+			lost = append(lost, "the Deny of ingress")
+		}
+		if len(had.Egress) > 0 && len(has.Egress) == 0 {
+			lost = append(lost, "the Deny of egress")
+		}
 	}
 	return slices.Concat(lost, lostFromRules(defaults.Ingress, had.Ingress, has.Ingress), lostFromRules(defaults.Egress, had.Egress, has.Egress))
 }
@@ -58,6 +67,19 @@ func (s Selector) labels() []string {
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
+}
+
+// requirementsOf counts how often the selector tests a label.
+func (s Selector) requirementsOf(label string) (n int) {
+	if _, ok := s.MatchLabels[label]; ok {
+		n++
+	}
+	for _, r := range s.MatchExpressions {
+		if r.Key == label {
+			n++
+		}
+	}
+	return n
 }
 
 // lostFromRules pairs the rules that have changed in their order, because rules have no names.

@@ -15,6 +15,12 @@ func TestOnlyARemovedRestrictionWidens(t *testing.T) {
 	}{
 		{KindNetwork, red, "{namespaceSelector: {}}", "the label team of namespaceSelector"},
 		{KindNetwork, red, "{}", ""},
+		{
+			KindNetwork, "{namespaceSelector: {matchLabels: {team: red}, matchExpressions: [{key: team, operator: Exists}]}}",
+			"{namespaceSelector: {matchLabels: null, matchExpressions: [{key: team, operator: Exists}]}}", "the label team of namespaceSelector",
+		},
+		{KindFirewallPolicy, "{action: Deny, ingress: [{}], egress: [{}]}", "{action: Deny, ingress: [{}]}", "the Deny of egress"},
+		{KindFirewallPolicy, "{action: Allow, ingress: [{}], egress: [{}]}", "{action: Allow, ingress: [{}]}", ""},
 		{KindProviderNetwork, red, "{namespaceSelector: {matchExpressions: [{key: team, operator: In, values: [red]}]}}", ""},
 		{KindFirewallPolicy, "{vmSelector: {matchLabels: {app: db}}}", "{}", "the label app of vmSelector"},
 		{KindFirewallPolicy, "{egress: [{port: 1}, {port: 2, cidr: '::/1'}]}", "{egress: [{port: 1}, {}]}", "egress[1].port, egress[1].cidr"},
