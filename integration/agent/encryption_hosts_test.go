@@ -47,7 +47,11 @@ func TestEncryptionHoldsBesideMarksAndRoutingRules(t *testing.T) {
 	red := s.addTenant(1)
 
 	pings := s.pingAcross(red.vm1, vm2IP)
+	// kvnet can precede neither rule, but only the second takes the tunnel's packets.
+	s.Shell(w1, "ip rule add pref 1 to 198.51.100.0/24 table main; ip rule add pref 0 to 10.0.0.0/24 table 100")
 	s.setEncryption(true)
+	s.waitEncryptionFinding("node w1", "ip rule", "priority 0")
+	s.Shell(w1, "ip rule del pref 0 table 100")
 	s.waitEncryption(model.EncryptionRequire, 0)
 	s.waitResponse("/kvnet/v1/check", `"encryptionStep":"require"`)
 	c := s.watchCables()
@@ -66,11 +70,16 @@ func TestEncryptionHoldsBesideMarksAndRoutingRules(t *testing.T) {
 		c.expectTunnel(red, true, "in front of the rule "+selector)
 	}
 
+	s.Shell(w2, "nft -s list table inet kvnet-wg >$OVS_RUNDIR/saved.nft")
 	s.setEncryption(false)
 	s.waitEncryption(model.EncryptionOff, 0)
 	if got := s.Shell(w2, "ip rule"); got != before {
 		t.Errorf("the host has the rules:\n%s\nand before:\n%s", got, before)
 	}
+
+	// A saved firewall has the table that drops plaintext.
+	s.Shell(w2, "nft -f $OVS_RUNDIR/saved.nft")
+	s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, vm2IP))
 }
 
 func TestEncryptionLeavesAHostReachableWhoseVPNRestarts(t *testing.T) {

@@ -62,6 +62,7 @@ func (c *checker) fragmentedNetworks() {
 	if fitting < defaults.MinIPv6MTU {
 		remedy += ", which is too small for IPv6"
 	}
+	remedy += "; running VMs keep their MTU until they restart"
 	c.add(warning, "mtu", "tunnels", "full-size packets need fragments with WireGuard's headers, so congestion can stop all such packets to a node for 30 s", remedy).
 		affects(networks...)
 }
@@ -106,7 +107,8 @@ func (c *checker) lateNode(n *model.Node, cluster model.Encryption, names map[ne
 			causes = append(causes, faultEncryptionStep.on(name))
 		}
 	}
-	remedy := fmt.Sprintf("check that their agents run; if firewalls admit only the dataIp, make it the src of the routes to other nodes; "+
+	remedy := fmt.Sprintf("check that their agents run, and that the switches between the nodes take the MTU of their NICs; "+
+		"if firewalls admit only the dataIp, make it the src of the routes to other nodes; "+
 		"allow UDP port %d and IP fragments between the nodes, and the tunnel ports on the interface kvnet-wg", cluster.Port)
 	return add("no encrypted probe arrives from "+some(peers), remedy+c.firewallCommands([]string{n.Hostname})).causedBy(causes...)
 }

@@ -75,7 +75,7 @@ func TestOneWarningNamesTheNetworksThatEncryptionFragments(t *testing.T) {
 				return
 			}
 			expect(t, found, "warning mtu: fragments")
-			if len(found) == 1 && (found[0].Affects != want.networks || !strings.HasSuffix(found[0].Cure, want.remedy)) {
+			if len(found) == 1 && (found[0].Affects != want.networks || !strings.Contains(found[0].Cure, want.remedy+"; running VMs")) {
 				t.Errorf("found %+v, want %+v", found[0], want)
 			}
 		})

@@ -110,7 +110,7 @@ func (c *checker) blockedTunnels(results map[probeType]map[path]bool, networks m
 	}
 	remedy := "allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them"
 	if c.DB.Policy().TunnelEncryption().Step >= model.EncryptionSend {
-		remedy = "if ip rule shows another program's rule before those for table 8186, give it a priority above 8; otherwise " + remedy
+		remedy = "if ip rule shows another program's rule before those for table 8186, give it a number above 8; otherwise " + remedy
 	}
 	for at, l := range losses {
 		f := c.addLoss("tunnel", at, l, fmt.Sprintf("%s is blocked %s", some(sortedSet(l.packets)), l.where()),

@@ -107,6 +107,9 @@ func (d *Duty) encrypt(in duty.Input) duty.Result {
 		NodeEncryption: model.NodeEncryption{Step: s.Encryption.Step, PublicKey: key.PublicKey().String()},
 		TunnelPorts:    d.tunnels.knownPorts(s.TunnelUDPPorts),
 	}
+	if linkErr == nil && report.Step == model.EncryptionReceive {
+		linkErr = checkEarlierRules(s.DataIP, otherPeers(s.DataIP, s.Encryption))
+	}
 	probesPass := false
 	if linkErr == nil && s.Encryption.ProbeMTU > 0 {
 		report.Unreachable, linkErr = d.probe(s)
@@ -164,28 +167,34 @@ func commaSeparated[T any](list []T) string {
 }
 
 func (d *Duty) turnOff(ctx context.Context) error {
-	if d.clean {
-		return nil
-	}
 	removed := func(what string) { d.env.Log.Info("tunnel encryption is off", "removed", what) }
+	if d.clean {
+		// A saved firewall can bring the table back, which would drop all tunnel packets.
+		return removeTable(removed)
+	}
 	err := cmp.Or(d.Cleanup(ctx, removed), statedir.Remove(d.env.State.Path(keyFile), removed))
 	d.clean = err == nil
 	return err
 }
 
-// Cleanup implements duty.Duty.
-func (d *Duty) Cleanup(_ context.Context, removed func(string)) error {
+func removeTable(removed func(string)) error {
 	existed, err := filter.RemoveWireGuard()
-	if err != nil {
-		return err
-	}
 	if existed {
 		removed("the nftables table inet " + filter.WireGuardName)
+	}
+	return err
+}
+
+// Cleanup implements duty.Duty.
+func (d *Duty) Cleanup(_ context.Context, removed func(string)) error {
+	if err := removeTable(removed); err != nil {
+		return err
 	}
 	if err := removeRouting(); err != nil {
 		return err
 	}
-	if existed, err = removeLink(); err != nil {
+	existed, err := removeLink()
+	if err != nil {
 		return err
 	}
 	if existed {

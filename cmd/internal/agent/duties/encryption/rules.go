@@ -2,6 +2,7 @@ package encryption
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -74,6 +75,40 @@ func listRules() (own []netlink.Rule, priority int, err error) {
 		return own, own[0].Priority, nil
 	}
 	return nil, max(priority, minPriority), nil
+}
+
+// checkEarlierRules returns an error if a rule that kvnet's cannot precede routes the packets to a peer. The probes would
+// pass, because they are bound to the link, and the tunnels would stop at the step require.
+func checkEarlierRules(dataIP netip.Addr, peers []netip.Addr) error {
+	rules, err := netlink.RuleList(netlink.FAMILY_V4)
+	if err != nil {
+		return fmt.Errorf("list the routing rules: %w", err)
+	}
+	for _, rule := range rules {
+		if rule.Priority > minPriority || rule.Table == unix.RT_TABLE_LOCAL || rule.Table == routingTable {
+			continue
+		}
+		for _, peer := range peers {
+			if !selects(rule, dataIP, peer) {
+				continue
+			}
+			routes, err := netlink.RouteGetWithOptions(peer.AsSlice(), &netlink.RouteGetOptions{SrcAddr: dataIP.AsSlice()})
+			if err == nil && len(routes) > 0 && routes[0].Table == rule.Table {
+				return fmt.Errorf("ip rule has a rule at priority %d that would route the tunnel to %s past WireGuard; give it a number above %d",
+					rule.Priority, peer, defaultPriority)
+			}
+		}
+	}
+	return nil
+}
+
+// selects reports whether a rule matches the host's unmarked packets between two addresses, whatever their protocol.
+func selects(rule netlink.Rule, from, to netip.Addr) bool {
+	matchesSource := rule.Src == nil || rule.Src.Contains(from.AsSlice())
+	matchesDestination := rule.Dst == nil || rule.Dst.Contains(to.AsSlice())
+	matchesHost := rule.IifName == "" || rule.IifName == "lo"
+	matches := matchesSource && matchesDestination && matchesHost && rule.Mark == 0 && rule.IPProto == 0
+	return matches != rule.Invert
 }
 
 func addRules(ports []uint16) error {
