@@ -24,7 +24,7 @@ func newZoneLab(t *testing.T) *restoreLab {
 func TestReleasedStatusesRestoreTheConntrackZones(t *testing.T) {
 	l := newZoneLab(t)
 	var statuses map[string]json.RawMessage
-	l.must(json.Unmarshal(testsample.Read(t, "testdata/format-1-zones.json"), &statuses))
+	l.must(json.Unmarshal(testsample.Read(t, "testdata/format-1/zones.json"), &statuses))
 	for _, k := range source.Kinds {
 		for _, o := range l.latest().All(k) {
 			if status, ok := statuses[o.String()]; ok {
