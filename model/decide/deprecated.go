@@ -17,3 +17,16 @@ func CompleteGateways(db state.Snapshot) []string {
 	}
 	return out
 }
+
+// ChangesEncryptionPeers reports whether a change may alter the nodes or the keys of EncryptionPeers, or whether a key is confirmed.
+//
+// Deprecated: call EncryptionPeers from a state.Follower with all fields.
+func ChangesEncryptionPeers(c model.Change) bool {
+	if c.Kind != model.KindNodeStatus {
+		return c.Kind == model.KindNode
+	}
+	old, now := model.OldNew[*model.NodeStatus](c)
+	old = statusOrZero(old)
+	now = statusOrZero(now)
+	return old.Encryption.PublicKey != now.Encryption.PublicKey || old.Unsupported != now.Unsupported || old.Unconfirmed != now.Unconfirmed
+}
