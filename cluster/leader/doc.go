@@ -6,6 +6,11 @@
 // switch as OpenFlow generation id, so that the switch refuses an earlier
 // leader by itself.
 //
+// # Decisions
+//
+// table.go has a row for each kind of status, and statuses.go its function. What a function reads
+// is recorded, so no list says which change concerns which status.
+//
 // # The lease
 //
 // A leader asks the store again and again whether its term is in force, and
