@@ -2,10 +2,10 @@ package agents
 
 import (
 	"net/netip"
-	"slices"
 	"testing"
 
 	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -18,16 +18,19 @@ func TestAgentsGetAKeyOnlyWhileItsNodeIsConfirmed(t *testing.T) {
 	}
 	sub, _ := db.Subscribe()
 	defer sub.Close()
+	settings := tracker.New(func(db state.View, _ string) (agentapi.Encryption, bool) {
+		return encryptionOf(db, agentapi.Encryption{Enabled: true}), true
+	})
+	settings.Update(db.Snapshot().View, nil, allNodes)
 	for i, want := range []string{"key", "", "key"} {
 		st := &model.NodeStatus{Hostname: "w1", Life: 1, Unconfirmed: want == "", Encryption: model.NodeEncryption{PublicKey: "key"}}
 		if err := db.Apply(int64(2+i), []state.Event{{Kind: st.Kind(), Key: st.Key(), Object: st}}); err != nil {
 			t.Fatal(err)
 		}
 		snap, changes := sub.Take()
-		if !slices.ContainsFunc(changes, affectsSettings) {
-			t.Errorf("change %d does not reach the agents", i)
-		}
-		peers := encryptionOf(snap, agentapi.Encryption{Enabled: true}).Peers
+		settings.Update(snap.View, changes)
+		encryption, _ := settings.Get(allNodes)
+		peers := encryption.Peers
 		if got, exists := peers[n.DataIP]; !exists || got != want {
 			t.Errorf("after change %d the peers are %q, want one with %q", i, peers, want)
 		}

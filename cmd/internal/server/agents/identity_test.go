@@ -70,7 +70,7 @@ func startService(t *testing.T) (s *Service, url string) {
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(t.Context(), ln) }()
 	t.Cleanup(func() { <-done })
-	testenv.Until(t, "the service has loaded its state", func() bool { return s.shared.Load() != nil })
+	testenv.Until(t, "the service has loaded its state", func() bool { return s.sharedSettings() != nil })
 	return s, "https://" + ln.Addr().String()
 }
 

@@ -24,7 +24,7 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 		refusal.write(w)
 		return
 	}
-	if s.shared.Load().Provisional {
+	if s.sharedSettings().Provisional {
 		errProvisional.write(w)
 		return
 	}

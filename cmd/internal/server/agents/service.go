@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,6 +22,7 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/agentapi/kube"
 	"kvnet/cmd/internal/server/agents/moves"
+	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/handlers/dns"
 	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
@@ -71,9 +71,9 @@ type Service struct {
 	refusalLog *rate.Limiter
 	// reviewing has the client addresses for which a token review is in progress.
 	reviewing sync.Map
-	shared    atomic.Pointer[sharedSettings] // nil until the state is loaded
-	zones     *tracker[conntrackUsers]
-	respond   *tracker[agentapi.Respond]
+	shared    *tracker.Tracker[*agentapi.Settings]
+	nodes     *tracker.Tracker[nodeSettings]
+	corrected bool // the settings are no longer provisional; it belongs to watchState
 	names     *dns.Feed
 	tenants   tenantBridges
 	failures  failures
@@ -88,11 +88,12 @@ func New(c Config) (*Service, error) {
 	}
 	s := &Service{
 		c: c, certificate: certificate, names: dns.NewFeed(c.DB).WithLog(), moves: moves.New(c.DB), refusalLog: rate.NewLimiter(1, 20),
-		zones: newTracker(conntrackUsersOn), respond: newTracker(respondOn),
+		nodes: tracker.New(nodeSettingsOf),
 		requests: promauto.With(c.Registry).NewCounterVec(prometheus.CounterOpts{
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
 		}, []string{"result"}),
 	}
+	s.shared = tracker.New(func(db state.View, _ string) (*agentapi.Settings, bool) { return s.sharedOf(db), true })
 	for _, result := range []string{resultIssued, resultRefused, resultFailed} {
 		s.requests.WithLabelValues(result)
 	}
@@ -179,7 +180,7 @@ var errNotLoaded = &statusError{http.StatusServiceUnavailable, errors.New("the s
 
 // checkCurrent refuses to serve a state that may be outdated. The agent then asks another server, or keeps what it has.
 func (s *Service) checkCurrent(ctx context.Context) *statusError {
-	if s.shared.Load() == nil {
+	if s.sharedSettings() == nil {
 		return errNotLoaded
 	}
 	if err := s.c.CatchUp(ctx); err != nil {

@@ -13,7 +13,6 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -22,51 +21,68 @@ const batchDelay = 250 * time.Millisecond
 
 const sttPort = 7471
 
-// sharedSettings are the settings that all nodes have in common.
-type sharedSettings struct {
-	agentapi.Settings
-	// replaced is closed when the settings of any node may have changed.
-	replaced chan struct{}
+// allNodes is the only key of Service.shared.
+const allNodes = ""
+
+// nodeSettings are the settings that differ between nodes.
+type nodeSettings struct {
+	conntrackUsers
+	respond agentapi.Respond
+	// node is here so that its agent is woken when it is edited or deleted.
+	node *model.Node
 }
 
-// watchState keeps the shared settings and the zones of nodes up to date until ctx ends.
+func nodeSettingsOf(db state.View, hostname string) (settings nodeSettings, exists bool) {
+	n := db.Node(hostname)
+	if n == nil {
+		return nodeSettings{}, false
+	}
+	return nodeSettings{conntrackUsersOn(db, n), respondOn(db, n), n}, true
+}
+
+// watchState keeps the settings up to date until ctx ends.
 func (s *Service) watchState(ctx context.Context) {
+	if s.c.DB.Wait(ctx, state.Snapshot.Complete) != nil {
+		return
+	}
 	sub, snap := s.c.DB.Subscribe()
 	defer sub.Close()
-	var changes []model.Change
-	provisional := true
+	newNodes := snap.Keys(model.KindNode)
+	outdated := []string{allNodes}
 	for {
-		if provisional && hasOwnSwitch(snap) && s.c.CheckCorrected(ctx) == nil {
-			provisional = false
-			var corrections []model.Change
-			snap, corrections = sub.Take()
-			changes = append(changes, corrections...)
+		if !s.corrected && hasOwnSwitch(s.c.DB.Snapshot()) && s.c.CheckCorrected(ctx) == nil {
+			s.corrected = true
+			outdated = []string{allNodes}
 		}
-		if snap.Complete() {
-			s.zones.update(snap.View, changes) // first: agents get no answer before there are shared settings
-			s.respond.update(snap.View, changes)
-			s.forgetConnections(snap, changes)
-		}
-		if old := s.shared.Load(); snap.Complete() && (old == nil || old.Provisional != provisional || slices.ContainsFunc(changes, affectsSettings)) {
-			settings := s.sharedOf(snap)
-			settings.Provisional = provisional
-			s.shared.Store(&sharedSettings{settings, make(chan struct{})})
-			if old != nil {
-				close(old.replaced)
+		snap, changes := sub.Take()
+		for _, c := range changes {
+			if c.Kind == model.KindNode && c.Old == nil {
+				newNodes = append(newNodes, c.Key)
 			}
 		}
+		s.nodes.Update(snap.View, changes, newNodes...) // first: agents get no response before there are shared settings
+		s.shared.Update(snap.View, changes, outdated...)
+		s.forgetConnections(snap, changes)
+		newNodes = nil
+		outdated = nil
 		if !pause.For(ctx, batchDelay) {
 			return
 		}
-		if s.shared.Load() == nil || provisional && hasOwnSwitch(snap) {
-			snap, changes = sub.Take() // an empty store completes without a change, and so does a correction
-			continue
+		if !s.corrected && hasOwnSwitch(snap) {
+			continue // a correction may end without a change
 		}
-		var err error
-		if snap, changes, err = sub.Next(ctx); err != nil {
+		select {
+		case <-sub.C():
+		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// sharedSettings returns the settings that all nodes have in common, or nil until the state is loaded.
+func (s *Service) sharedSettings() *agentapi.Settings {
+	settings, _ := s.shared.Get(allNodes)
+	return settings
 }
 
 func hasOwnSwitch(snap state.Snapshot) bool {
@@ -78,26 +94,11 @@ func hasOwnSwitch(snap state.Snapshot) bool {
 	return false
 }
 
-func affectsSettings(c model.Change) bool {
-	switch c.Kind {
-	case model.KindNetwork:
-		return slices.ContainsFunc(model.Versions[*model.Network](c), func(n *model.Network) bool {
-			return n.Type == model.NetworkSTT || usesUplinkIPv6(n) || n.IsNodeEgress()
-		})
-	case model.KindNodeStatus:
-		return decide.ChangesEncryptionPeers(c)
-	case model.KindNode, model.KindPolicy:
-		return true
-	default:
-		return false
-	}
-}
-
 func usesUplinkIPv6(n *model.Network) bool { return !n.Type.IsTunnel() && n.CIDR6.IsValid() }
 
-func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
+func (s *Service) sharedOf(db state.View) *agentapi.Settings {
 	var addresses, endpoints []netip.Addr
-	for n := range snap.Nodes() {
+	for n := range db.Nodes() {
 		if n.HasRole() && n.DataIP.Is4() {
 			endpoints = append(endpoints, n.DataIP)
 		}
@@ -109,13 +110,14 @@ func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
 	}
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	settings := s.c.Settings
+	settings.Provisional = !s.corrected
 	settings.NodeAddresses = slices.Compact(addresses)
 	settings.DataAddresses = slices.SortedFunc(slices.Values(endpoints), netip.Addr.Compare)
-	ports := s.c.TunnelPorts.OrStored(snap.Policy())
+	ports := s.c.TunnelPorts.OrStored(db.Policy())
 	settings.TunnelUDPPorts = []uint16{ports.Of("vxlan"), ports.Of("geneve")}
-	settings.Encryption = encryptionOf(snap, settings.Encryption)
+	settings.Encryption = encryptionOf(db, settings.Encryption)
 	var egress *model.Network // a host has one bridge, so the oldest counts
-	for n := range snap.Networks() {
+	for n := range db.Networks() {
 		if n.IsNodeEgress() && (egress == nil || model.Older(n, egress)) {
 			egress = n
 		}
@@ -127,9 +129,9 @@ func (s *Service) sharedOf(snap state.Snapshot) agentapi.Settings {
 	}
 	if egress != nil && egress.GatewayIP.Is4() && egress.Prefix().Contains(egress.GatewayIP) {
 		settings.Egress = egressOf(egress, settings.NodeAddresses)
-		settings.Egress.Helpers = snap.Policy().UsesHelpers()
+		settings.Egress.Helpers = db.Policy().UsesHelpers()
 	}
-	return settings
+	return &settings
 }
 
 func egressOf(n *model.Network, nodes []netip.Addr) *agentapi.Egress {
@@ -157,18 +159,19 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 	}
 	timeout := time.After(agentapi.MaxWait)
 	for {
-		shared, snap := s.shared.Load(), s.c.DB.Snapshot()
+		shared, sharedChanged := s.shared.Get(allNodes)
+		own, ownChanged := s.nodes.Get(id.Node)
+		snap := s.c.DB.Snapshot()
 		if refusal := checkNodeObject(snap, id); refusal != nil {
 			refusal.write(w)
 			return
 		}
-		settings, zones := withNode(shared.Settings, snap.Node(id.Node)), s.zones.of(id.Node)
-		respond := s.respond.of(id.Node)
-		settings.Respond = respond.value
-		settings.Zones = zones.value.zones
-		settings.Namespaces = zones.value.namespaces
+		settings := withNode(*shared, snap.Node(id.Node))
+		settings.Respond = own.respond
+		settings.Zones = own.zones
+		settings.Namespaces = own.namespaces
 		if settings.Egress != nil {
-			settings.EgressRouters = zones.value.egressRouters
+			settings.EgressRouters = own.egressRouters
 		}
 		body, err := json.Marshal(settings)
 		if err != nil {
@@ -182,11 +185,9 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		select {
-		case <-shared.replaced:
+		case <-sharedChanged:
 			continue
-		case <-respond.replaced:
-			continue
-		case <-zones.replaced:
+		case <-ownChanged:
 			continue
 		case <-timeout:
 		case <-r.Context().Done():

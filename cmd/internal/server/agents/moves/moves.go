@@ -6,12 +6,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"reflect"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"kvnet/cmd/internal/agentapi"
+	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -36,19 +36,6 @@ type move struct {
 	cause string
 }
 
-// party is a node with a part in some moves.
-type party struct {
-	moves map[string]*move
-	// unit records what the node's section has read.
-	unit *state.Unit[struct{}]
-}
-
-// section is what a node's stream gets.
-type section struct {
-	moves    *agentapi.Moves
-	replaced chan struct{}
-}
-
 // Tracker follows the moves of all ports.
 type Tracker struct {
 	// Relay has a slot for each move that is not aborted.
@@ -57,35 +44,28 @@ type Tracker struct {
 
 	// These belong to Run.
 	byPort   map[model.MAC][]*move
-	parties  map[string]*party
-	outdated map[string]bool // nodes whose sections must be computed again
-	follower *state.Follower[struct{}]
+	byNode   map[string]map[string]*move // then by id
+	outdated map[string]bool             // nodes whose sections must be computed again
 	warned   map[model.MAC]time.Time
 
-	mu       sync.Mutex
-	sections map[string]section
+	sections *tracker.Tracker[*agentapi.Moves] // by node
 }
 
 // New returns a Tracker without moves.
 func New(db *state.DB) *Tracker {
-	return &Tracker{
+	t := &Tracker{
 		Relay: Relay{slots: map[string]*slot{}, usedBy: map[string]int{}}, db: db,
-		byPort: map[model.MAC][]*move{}, parties: map[string]*party{}, outdated: map[string]bool{},
-		warned: map[model.MAC]time.Time{}, sections: map[string]section{},
+		byPort: map[model.MAC][]*move{}, byNode: map[string]map[string]*move{}, outdated: map[string]bool{},
+		warned: map[model.MAC]time.Time{},
 	}
+	t.sections = tracker.New(func(db state.View, node string) (*agentapi.Moves, bool) {
+		return sectionOf(db, node, t.byNode[node]), t.byNode[node] != nil
+	})
+	return t
 }
 
 // On returns the moves of a node or nil, and a channel that is closed when they change.
-func (t *Tracker) On(node string) (*agentapi.Moves, <-chan struct{}) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.sections[node]
-	if s.replaced == nil {
-		s.replaced = make(chan struct{})
-		t.sections[node] = s
-	}
-	return s.moves, s.replaced
-}
+func (t *Tracker) On(node string) (*agentapi.Moves, <-chan struct{}) { return t.sections.Get(node) }
 
 // Run follows the state until ctx ends. It batches no changes, because the last snapshot is urgent.
 func (t *Tracker) Run(ctx context.Context) {
@@ -102,7 +82,8 @@ func (t *Tracker) Run(ctx context.Context) {
 				t.bindingChanged(snap.View, c)
 			}
 		}
-		t.updateSections(snap.View, changes)
+		t.sections.Update(snap.View, changes, slices.Collect(maps.Keys(t.outdated))...)
+		clear(t.outdated)
 		if sweep == nil && len(t.byPort)+len(t.warned) > 0 {
 			sweep = time.After(sweepInterval)
 		}
@@ -175,10 +156,10 @@ func (t *Tracker) begin(db state.View, st *model.PortStatus, from, to model.Devi
 	m := &move{id: id, port: st.MAC, zone: zone, source: source.Hostname, target: target.Hostname, phase: agentapi.MoveCopying}
 	t.byPort[m.port] = append(t.byPort[m.port], m)
 	for _, node := range []string{m.source, m.target} {
-		if t.parties[node] == nil {
-			t.parties[node] = &party{moves: map[string]*move{}}
+		if t.byNode[node] == nil {
+			t.byNode[node] = map[string]*move{}
 		}
-		t.parties[node].moves[id] = m
+		t.byNode[node][id] = m
 		t.outdated[node] = true
 	}
 	t.openSlot(id, m.source, m.target)
@@ -192,7 +173,10 @@ func (t *Tracker) forget(m *move) {
 		delete(t.byPort, m.port)
 	}
 	for _, node := range []string{m.source, m.target} {
-		delete(t.parties[node].moves, m.id)
+		delete(t.byNode[node], m.id)
+		if len(t.byNode[node]) == 0 {
+			delete(t.byNode, node)
+		}
 		t.outdated[node] = true
 	}
 }
@@ -209,43 +193,4 @@ func (t *Tracker) sweep(db state.View) {
 		}
 	}
 	t.expireWarnings()
-}
-
-// updateSections computes the sections whose moves or inputs have changed. Without moves it costs nothing.
-func (t *Tracker) updateSections(db state.View, changes []model.Change) {
-	if len(t.parties) == 0 {
-		t.follower = nil
-		return
-	}
-	if t.follower == nil {
-		t.follower = state.NewFollower[struct{}]()
-	}
-	for _, u := range t.follower.Update(db, changes) {
-		t.outdated[u.Part.(string)] = true
-	}
-	for node := range t.outdated {
-		p := t.parties[node]
-		if p.unit == nil {
-			p.unit = t.follower.Watch(node)
-		}
-		t.follower.Run(p.unit, func(db state.View) { t.publish(node, sectionOf(db, node, p.moves)) })
-		if len(p.moves) == 0 {
-			t.follower.Unwatch(p.unit)
-			delete(t.parties, node)
-		}
-	}
-	clear(t.outdated)
-}
-
-func (t *Tracker) publish(node string, moves *agentapi.Moves) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	old := t.sections[node]
-	if reflect.DeepEqual(old.moves, moves) {
-		return
-	}
-	if old.replaced != nil {
-		close(old.replaced)
-	}
-	t.sections[node] = section{moves: moves}
 }
