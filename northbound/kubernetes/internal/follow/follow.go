@@ -68,7 +68,7 @@ type registration struct {
 // New returns a Tracker, whose first Advance queues the subjects of all that exists.
 func New[S Subject](inputs *source.Inputs, c Config[S]) *Tracker[S] {
 	t := &Tracker[S]{
-		config: c, inputs: inputs, objects: inputs.Cache.Subscribe(), follower: state.NewFollower[registration](),
+		config: c, inputs: inputs, objects: inputs.Cache.Subscribe(), follower: state.NewFollower[registration]().WithAllFields(),
 		units: map[S]*unit{}, filters: map[source.Read]map[*unit][]filter{}, touched: map[model.Ref]bool{},
 	}
 	t.stored, t.input.DB = inputs.DB.Subscribe()
@@ -224,16 +224,14 @@ func (t *Tracker[S]) takeObjects() (own []S, concerned []*unit) {
 
 // takeStored returns the subjects of the changed objects, and all units whose reads have changed.
 func (t *Tracker[S]) takeStored() (own []S, stale []*unit) {
-	var changes, split []model.Change
+	var changes []model.Change
 	t.input.DB, changes = t.stored.Take()
 	for _, c := range changes {
-		// A follower ignores an update of fields that no rule reads, so each becomes a deletion and a creation.
-		split = append(split, model.Change{Kind: c.Kind, Key: c.Key, Old: c.Old}, model.Change{Kind: c.Kind, Key: c.Key, New: c.New})
 		if c.New != nil && slices.Contains(model.WantedKinds, c.Kind) {
 			own = append(own, t.ofStored(c.New)...)
 		}
 	}
-	return own, t.follower.Update(t.input.DB.View, split)
+	return own, t.follower.Update(t.input.DB.View, changes)
 }
 
 func (t *Tracker[S]) ofStored(o model.Object) []S {
