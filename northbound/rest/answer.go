@@ -14,6 +14,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/rest/internal/view"
 )
 
 // errorJSON is ONOS's shape of an error.
@@ -32,16 +33,12 @@ func (s *Server) answer(c *gin.Context, status int, v any) (err error) {
 
 // answerObject writes an object as it is in the snapshot.
 func (s *Server) answerObject(c *gin.Context, db state.Snapshot, o model.Object) error {
-	text, err := s.forms.of(db, o)
-	if err != nil {
-		return err
-	}
-	return s.write(c, http.StatusOK, text)
+	return s.answer(c, http.StatusOK, view.Object(db, o))
 }
 
 // answerList writes all objects of a kind, by key, as the list of that name.
 func (s *Server) answerList(c *gin.Context, name string, k model.Kind) error {
-	list, err := s.forms.list(s.db.Snapshot(), k)
+	list, err := s.lists.of(s.db.Snapshot(), k)
 	if err != nil {
 		return err
 	}

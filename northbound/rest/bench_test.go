@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
+	"path"
 	"testing"
 
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 )
 
@@ -65,4 +68,28 @@ func BenchmarkDecode(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+// BenchmarkListAfterAWrite lists 50,000 ports, of which one has just changed.
+func BenchmarkListAfterAWrite(b *testing.B) {
+	s := newBareServer(b, &faultyStore{})
+	port := func(i int) model.Object {
+		return &model.Port{
+			VMName: fmt.Sprint("vm", i), NetworkID: "n", MAC: model.MAC{2, byte(i >> 8), byte(i)},
+			IP: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), DeviceID: "of:0000000000000001", SecurityGroups: []string{"web"},
+		}
+	}
+	var ports []model.Object
+	for i := range 50_000 {
+		ports = append(ports, port(i))
+	}
+	if err := s.db.Replace(2, ports); err != nil {
+		b.Fatal(err)
+	}
+	benchmark(b, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := s.db.Apply(s.db.Snapshot().Revision()+1, []state.Event{{Kind: model.KindPort, Key: port(0).Key(), Object: port(0)}}); err != nil {
+			b.Fatal(err)
+		}
+		s.handler.ServeHTTP(w, r)
+	}), path.Dir(networksPath)+"/port")
 }

@@ -53,7 +53,7 @@ type Server struct {
 	limits         Limits
 	bodies         *gate.Budget
 	outbox         *gate.Outbox
-	forms          *forms
+	lists          *listCache
 	// readers and writers are the places of requests that are worked on.
 	readers, writers chan struct{}
 	// costly are those of requests that read all rules of switches.
@@ -113,7 +113,6 @@ func New(c Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("register the metrics of REST: %w", err)
 	}
-	kept := newForms(c.DB)
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, connections: c.Connections, leader: c.Leader,
@@ -122,9 +121,9 @@ func New(c Config) (*Server, error) {
 		capturer:       c.Capturer,
 		captures:       make(chan struct{}, maxCaptures),
 		costly:         make(chan struct{}, maxCostly),
-		feed:           events.NewFeed(c.DB, kept.forget, c.Limits.Events, m.events, c.Logger),
+		feed:           events.NewFeed(c.DB, func([]model.Change) {}, c.Limits.Events, m.events, c.Logger),
 		streams:        make(chan struct{}, c.Limits.Events.Streams),
-		forms:          kept,
+		lists:          &listCache{limit: maxCachedLists},
 		bodies:         gate.NewBudget(c.Limits.Bodies),
 		outbox:         gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
 		readers:        make(chan struct{}, c.Limits.Concurrent),

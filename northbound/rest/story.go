@@ -44,7 +44,7 @@ func (s *Server) story(c *gin.Context) error {
 	if o == nil {
 		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(key))
 	}
-	text, err := s.forms.of(db, o)
+	text, err := api.Marshal(view.Object(db, o))
 	if err != nil {
 		return err
 	}
