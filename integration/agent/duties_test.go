@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/internal/externalids"
+	"kvnet/model"
 )
 
 var recordAgent = flag.String("record-agent", "", "write what the agent of KVNET_BINARY shows to this `file`")
@@ -29,9 +30,9 @@ type busyHost struct {
 	before string
 }
 
-func newBusyHost(t *testing.T) busyHost {
+func newBusyHost(t *testing.T, serverFlags ...string) busyHost {
 	t.Helper()
-	s, before := newEgressSite(t)
+	s, before := newEgressSiteOf(t, lab.BareConfig{Workers: 2, Combined: 2}, serverFlags)
 	h := busyHost{egressSite: s, agent: s.Agents[w1], cniDir: s.Agents[w1].Path("cni"), before: before[w1]}
 	h.agent.Kill()
 	h.agent.Flags = append(h.agent.Flags, "--capture", "--open-firewall", "--cni-bin-dir", h.cniDir)
@@ -59,7 +60,7 @@ func (h busyHost) waitRound() {
 const made = `cd $OVS_RUNDIR; stat -c '%n %i %y' agent/*.pem agent/zones.json cni/*
 ovs-vsctl --columns=_uuid,target list manager; ovs-vsctl list ssl
 ovs-vsctl get open_vswitch . external_ids | tr , '\n' | grep kvnet-agent | grep -Ev 'conntrack|problems|egress-fault'
-ip -o link | cut -d: -f1,2; ip -o -4 address
+ip -o link | cut -d: -f1,2; ip -o -4 address; ip rule; ip -4 route show table all
 ovs-appctl dpctl/ct-get-limits | cut -d, -f1,2 | sort
 nft --stateless --terse list ruleset | sort`
 
@@ -68,7 +69,19 @@ const tableHandles = `nft --handle list ruleset | grep ^table`
 
 func TestDutiesChangeNothingTwiceAndCleanupSaysWhatAReleaseSaid(t *testing.T) {
 	t.Parallel()
-	h := newBusyHost(t)
+	newBusyHost(t).checkRoundsRestartAndCleanup()
+}
+
+func TestEncryptionChangesNothingTwiceBesideTheOtherDuties(t *testing.T) {
+	t.Parallel()
+	needWireGuard(t)
+	h := newBusyHost(t, encryptTunnels)
+	h.waitEncryption(model.EncryptionRequire, 0)
+	h.checkRoundsRestartAndCleanup()
+}
+
+func (h busyHost) checkRoundsRestartAndCleanup() {
+	t := h.T
 	h.waitRound() // this one may have begun before the last change
 	h.waitRound()
 	want := h.Shell(w1, made)

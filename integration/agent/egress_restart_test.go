@@ -28,7 +28,7 @@ func TestARouterOnTheNodeEgressWaitsTenSecondsForItsSwitch(t *testing.T) {
 	if !ovs.InKernel() {
 		t.Skip("the userspace datapath loses its connections in a restart")
 	}
-	s, _ := newEgressSiteOf(t, lab.BareConfig{Workers: 3, Combined: 2})
+	s, _ := newEgressSiteOf(t, lab.BareConfig{Workers: 3, Combined: 2}, nil)
 	red := s.tenants[0]
 	stop := s.superviseSwitch()
 	s.moveRouter(red, w1)

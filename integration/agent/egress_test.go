@@ -44,18 +44,18 @@ type egressSite struct {
 const podNAT = `nft add table ip pods; nft add chain ip pods postrouting '{ type nat hook postrouting priority 100; }'
 	nft add rule ip pods postrouting ip saddr 10.244.0.0/16 masquerade`
 
-const egressState = `nft list ruleset; ip -o link | grep -c kvnet-egress || true; ip -br address show eth2; ip route`
+const egressState = `nft list ruleset; ip -o link | grep -c kvnet-egress || true; ip -br address show eth2; ip route; ip rule`
 
 func newEgressSite(t *testing.T, agentFlags ...string) (s *egressSite, before map[string]string) {
 	t.Helper()
-	return newEgressSiteOf(t, lab.BareConfig{Workers: 2, Combined: 2}, agentFlags...)
+	return newEgressSiteOf(t, lab.BareConfig{Workers: 2, Combined: 2}, nil, agentFlags...)
 }
 
 // newEgressSiteOf may have further workers, which are no gateways.
-func newEgressSiteOf(t *testing.T, c lab.BareConfig, agentFlags ...string) (s *egressSite, before map[string]string) {
+func newEgressSiteOf(t *testing.T, c lab.BareConfig, serverFlags []string, agentFlags ...string) (s *egressSite, before map[string]string) {
 	t.Helper()
 	testenv.NeedPrograms(t, "conntrack")
-	s = &egressSite{site: newHosts(t, c)}
+	s = &egressSite{site: newHosts(t, c, serverFlags...)}
 	s.listeners = map[string]*netns.NS{lab.External: s.Lab.Host(lab.External).NS}
 	before = map[string]string{}
 	for node, ip := range nicAddresses {
