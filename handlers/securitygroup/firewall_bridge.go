@@ -22,21 +22,37 @@ type selected struct {
 	floods map[string]profile
 }
 
+// selectedPort is a port with firewall policies, on one worker.
+type selectedPort struct {
+	mac         model.MAC
+	network     string
+	policies    []string
+	attachments []handlers.Attachment
+}
+
+// selectedPortsOn is the part of selectedOn that an edit of a policy's rules does not compute again. It also keeps out the
+// other ports: if one changed in the same update as a policy, the planner would make it wait for the policy's job.
+var selectedPortsOn = state.NewFamilyFact(func(db state.View, worker string) (ports []selectedPort) {
+	for _, p := range handlers.PortsOn(db, worker) {
+		if policies := policyNamesOf(db, p); len(policies) > 0 {
+			ports = append(ports, selectedPort{p.MAC, p.NetworkID, policies, attachmentsOn(db, p, worker)})
+		}
+	}
+	return ports
+})
+
 var selectedOn = state.NewFamilyFact(func(db state.View, worker string) map[model.DPID]selected {
 	out := map[model.DPID]selected{}
 	unbound := map[use][]profile{}
-	for _, p := range handlers.PortsOn(db, worker) {
-		f := profileOf(db, p)
-		if f.isEmpty() {
-			continue
-		}
-		for _, a := range attachmentsOn(db, p, worker) {
+	for _, p := range selectedPortsOn.Of(db, worker) {
+		f := profileWith(db, p.policies)
+		for _, a := range p.attachments {
 			if _, ok := out[a.DPID]; !ok {
 				out[a.DPID] = selected{map[netip.Addr]profile{}, map[model.MAC]netip.Addr{}, map[string]profile{}}
 			}
-			out[a.DPID].ports[p.MAC] = out[a.DPID].add(f)
-			out[a.DPID].floods[p.NetworkID] = profile{}
-			if u := (use{bridge: a.DPID, network: p.NetworkID}); floodedAsUnbound(a) {
+			out[a.DPID].ports[p.mac] = out[a.DPID].add(f)
+			out[a.DPID].floods[p.network] = profile{}
+			if u := (use{bridge: a.DPID, network: p.network}); floodedAsUnbound(a) {
 				unbound[u] = append(unbound[u], f)
 			}
 		}

@@ -19,11 +19,17 @@ type profile struct {
 
 var hasFirewall = state.NewFact(func(db state.View, _ struct{}) bool { return len(db.Keys(model.KindFirewallPolicy)) > 0 })
 
-func profileOf(db state.View, p *model.Port) (out profile) {
+func profileOf(db state.View, p *model.Port) profile { return profileWith(db, policyNamesOf(db, p)) }
+
+func policyNamesOf(db state.View, p *model.Port) []string {
 	if !hasFirewall.Of(db, struct{}{}) {
-		return profile{missing: p.FirewallPolicies}
+		return p.FirewallPolicies
 	}
-	for _, name := range db.FirewallPolicyNames(p) {
+	return db.FirewallPolicyNames(p)
+}
+
+func profileWith(db state.View, policies []string) (out profile) {
+	for _, name := range policies {
 		if policy := firewallPolicyOf.Of(db, name); policy != nil {
 			out.policies = append(out.policies, policy)
 		} else {
