@@ -34,7 +34,7 @@ type combinedSite struct {
 
 func newCombinedSite(t *testing.T, c lab.BareConfig, members int, routers ...routedVM) combinedSite {
 	t.Helper()
-	s := combinedSite{linkSite: newLinkSiteOf(t, c, members, routers...), routers: routers}
+	s := combinedSite{linkSite: newLinkSiteOf(t, c, harness.Options{Members: members}, routers...), routers: routers}
 	for _, v := range routers {
 		for i, worker := range s.Workers {
 			g := guest{v.network.ID, worker, v, netip.AddrPortFrom(v.network.Address(11+i), internetService.Port())}

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -49,7 +51,37 @@ func BenchmarkGaps(b *testing.B) {
 	b.Logf("\n%s", strings.Join(table, "\n"))
 }
 
-func (s linkSite) gap(f linkFault) time.Duration {
+// BenchmarkDeadGateway measures that gap in a quiet cluster, and while a policy over the VM and 200 more ports is edited without pause.
+func BenchmarkDeadGateway(b *testing.B) {
+	dead := linkFaults[slices.IndexFunc(linkFaults, func(f linkFault) bool { return f.name == "all links down" })]
+	s := newLinkSiteOf(b, lab.BareConfig{Gateways: 2, Workers: 2}, harness.Options{Members: 1, SecurityGroups: server.Default}, overlayVM)
+	for _, port := range testbed.IdlePorts(overlayNetwork, "w1") {
+		s.Create(s.Ctx, "port", port)
+	}
+	s.Create(s.Ctx, "firewall-policy", testbed.DenyBody("list", overlayNetwork.ID, 20))
+	edit := func(ctx context.Context) {
+		for i := 0; ctx.Err() == nil; i++ {
+			status, body, err := s.Do(s.Ctx, http.MethodPut, server.ObjectPath("firewall-policy", "list"), testbed.DenyBody("list", overlayNetwork.ID, 21+i%50))
+			if err != nil || status != http.StatusOK {
+				b.Errorf("edit the policy: %d %s, %v", status, body, err)
+				return
+			}
+		}
+	}
+	for name, load := range map[string][]func(context.Context){"quiet": nil, "edits": {edit}} {
+		b.Run(name, func(b *testing.B) {
+			var gaps []time.Duration
+			for range *kills {
+				gaps = append(gaps, linkSite{s.In(b)}.gap(dead, load...))
+			}
+			b.Log(gaps)
+			b.ReportMetric(1000*median(gaps).Seconds(), "ms/gap")
+		})
+	}
+}
+
+// gap measures one fault. Each load runs from just before it until the end.
+func (s linkSite) gap(f linkFault, load ...func(context.Context)) time.Duration {
 	s.waitRepaired()
 	time.Sleep(holdDown)
 	active, standby := s.gateways(f.vm)
@@ -57,6 +89,13 @@ func (s linkSite) gap(f linkFault) time.Duration {
 	s.NoError(err)
 	stop := sync.OnceValue(ping.Stop)
 	defer stop()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(s.Ctx)
+	defer cancel()
+	for _, run := range load {
+		running.Go(func() { run(ctx) })
+	}
 	waitReplies := func() {
 		before := ping.Answered()
 		s.Eventually("replies", func() error {

@@ -50,13 +50,14 @@ type linkSite struct {
 
 func newLinkSite(t testing.TB, workers, members int, vms ...routedVM) linkSite {
 	t.Helper()
-	return newLinkSiteOf(t, lab.BareConfig{Gateways: 2, Workers: workers}, members, vms...)
+	return newLinkSiteOf(t, lab.BareConfig{Gateways: 2, Workers: workers}, harness.Options{Members: members}, vms...)
 }
 
-func newLinkSiteOf(t testing.TB, c lab.BareConfig, members int, vms ...routedVM) linkSite {
+func newLinkSiteOf(t testing.TB, c lab.BareConfig, o harness.Options, vms ...routedVM) linkSite {
 	t.Helper()
 	ctx := harness.Context(t, time.Hour)
-	s := linkSite{testsite.NewEmpty(t, ctx, c, harness.Options{Members: members, Args: []string{"--gossip-preset", *preset}})}
+	o.Args = []string{"--gossip-preset", *preset}
+	s := linkSite{testsite.NewEmpty(t, ctx, c, o)}
 	s.WriteNodes(ctx)
 	harness.ServeTCP(t, s.Lab.Host(lab.External).NS, internetService)
 	// Linux would ignore an announcement for a second after the last one.

@@ -97,6 +97,29 @@ func TestPolicyChangesLoseNoPacket(t *testing.T) {
 }
 
 // addPolicy creates a firewall policy for some VMs, and returns its name.
+func TestQuickEditsOfAPolicyLoseNoPacket(t *testing.T) {
+	testenv.Alone(t)
+	s := newSite(t)
+	n := s.AddNetwork("red", vxlanOnBrInt, testsite.FirstSubnet)
+	receiver := s.AddVM("server", n, w1, 11)
+	near := s.AddVM("near", n, w1, 12)
+	far := s.AddVM("far", n, w2, 13)
+	for _, port := range testbed.IdlePorts(testbed.Network{ID: n.ID, CIDR: n.Address4(0).String() + "/24"}, w1) {
+		s.Create(s.Ctx, "port", port)
+	}
+	s.Add(policyKind, "list", testbed.DenyBody("list", n.ID, 20))
+	s.Settle()
+	s.ExpectReach(far, receiver)
+	s.expectNoLoss(map[string]testsite.Sender{"near": near.UDPTo(receiver.Endpoint()), "far": far.UDPTo(receiver.Endpoint())}, receiver, func() {
+		for range 5 {
+			for added := 1; added <= 50; added++ {
+				s.Send(http.MethodPut, server.ObjectPath(policyKind, "list"), testbed.DenyBody("list", n.ID, 20+added))
+			}
+		}
+		s.Settle()
+	})
+}
+
 func (s *site) addPolicy(action string, priority int, vms hosts, rules ...object) string {
 	s.T.Helper()
 	name := s.NewName("policy")

@@ -246,7 +246,9 @@ func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 		case <-ctx.Done():
 			return
 		case <-sub.C():
+			began := time.Now()
 			e.update(ctx, sub)
+			e.stepAfterUpdate(ctx, time.Since(began))
 		case <-step:
 			e.planner.Verify()
 		case <-probe.C:
@@ -260,6 +262,17 @@ func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 			e.planner.BeginVerification()
 			verify.Reset(e.syncers.Budget.Stretch(e.cfg.FullAuditInterval))
 		}
+	}
+}
+
+// stepAfterUpdate gives jobs most of the time under steady changes. An update that concerns many units takes longer than a step.
+func (e *Engine) stepAfterUpdate(ctx context.Context, update time.Duration) {
+	const (
+		share = 4
+		limit = 25 * time.Millisecond // the next update may have a failover
+	)
+	for end := time.Now().Add(min(share*update, limit)); e.planner.Busy() && time.Now().Before(end); {
+		e.distribute(ctx, e.planner.Step())
 	}
 }
 

@@ -97,3 +97,20 @@ func GroupBody(id string, rules ...Object) Object {
 	}
 	return Object{"id": id, "name": id, "rules": append([]Object{}, rules...)}
 }
+
+// IdlePorts returns the bodies of 200 ports of a /24 on a worker, for which no VM is plugged in.
+func IdlePorts(n Network, worker string) (ports []Object) {
+	for i := 30; i < 230; i++ {
+		ports = append(ports, PortBody(fmt.Sprint("idle", i), n.ID, fmt.Sprintf("02:1d:1e:00:00:%02x", i), n.Address(i).String(), worker))
+	}
+	return ports
+}
+
+// DenyBody returns the body of a policy that denies a network up to 256 prefixes that no lab uses.
+func DenyBody(name, network string, prefixes int) Object {
+	var rules []Object
+	for i := range prefixes {
+		rules = append(rules, Object{"direction": "egress", "remoteIpPrefix": fmt.Sprintf("198.19.%d.0/25", i)})
+	}
+	return Object{"name": name, "action": "Deny", "priority": 10, "networks": []string{network}, "rules": rules}
+}

@@ -39,7 +39,7 @@ func batch(shares []*share, selects func(*share) bool) []*share {
 	all := &share{origin: origin{namespace: smallTeams}}
 	var others []*share
 	for _, s := range shares {
-		if s.namespace == "" || s.ownUnits > maxSmallShare || !selects(s) {
+		if s.namespace == "" || len(s.ownUnits) > maxSmallShare || !selects(s) {
 			others = append(others, s)
 			continue
 		}

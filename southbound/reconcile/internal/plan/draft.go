@@ -20,7 +20,8 @@ type draft struct {
 	void      bool // a task has another result by now, or is published
 
 	Publication
-	sets map[model.DPID][]*ruleset.Set
+	sets      map[model.DPID][]*ruleset.Set
+	newScopes []*unit
 }
 
 // edit is what a job changes in a set.
@@ -58,7 +59,7 @@ func (t *task) leaveDraft() {
 // advanceDraft takes a step for a job whose tasks are computed, and reports whether its draft is complete.
 func (p *Planner) advanceDraft(j *job) bool {
 	if j.draft == nil || j.draft.void {
-		if p.coordinate(j) {
+		if j.frozen == nil && p.coordinate(j) {
 			return false
 		}
 		j.draft = newDraft(j)

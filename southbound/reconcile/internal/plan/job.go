@@ -1,12 +1,10 @@
 package plan
 
 import (
-	"cmp"
 	"slices"
 
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/southbound/desired"
 )
 
 const (
@@ -15,6 +13,8 @@ const (
 	rulesPerStep = 2000
 	// maxJobs bounds the jobs of a namespace. Further changes join one of them.
 	maxJobs = 16
+	// maxMigrationSteps is how many steps in a row migrations may take from routine jobs.
+	maxMigrationSteps = 7
 )
 
 // task is a unit whose published rules may be outdated. Several jobs may have it; each publishes its latest result.
@@ -23,6 +23,9 @@ type task struct {
 	jobs  []*job // that have it; some may have ended
 	stale bool   // it must be computed
 	joins bool   // it makes one job of those of different namespaces
+
+	deleted  bool // its unit was gone when it was last invalidated
+	frozenBy *job // no other job may compute it; nil: any may
 
 	ready          bool // it has a result that is not published
 	output         *output
@@ -33,7 +36,8 @@ type task struct {
 
 // job is the tasks of some changes. They are computed in steps, and published together.
 //
-// Handlers always read the latest state. So a job that passes another one already follows that one's change:
+// A change joins the jobs with which it shares a unit, so all results of a job are from one state.
+// That is the latest one, unless the job is frozen (freeze.go). So a job that passes another one already follows that one's change:
 // a new port may get the rules of an edited network before the older ports do.
 type job struct {
 	urgency   urgency
@@ -41,9 +45,11 @@ type job struct {
 	after     Position       // of the last update before its first change
 	tasks     map[*task]bool // true: it is in the queue
 	queue     []*task
-	// credit is how many more computations it may take before later changes stop joining it.
-	// Steady changes would otherwise keep it from ending.
-	credit int
+	size      int // the tasks of its largest change
+	computed  int // its computations, repeated ones too
+
+	frozen   *frozenState // nil: it follows the latest state
+	waitsFor []*job       // frozen jobs; some may have ended
 	// followsFailover says that it would publish a part of a failover if it went first.
 	followsFailover bool
 	ended           bool // it is published, or part of another job
@@ -60,20 +66,18 @@ const (
 	failover
 )
 
-func urgencyOf(changes []model.Change) (u urgency) {
-	for _, c := range changes {
-		switch old := c.Old.(type) {
-		case *model.RouterStatus:
-			if now, ok := c.New.(*model.RouterStatus); ok && now.Gateway != old.Gateway {
-				return failover
-			}
-		case *model.PortStatus:
-			if now, ok := c.New.(*model.PortStatus); ok && (now.DeviceID != old.DeviceID || len(now.Targets) > 0) {
-				u = migration
-			}
+func urgencyOf(c model.Change) urgency {
+	switch old := c.Old.(type) {
+	case *model.RouterStatus:
+		if now, ok := c.New.(*model.RouterStatus); ok && now.Gateway != old.Gateway {
+			return failover
+		}
+	case *model.PortStatus:
+		if now, ok := c.New.(*model.PortStatus); ok && (now.DeviceID != old.DeviceID || len(now.Targets) > 0) {
+			return migration
 		}
 	}
-	return u
+	return routine
 }
 
 // rank says whose turn it is among namespaces. A migration does not wait for another namespace's failover.
@@ -93,11 +97,18 @@ func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 	if len(units) == 0 {
 		return nil
 	}
-	j := &job{urgency: u, namespace: from.namespace, after: p.taken, tasks: make(map[*task]bool, len(units)), credit: 2 * len(units)}
+	j := &job{urgency: u, namespace: from.namespace, after: p.taken, tasks: make(map[*task]bool, len(units)), size: len(units)}
 	overlapping := map[*job]bool{}
 	for _, x := range units {
 		t := p.invalidate(x)
 		t.joins = t.joins || from.infrastructure || p.kindOf(x) != model.KindNode
+		switch {
+		case t.frozenBy == nil:
+		case u == failover:
+			t.frozenBy.leaveToFailover(t, j)
+		default:
+			j.waitFor(t.frozenBy)
+		}
 		for _, o := range t.jobs {
 			if t.joins || o.namespace == from.namespace {
 				overlapping[o] = true
@@ -112,10 +123,15 @@ func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 			o.followsFailover = o.followsFailover || overlapping[o] && u == failover
 			return false
 		}
-		if o.namespace == from.namespace && o.credit > 0 {
-			others++
+		if o.frozen != nil {
+			return false
 		}
-		if o.credit <= 0 || !overlapping[o] && (o.namespace != from.namespace || others < maxJobs) {
+		isOneTooMany := false
+		if o.namespace == from.namespace && o.hasCredit() {
+			others++
+			isOneTooMany = others >= maxJobs
+		}
+		if !overlapping[o] && !isOneTooMany {
 			return false
 		}
 		j = o.absorb(j)
@@ -141,6 +157,7 @@ func (p *Planner) invalidate(u *unit) *task {
 		t.unit = u
 	}
 	t.stale = true
+	t.deleted = t.unit.Gone()
 	return t
 }
 
@@ -154,11 +171,15 @@ func (j *job) add(t *task, queued bool) {
 	j.tasks[t] = j.tasks[t] || queued
 }
 
+func (j *job) remove(t *task) {
+	delete(j.tasks, t)
+	t.jobs = slices.DeleteFunc(t.jobs, func(o *job) bool { return o == j })
+}
+
 // absorb adds the tasks of another job, and returns j.
 func (j *job) absorb(o *job) *job {
-	if len(o.tasks) > len(j.tasks) {
-		j.credit = max(j.credit, o.credit)
-	}
+	j.size = max(j.size, o.size)
+	j.computed = max(j.computed, o.computed)
 	o.ended = true
 	j.followsFailover = j.followsFailover || o.followsFailover
 	j.draft = nil
@@ -169,70 +190,9 @@ func (j *job) absorb(o *job) *job {
 		j.add(t, false)
 	}
 	j.urgency = max(j.urgency, o.urgency)
-	if o.after.Update < j.after.Update {
-		j.after = o.after
+	j.after = earlier(j.after, o.after)
+	for _, frozen := range slices.Concat(j.waitsFor, o.waitsFor) {
+		j.waitFor(frozen)
 	}
 	return j
-}
-
-// Step advances the most urgent job. Among equally urgent ones namespaces take turns, and so do the jobs of each.
-func (p *Planner) Step() Publication {
-	if !p.Busy() {
-		return Publication{}
-	}
-	j := slices.MaxFunc(p.jobs, func(a, b *job) int { return cmp.Compare(a.rank(), b.rank()) })
-	for _, o := range p.jobs {
-		if o.urgency > j.urgency && o.namespace == j.namespace {
-			j = o
-		}
-	}
-	var served []*job
-	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool {
-		if o.namespace == j.namespace && o != j {
-			served = append(served, o)
-		}
-		return o.namespace == j.namespace
-	})
-	p.jobs = append(append(p.jobs, served...), j)
-	return p.advance(j)
-}
-
-// advance computes some tasks of a job, and publishes it after the last.
-func (p *Planner) advance(j *job) Publication {
-	var units, rules int
-	for ; len(j.queue) > 0; j.queue = j.queue[1:] {
-		if units == unitsPerStep || rules >= rulesPerStep {
-			return Publication{}
-		}
-		t := j.queue[0]
-		j.tasks[t] = false
-		if t.stale {
-			rules += p.compute(t)
-			units++
-			j.credit--
-		}
-	}
-	if !p.advanceDraft(j) {
-		return Publication{}
-	}
-	p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool { return o == j })
-	j.ended = true
-	return p.publish(j.draft)
-}
-
-// compute gives a task its result, and returns how many rules its handlers emitted.
-func (p *Planner) compute(t *task) (rules int) {
-	t.leaveDraft()
-	t.stale = false
-	t.ready = true
-	t.output = nil
-	switch s, isScope := t.unit.Part.(*scope); {
-	case t.unit.Gone():
-	case isScope:
-		t.switches = p.switchesOf(s)
-	default:
-		t.output, rules = p.collect(t.unit.Data, func(emit desired.Give) { p.units.Compute(t.unit, emit) })
-	}
-	t.removed, t.added = difference(t.unit.Data, t.output)
-	return rules
 }

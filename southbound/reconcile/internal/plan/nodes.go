@@ -23,7 +23,7 @@ func (p *Planner) coordinate(j *job) (absorbed bool) {
 			j.leave(t, others[i])
 			continue
 		}
-		if i := slices.IndexFunc(others, j.mayJoin); i >= 0 && j.credit > 0 {
+		if i := slices.IndexFunc(others, j.mayJoin); i >= 0 {
 			j.absorb(others[i])
 			p.jobs = slices.DeleteFunc(p.jobs, func(o *job) bool { return o.ended })
 			return true
@@ -34,8 +34,7 @@ func (p *Planner) coordinate(j *job) (absorbed bool) {
 
 // leave gives up a computed task, which another job has too.
 func (j *job) leave(t *task, to *job) {
-	delete(j.tasks, t)
-	t.jobs = slices.DeleteFunc(t.jobs, func(o *job) bool { return o == j })
+	j.remove(t)
 	if t.draft != to.draft {
 		to.draft = nil
 	}

@@ -2,7 +2,7 @@
 // It knows nothing of connections, or of what is installed.
 //
 // Its work comes in short steps, which its caller takes one at a time. So a failover or another tenant's change
-// can pass a long computation (split.go, job.go).
+// can pass a long computation (split.go, job.go, step.go).
 package plan
 
 import (
@@ -42,10 +42,11 @@ type Planner struct {
 	kinds   []model.Kind // of the units, by their Source
 	encoder encoder
 
-	tasks         map[state.Subject]*task
-	jobs          []*job // in the order of their turns
-	taken         Position
-	blocksPerStep int
+	tasks          map[state.Subject]*task
+	jobs           []*job // in the order of their turns
+	taken          Position
+	blocksPerStep  int
+	migrationSteps int // in a row, while a routine job has waited
 
 	number   uint64 // of the last publication
 	versions map[model.DPID]ruleset.Version
@@ -59,6 +60,13 @@ type Planner struct {
 type Position struct {
 	Update   uint64
 	Revision int64 // of the store
+}
+
+func earlier(a, b Position) Position {
+	if b.Update < a.Update {
+		return b
+	}
+	return a
 }
 
 // New returns a planner. Its work begins with Start, and ends with Close.
@@ -94,15 +102,18 @@ func (p *Planner) Start(snap state.Snapshot) {
 // Most changes need no other.
 func (p *Planner) Update(snap state.Snapshot, changes []model.Change) Publication {
 	before := p.snap
+	viewBefore := p.view()
 	p.snap = snap
+	shares := p.batchFailovers(p.split(before, changes))
+	p.freezeOverdue(viewBefore, shares)
 	var jobs []*job
-	for _, s := range p.batchFailovers(p.split(before, changes)) {
+	for _, s := range shares {
 		if j := p.enqueue(s.units, s.urgency, s.origin); j != nil && len(s.changes) > 0 {
 			jobs = append(jobs, j)
 		}
 	}
 	p.taken = Position{Update: p.taken.Update + 1, Revision: snap.Revision()}
-	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j.ended || j.followsFailover })
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j.ended || j.followsFailover || j.waits() })
 	if len(jobs) == 0 {
 		return Publication{}
 	}
@@ -121,9 +132,7 @@ func (p *Planner) Taken() Position { return p.taken }
 func (p *Planner) Published() (Position, uint64) {
 	at := p.taken
 	for _, j := range p.jobs {
-		if j.after.Update < at.Update {
-			at = j.after
-		}
+		at = earlier(at, j.after)
 	}
 	return at, p.number
 }

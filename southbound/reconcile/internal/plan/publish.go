@@ -35,8 +35,8 @@ type scope struct {
 	switches []model.DPID // sorted
 }
 
-func (p *Planner) switchesOf(s *scope) (switches []model.DPID) {
-	p.units.Run(s.unit, func(db state.View) { switches = s.switchesIn(db) })
+func (p *Planner) switchesOf(s *scope, frozen *frozenState) (switches []model.DPID) {
+	p.read(s.unit, frozen, func(db state.View) { switches = s.switchesIn(db) })
 	return switches
 }
 
@@ -60,7 +60,7 @@ func (d *draft) distribute(switches []model.DPID, former, next *ruleset.Set) {
 }
 
 // publish makes new versions from a complete draft.
-func (p *Planner) publish(d *draft) Publication {
+func (p *Planner) publish(d *draft, frozen *frozenState) Publication {
 	for _, t := range d.tasks {
 		if t.draft != d {
 			continue
@@ -82,7 +82,7 @@ func (p *Planner) publish(d *draft) Publication {
 		p.index(e) // a job that has passed may have changed the set
 		d.Deletes = d.Deletes || e.shrinks
 		if e.scope != nil {
-			p.publishScope(e, d)
+			p.publishScope(e, d, frozen)
 		} else {
 			d.distribute([]model.DPID{e.dpid}, e.base, e.next)
 		}
@@ -101,7 +101,7 @@ func (p *Planner) publish(d *draft) Publication {
 	return d.Publication
 }
 
-func (p *Planner) publishScope(e *edit, d *draft) {
+func (p *Planner) publishScope(e *edit, d *draft, frozen *frozenState) {
 	name := e.scope
 	next := e.next
 	s := p.scopes[name]
@@ -109,7 +109,8 @@ func (p *Planner) publishScope(e *edit, d *draft) {
 		s = &scope{name: name, kind: e.kind, set: next.Cleared()}
 		s.unit = p.units.Watch(s)
 		p.scopes[name] = s
-		e.switches = p.switchesOf(s)
+		e.switches = p.switchesOf(s, frozen)
+		d.newScopes = append(d.newScopes, s.unit)
 	} else if e.rescoped != s {
 		e.switches = s.switches
 	}

@@ -22,8 +22,8 @@ type share struct {
 	urgency urgency
 	changes []model.Change
 	units   []*unit
-	// ownUnits counts those that belong to the team, and not to a node or an administrator.
-	ownUnits int
+	// ownUnits are those that belong to the team, and not to a node or an administrator.
+	ownUnits map[*unit]bool
 }
 
 // keepsForeignUnits reports whether the share's changes are published together with all their effects on teams.
@@ -35,30 +35,35 @@ func (s *share) keepsForeignUnits() bool { return s.namespace == "" && s.urgency
 type splitter struct {
 	before, now state.Snapshot
 	shares      []*share
-	byOrigin    map[origin]*share
+	byKey       map[shareKey]*share
+}
+
+// shareKey keeps a failover apart from the edits in its update, so that it neither waits for them nor publishes a part of them.
+type shareKey struct {
+	origin
+	isFailover bool
 }
 
 // split takes in the changes since a state, and returns the units that each origin must compute.
 func (p *Planner) split(before state.Snapshot, changes []model.Change) []*share {
-	x := splitter{before: before, now: p.snap, byOrigin: map[origin]*share{}}
+	x := splitter{before: before, now: p.snap, byKey: map[shareKey]*share{}}
 	for _, c := range changes {
-		s := x.shareOf(x.originOf(c))
+		u := urgencyOf(c)
+		s := x.shareOf(shareKey{x.originOf(c), u == failover})
+		s.urgency = max(s.urgency, u)
 		s.changes = append(s.changes, c)
 	}
-	// In a very mixed update, several shares form a group. Each of them then gets the group's units without a team.
-	members := make([][]*share, min(len(x.shares), state.MaxChangeGroups))
+	members := groupShares(x.shares)
 	groups := make([][]model.Change, len(members))
-	for i, s := range x.shares {
-		s.urgency = urgencyOf(s.changes)
-		group := i % len(groups)
-		members[group] = append(members[group], s)
-		groups[group] = append(groups[group], s.changes...)
+	for group, shares := range members {
+		for _, s := range shares {
+			groups[group] = append(groups[group], s.changes...)
+		}
 	}
-	assigned := map[*unit]bool{}
 	for group, units := range p.units.UpdateGroups(p.view(), groups) {
 		var common []*unit
 		if slices.ContainsFunc(members[group], func(s *share) bool { return !s.keepsForeignUnits() }) {
-			common = x.assignToTeams(units, p.kindOf, assigned)
+			common = x.assignToTeams(units, p.kindOf, members[group][0].urgency == failover)
 		}
 		for _, s := range members[group] {
 			if s.keepsForeignUnits() {
@@ -71,30 +76,44 @@ func (p *Planner) split(before state.Snapshot, changes []model.Change) []*share 
 	return x.shares
 }
 
-// assignToTeams adds each unit of a team to that team's share, and returns the others.
-func (x *splitter) assignToTeams(units []*unit, kindOf func(*unit) model.Kind, assigned map[*unit]bool) (others []*unit) {
-	for _, u := range units {
-		if assigned[u] {
-			continue
+// groupShares gives each share a group of its own, unless there are too many. Each member of a group gets the group's units
+// without a team, so failovers are grouped only with each other.
+func groupShares(shares []*share) [][]*share {
+	failovers := slices.DeleteFunc(slices.Clone(shares), func(s *share) bool { return s.urgency != failover })
+	others := slices.DeleteFunc(slices.Clone(shares), func(s *share) bool { return s.urgency == failover })
+	deal := func(shares []*share, limit int) [][]*share {
+		groups := make([][]*share, min(len(shares), limit))
+		for i, s := range shares {
+			groups[i%limit] = append(groups[i%limit], s)
 		}
-		namespace := x.teamOf(kindOf(u), u.Key)
-		if namespace == "" {
+		return groups
+	}
+	groups := deal(others, max(state.MaxChangeGroups/2, state.MaxChangeGroups-len(failovers)))
+	return append(groups, deal(failovers, state.MaxChangeGroups-len(groups))...)
+}
+
+// assignToTeams adds each unit of a team to that team's share, and returns the others.
+func (x *splitter) assignToTeams(units []*unit, kindOf func(*unit) model.Kind, byFailover bool) (others []*unit) {
+	for _, u := range units {
+		team := origin{namespace: x.teamOf(kindOf(u), u.Key)}
+		if team.namespace == "" {
 			others = append(others, u)
 			continue
 		}
-		assigned[u] = true
-		s := x.shareOf(origin{namespace: namespace})
-		s.units = append(s.units, u)
-		s.ownUnits++
+		teamFailsOver := x.byKey[shareKey{team, true}] != nil
+		if s := x.shareOf(shareKey{team, byFailover && teamFailsOver}); !s.ownUnits[u] {
+			s.ownUnits[u] = true
+			s.units = append(s.units, u)
+		}
 	}
 	return others
 }
 
-func (x *splitter) shareOf(o origin) *share {
-	s := x.byOrigin[o]
+func (x *splitter) shareOf(key shareKey) *share {
+	s := x.byKey[key]
 	if s == nil {
-		s = &share{origin: o}
-		x.byOrigin[o] = s
+		s = &share{origin: key.origin, ownUnits: map[*unit]bool{}}
+		x.byKey[key] = s
 		x.shares = append(x.shares, s)
 	}
 	return s
