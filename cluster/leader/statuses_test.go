@@ -1,7 +1,9 @@
 package leader_test
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,5 +123,57 @@ func TestARouterGetsAPrefixThatAFailedWriteGaveToAnother(t *testing.T) {
 			s.refusesWrites.Store(false)
 			time.Sleep(time.Second)
 		})
+	})
+}
+
+func TestAGroupIDRestsBeforeItIsUsedAgain(t *testing.T) {
+	withLeader(t, func(s *site) {
+		create := func(name string) uint32 {
+			return s.settled(&model.LoadBalancer{Name: name}).LoadBalancerStatus(name).GroupID
+		}
+		first := create("first")
+		s.remove(model.KindLoadBalancer, "first")
+		if s.settled(); create("second") == first {
+			s.t.Error("the id is used again at once")
+		}
+		if time.Sleep(time.Minute); create("third") != first {
+			s.t.Error("the id is not used again after its rest")
+		}
+	})
+}
+
+func TestANodeThatIsUnreadSinceARestoreKeepsItsRoutersAndGetsNoOthers(t *testing.T) {
+	withLeader(t, func(s *site) {
+		addNode := func(i int) {
+			s.settled(egressWorker(i))
+			s.setBridges(egressWorker(i), true)
+		}
+		expect := func(after string, routers int) {
+			s.t.Helper()
+			time.Sleep(time.Minute)
+			if got := slices.Collect(s.settled().RoutersByGateway("w1")); len(got) != routers {
+				s.t.Fatalf("after %s the unread node has the routers %q, want %d", after, got, routers)
+			}
+		}
+		addNode(1)
+		unread := *s.settled(&model.Router{Name: "restored"}).NodeStatus("w1")
+		unread.Unconfirmed = true
+		s.settled(&unread)
+		for i := 2; i <= 4; i++ {
+			addNode(i)
+		}
+		for i := range 20 {
+			s.settled(&model.Router{Name: fmt.Sprint("r", i)})
+		}
+		expect("new routers", 1)
+		s.setBridges(egressWorker(2), false)
+		expect("a failover", 1)
+		drained := egressWorker(3)
+		drained.Drained = true
+		s.settled(drained)
+		expect("a drain", 1)
+		s.setBridges(egressWorker(3), false)
+		s.setBridges(egressWorker(4), false)
+		expect("the death of all others", 21)
 	})
 }

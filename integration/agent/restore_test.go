@@ -176,3 +176,28 @@ func TestAgentsWaitUntilABackupIsCorrected(t *testing.T) {
 		return err
 	})
 }
+
+// The restored leader cannot read w1, which therefore takes no rules.
+func TestNewRoutersAvoidANodeThatIsUnreadSinceARestore(t *testing.T) {
+	t.Parallel()
+	harness.Long(t)
+	s := newSite(t, lab.BareConfig{Workers: 2, Combined: 2}, 1)
+	s.waitComplete(s.Nodes()...)
+	s.addRouter(s.addTenant(1))
+	restore := s.backUp()
+	s.cutOVSDB(w1)
+	restore()
+	s.waitFindings(unreadHost, 1)
+	for _, node := range s.Nodes() {
+		s.WaitOutput(node, "ovs-vsctl get controller br-gw role", "master")
+	}
+	for i := range 6 {
+		name := fmt.Sprint("later", i)
+		address := testbed.External.Address(20 + i)
+		s.Create(s.Ctx, "router", testbed.RouterBody(name, fmt.Sprint("fa:16:3e:01:00:1", i), "external", address.String()))
+		s.Eventually("router "+name+" is on the node that was read", func() error {
+			r, err := s.Router(s.Ctx, name)
+			return errors.Join(err, testsite.Contains(r.Gateway, w2))
+		})
+	}
+}

@@ -84,7 +84,8 @@ func (m *Monitor) conditionOf(db state.Snapshot, n *model.Node, h *history) cond
 		lost:       m.lostWithin(h.loss, m.c.LostGrace),
 		carriers:   m.settled(h.carriers),
 	}
-	c.foreign = c.able && sw.Foreign
+	// After a restore, a node takes no rules until its OVSDB has been read.
+	c.foreign = c.able && (sw.Foreign || status.Unconfirmed)
 	if !h.reachable && (status.Operable() || h.loss != nil) {
 		c.unreachable = &decide.Unheard{
 			Answers:  m.probes.Get(db, n.Hostname),

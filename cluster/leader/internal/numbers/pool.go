@@ -10,8 +10,8 @@ import (
 	"kvnet/model/state"
 )
 
-// rest is how long the zones of a deleted router or network are avoided. Switches flush them in the background,
-// which would also remove the connections of their next holder.
+// rest is how long the numbers of a deleted object are avoided. Switches flush its zones in the background, which would also
+// remove the connections of their next holder. And the rules of a group id's next holder may be published before the deletion.
 const rest = time.Minute
 
 // Pool gives each object one number of a range. A chosen number stays reserved until it is seen stored,
