@@ -20,6 +20,7 @@ import (
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
+	"kvnet/model"
 )
 
 // This file configures the interface of a pod that joins a network itself.
@@ -105,7 +106,7 @@ func configurePod(ctx context.Context, db *database, s *sandbox, r *request, lin
 		if err := s.addAddress(ctx, link, subnet); err != nil {
 			return nil, fmt.Errorf("give interface %s the address %s: %w", r.ifName, subnet.Address, err)
 		}
-		if err := s.addRoutes(link, subnet); err != nil {
+		if err := s.addRoutes(link, subnet, r.pod.isGuestIn(c.Network)); err != nil {
 			return nil, fmt.Errorf("add the routes of %s: %w. %s", subnet.Address, err, policyRoutingHint)
 		}
 	}
@@ -114,6 +115,12 @@ func configurePod(ctx context.Context, db *database, s *sandbox, r *request, lin
 		return nil, fmt.Errorf("announce the addresses of interface %s: %w", r.ifName, err)
 	}
 	return subnets, nil
+}
+
+// isGuestIn reports whether a network belongs to another namespace. It goes by the id, which every leader sends.
+func (p pod) isGuestIn(network string) bool {
+	owner, _, _ := strings.Cut(network, "/")
+	return owner != p.namespace && owner != model.ProviderScope
 }
 
 func (d *database) waitIPConfig(ctx context.Context, a attachment) (c externalids.IPConfig, err error) {

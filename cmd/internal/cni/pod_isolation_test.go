@@ -1,7 +1,6 @@
 package cni
 
 import (
-	"fmt"
 	"net/netip"
 	"testing"
 
@@ -18,13 +17,8 @@ func TestAPodKeepsItsNetworkAndThePodNetworkApart(t *testing.T) {
 	pod := c.Container
 	w.in(pod, "ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward; for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done")
 
-	// The Network's gateway takes the switch's end of the link, so that only the pod can drop a packet. The plugin has turned ARP off there.
-	gateway := w.newPod("gateway").Container
-	port := attachment{"lab", pod.Name, c.IfName}.hostName()
-	w.sh("ovs-vsctl del-port " + port)
-	w.must(w.NS.IP(w.ctx, "link", "set", port, "netns", gateway.Name))
-	w.in(gateway, fmt.Sprintf(`ip link set %s up arp on; ip address add 10.10.0.1/24 dev %[1]s; ip address add 10.20.0.9/32 dev %[1]s
-		ip route add default via 10.10.0.5`, port))
+	gateway := w.gatewayOf(c)
+	w.in(gateway, "ip route add default via 10.10.0.5")
 	w.in(node, "ip route add default via 10.244.0.5 src 10.244.9.1")
 
 	// A sender has its own address, and a service of the pod that it may reach.

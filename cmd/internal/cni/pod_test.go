@@ -21,9 +21,10 @@ import (
 	"kvnet/internal/testsample"
 )
 
-// podIn returns the call for the interface net1 of a pod. Its eth0 has a /32, and leads to the namespace node.
+// podIn returns the call for the interface net1 of a pod in blue. Its eth0 has a /32, and leads to the namespace node.
 func (w *worker) podIn(name string) (c lab.CNICall, node *netns.NS) {
 	c = w.newPod(name)
+	c.Args = strings.ReplaceAll(c.Args, "=default", "=blue")
 	c.IfName = "net1"
 	c.Config["attachPods"] = true
 	node, err := w.lab.AddNamespace(w.ctx, name+"-node")

@@ -83,13 +83,52 @@ func (s *sandbox) avoidOverlaps(c *externalids.IPConfig) error {
 	return nil
 }
 
-// addRoutes adds those of an address that the interface has.
-func (s *sandbox) addRoutes(link netlink.Link, subnet externalids.Subnet) error {
+// hasIPv6DefaultRoute reports whether the main table has one, on an interface with a source address for it.
+func (s *sandbox) hasIPv6DefaultRoute() (bool, error) {
+	routes, err := s.links.RouteList(nil, netlink.FAMILY_V6)
+	if err != nil {
+		return false, err
+	}
+	addresses, err := s.links.AddrList(nil, netlink.FAMILY_V6)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(routes, func(route netlink.Route) bool {
+		isSource := func(a netlink.Addr) bool { return a.LinkIndex == route.LinkIndex && a.IP.IsGlobalUnicast() }
+		return isDefault(route) && route.Type == unix.RTN_UNICAST && slices.ContainsFunc(addresses, isSource)
+	}), nil
+}
+
+func isDefault(route netlink.Route) bool {
+	if route.Dst == nil {
+		return true
+	}
+	ones, _ := route.Dst.Mask.Size()
+	return ones == 0
+}
+
+// mayRespondViaGateway reports whether the table of an interface gets a default route. When the main table has no
+// route, Linux chooses an IPv6 source address and looks again. Another team's Router would then get the pod's own connections.
+func (s *sandbox) mayRespondViaGateway(subnet externalids.Subnet, isGuest bool) (bool, error) {
+	if !isGuest || subnet.Address.Is4() {
+		return true, nil
+	}
+	return s.hasIPv6DefaultRoute()
+}
+
+// addRoutes adds those of an address that the interface has. isGuest says that the network is another team's.
+func (s *sandbox) addRoutes(link netlink.Link, subnet externalids.Subnet, isGuest bool) error {
+	withDefault, err := s.mayRespondViaGateway(subnet, isGuest)
+	if err != nil {
+		return err
+	}
 	index := link.Attrs().Index
 	gateway := subnet.Gateway.AsSlice()
 	routes := []netlink.Route{
 		{LinkIndex: index, Table: tableOf(link), Dst: netipx.PrefixIPNet(subnet.Prefix), Scope: netlink.SCOPE_LINK},
-		{LinkIndex: index, Table: tableOf(link), Gw: gateway},
+	}
+	if withDefault {
+		routes = append(routes, netlink.Route{LinkIndex: index, Table: tableOf(link), Gw: gateway})
 	}
 	for _, p := range subnet.Routes {
 		routes = append(routes, netlink.Route{LinkIndex: index, Dst: netipx.PrefixIPNet(p), Gw: gateway, Priority: routerMetric + index})
@@ -149,7 +188,7 @@ func (s *sandbox) copyRoutes(link netlink.Link, family int) error {
 		return err
 	}
 	// For its default-route, Multus has deleted this interface's before it calls the plugin. Another route may show the gateway.
-	hasDefault := slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Dst == nil || r.Dst.IP.IsUnspecified() })
+	hasDefault := slices.ContainsFunc(routes, isDefault)
 	if at := slices.IndexFunc(routes, func(r netlink.Route) bool { return nextHopOf(r) != nil }); at >= 0 && !hasDefault {
 		routes = append(routes, netlink.Route{LinkIndex: link.Attrs().Index, Gw: nextHopOf(routes[at]), Flags: routes[at].Flags})
 	}
