@@ -127,6 +127,8 @@ func (c *checker) plugInto(p *model.Port, n *model.Network, host string, i vswit
 	switch {
 	case !n.AttachesTo(i.Bridge):
 		report("plug", fmt.Sprintf("it is plugged into %s, but network %s is on %s", i.Bridge, n.ID, bridge), "plug the VM into "+bridge+", or correct networkId of its port")
+	case !i.Up && p.IsPod():
+		report("plug", "its link is down", "recreate the pod, unless it is starting or ending")
 	case !i.Up:
 		report("plug", "its link is down", "check that the VM runs; "+on(host, "ip link show %s", i.Name))
 	case i.Plugin, known && i.Bridge != model.BridgeIntegration: // only NORMAL reads the tag there

@@ -107,6 +107,10 @@ func (l *teamLab) observe(need string) {
 		for n := range l.db.Snapshot().Workers() {
 			l.storeDecision(&model.NodeStatus{Hostname: n.Hostname, Life: n.Created, State: model.NodeComplete})
 		}
+	case "a node that was read":
+		podLab{teamLab: l}.connect()
+	case "a pod's interface":
+		podLab{l, map[string]model.Interface{}}.plug("blue/web/net1")
 	case "a broken host":
 		elect()
 		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})

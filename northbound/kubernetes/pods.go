@@ -59,7 +59,7 @@ func (s *session) responseFor(i *model.Interface) (r vmport.Response, known bool
 	case pod == nil:
 		return r, false
 	case pod.VM.Pod.Static && path.Dir(i.ID) != string(pod.UID):
-		r.Config.Refusal = "a static pod cannot join a network. Use a DaemonSet"
+		r.Config.Refusal = staticPodRefusal
 	default:
 		return s.ports.responses.get(pod.Path(), i)
 	}

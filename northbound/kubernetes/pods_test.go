@@ -51,7 +51,7 @@ func (l podLab) plug(name string) externalids.IPConfig {
 	l.t.Helper()
 	db := l.db
 	l.t.Cleanup(func() { db.HostsObserved([]state.Observation{{Hostname: "w1"}}) })
-	link := model.Interface{Hostname: "w1", Name: name, Plugin: true, Pod: name, ID: string(l.latest().PodNamed(path.Dir(name)).UID) + "/" + path.Base(name)}
+	link := model.Interface{Hostname: "w1", Name: name, Up: true, Plugin: true, Pod: name, ID: string(l.latest().PodNamed(path.Dir(name)).UID) + "/" + path.Base(name)}
 	link.IPRequest.State = model.IPPending
 	l.links[name] = link
 	l.observe()
@@ -61,7 +61,7 @@ func (l podLab) plug(name string) externalids.IPConfig {
 	}
 	link.IPRequest.State = model.IPIgnored
 	if p := r.Port; p != nil {
-		link.IPRequest = model.IPRequest{State: model.IPGranted, NetworkID: p.NetworkID, MAC: p.MAC, IP: p.IP}
+		link.IPRequest = model.IPRequest{State: model.IPGranted, NetworkID: p.NetworkID, MAC: p.MAC, IP: p.IP, IP6: db.Snapshot().Network(p.NetworkID).Addressing6().OfPort(p)}
 	}
 	l.links[name] = link
 	if r.Config.Refusal != "" {

@@ -24,6 +24,7 @@ type portReconciler struct {
 	crds      crds
 	waiters   *addressWaiters
 	responses podResponses
+	refusals  podRefusals
 }
 
 func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
@@ -35,6 +36,7 @@ func (p *portReconciler) reconcile(ctx context.Context, x subject) error {
 		if len(plan.Writes) > 0 {
 			plan.Responses = nil // the next plan has the results
 		}
+		p.refusals.update(in, x.key, plan.Responses)
 		p.responses.set(x.key, plan.Responses)
 		return plan, in
 	})

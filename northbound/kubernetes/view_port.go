@@ -9,7 +9,6 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -37,7 +36,7 @@ func portViews(in source.Input, key string, connections *connectionViews) (write
 		exists = true
 		for _, p := range in.PortsOf(vm) {
 			if name := source.PortViewName(vm.Name, p.Origin.Part); name != "" {
-				wanted[vm.Namespace+"/"+name] = vmPortView(in.DB.View, vm, p, connections.shown(in, vm, p))
+				wanted[vm.Namespace+"/"+name] = vmPortView(in, vm, p, connections.shown(in, vm, p))
 			}
 		}
 	}
@@ -56,7 +55,8 @@ func portViews(in source.Input, key string, connections *connectionViews) (write
 	return writes, exists
 }
 
-func vmPortView(db state.View, owner *source.Object, p *model.Port, connections []team.Connection) *view {
+func vmPortView(in source.Input, owner *source.Object, p *model.Port, connections []team.Connection) *view {
+	db := in.DB.View
 	machine, port := cmp.Or(owner.VM, &source.VM{}), *p
 	port.Origin.Namespace = owner.Namespace // an earlier release stored none
 	status := team.VMPort(db, &port)
@@ -76,6 +76,9 @@ func vmPortView(db state.View, owner *source.Object, p *model.Port, connections 
 		status.State = team.PortStopped
 	case machine.Phase != source.PhaseRunning:
 		status.State = team.PortStarting
+	case owner.IsPod() && in.LacksInterface(owner, p.Origin.Part):
+		// This precedes SwitchDown, because only the Port remembers it while the switch is down.
+		status.State = team.PortUnbound
 	case diagnosis.SwitchDown(db, machine.Node):
 		status.State = team.PortSwitchDown
 	case !iface.MAC.IsZero() && iface.MAC != p.MAC:

@@ -101,10 +101,19 @@ var (
 		Name: "SeveralDefaultRoutes", Severity: lint.Advisory, Field: "networks",
 		Summary: "Several interfaces of a VM get a default route.",
 	}
+	MissingInterface = &lint.Check{
+		Name: "MissingInterface", Severity: lint.Degraded, Field: "metadata.annotations",
+		Summary: "A pod runs without an interface that it asks for.",
+	}
+	PodRangeOverlap = &lint.Check{
+		Name: "PodRangeOverlap", Severity: lint.Advisory, Field: "metadata.annotations",
+		Summary: "A pod's Network, or one of its routes, overlaps the `podCIDRs` of a Node.",
+	}
 )
 
 var kubernetesChecks = lint.Table{
 	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
+	MissingInterface, PodRangeOverlap,
 }

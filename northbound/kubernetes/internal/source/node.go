@@ -164,21 +164,3 @@ func forControlPlane(labels map[string]string, taints []taint) bool {
 	}
 	return false
 }
-
-// readNodePrefixes returns the IPv4 addresses of a Node and of its pods.
-func readNodePrefixes(raw []byte) (out []netip.Prefix) {
-	var node struct {
-		Spec   struct{ PodCIDRs []string }
-		Status struct{ Addresses []struct{ Address string } }
-	}
-	_ = json.Unmarshal(raw, &node) // nodeOf reports that
-	for _, a := range node.Status.Addresses {
-		node.Spec.PodCIDRs = append(node.Spec.PodCIDRs, a.Address+"/32")
-	}
-	for _, text := range node.Spec.PodCIDRs {
-		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() {
-			out = append(out, p.Masked())
-		}
-	}
-	return out
-}

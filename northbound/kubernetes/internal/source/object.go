@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"net/netip"
 	"strings"
 	"time"
 
@@ -46,8 +45,8 @@ type Object struct {
 	Status Status
 	// Plugin is what a NetworkAttachmentDefinition says in spec.config.
 	Plugin Plugin
-	// prefixes are the addresses of a Node and its pods.
-	prefixes []netip.Prefix
+	// ranges is set for a Node.
+	ranges *nodeRanges
 	// Spec and RawStatus are set for the kinds of teams.
 	Spec      *team.Object
 	RawStatus json.RawMessage
@@ -91,7 +90,7 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 		o.VM, o.Err = readVM(m, raw)
 	}
 	if k == Nodes {
-		o.prefixes = readNodePrefixes(raw)
+		o.ranges = readNodeRanges(raw)
 	}
 	var configErr error
 	if k == NetworkDefinitions {

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
 )
@@ -24,6 +26,8 @@ const (
 	// LauncherPrefix begins the names of the pods that run VMs.
 	LauncherPrefix   = "virt-launcher-"
 	mirrorAnnotation = "kubernetes.io/config.mirror"
+	// StaticRoutesAnnotation asks for the static routes of the pod's Router.
+	StaticRoutesAnnotation = team.Group + "/static-routes"
 )
 
 // The limits of a pod.
@@ -40,7 +44,19 @@ type Pod struct {
 	Entries map[string]PodEntry
 	// Static says that the object only mirrors a static pod, whose sandbox has another UID.
 	Static bool
+	// HasSandbox says that the kubelet has set up the pod's interfaces. After a reboot, the phase is Running before that.
+	HasSandbox bool
+	// StaticRoutes is the value of StaticRoutesAnnotation.
+	StaticRoutes bool
+	// Warnings are about its annotations. They count only if it joins a network of kvnet.
+	Warnings warning.List
+
+	// finished says that its containers have ended for good. The phase follows only when the sandbox is gone.
+	finished bool
 }
+
+// IsEnding reports whether the pod needs its interfaces no more, or will soon lose them.
+func (p *Pod) IsEnding() bool { return p.Terminating || p.finished }
 
 // PodPath returns the Object.Path of a pod.
 func PodPath(namespace, name string) string { return namespace + "/" + model.PodPrefix + name }
@@ -90,16 +106,20 @@ func readPod(raw []byte) (*Object, error) {
 	if !p.mayAttach() {
 		return o, nil
 	}
-	o.Ignored, _ = warning.ParseIgnored(m.Annotations[warning.IgnoreAnnotation])
+	ready := p.Status.condition(ConditionReady)
 	o.VM = &VM{
 		Node: p.Spec.NodeName, Phase: p.Status.Phase, Labels: team.Labels{Pod: m.Labels},
-		ready: p.Status.condition(ConditionReady).Status == metav1.ConditionTrue,
+		ready: ready.Status == metav1.ConditionTrue,
 		Pod: &Pod{
 			Pod:     team.Pod{Terminating: m.DeletionTimestamp != nil, Ports: p.namedPorts()},
 			Entries: readPodEntries(m.Namespace, m.Annotations[NetworksAnnotation]),
 			Static:  m.Annotations[mirrorAnnotation] != "",
+			// A feature gate can turn the first condition off.
+			HasSandbox: cmp.Or(p.Status.condition("PodReadyToStartContainers").Status, ready.Status) == metav1.ConditionTrue,
+			finished:   ready.Reason == "PodCompleted" || ready.Reason == "PodFailed",
 		},
 	}
+	o.readPodAnnotations(m.Annotations)
 	for _, name := range slices.Sorted(maps.Keys(o.VM.Pod.Entries)) {
 		entry := o.VM.Pod.Entries[name]
 		o.VM.Interfaces = append(o.VM.Interfaces, o.PodInterface(name, entry.Namespace, entry.Network))
@@ -107,9 +127,24 @@ func readPod(raw []byte) (*Object, error) {
 	return o, nil
 }
 
+// readPodAnnotations reads those of kvnet.io.
+func (o *Object) readPodAnnotations(annotations map[string]string) {
+	pod := o.VM.Pod
+	o.Ignored, pod.Warnings = warning.ParseIgnored(annotations[warning.IgnoreAnnotation])
+	pod.Warnings = append(pod.Warnings, unknownAnnotations(annotations, []string{StaticRoutesAnnotation})...)
+	text, isSet := annotations[StaticRoutesAnnotation]
+	var err error
+	if pod.StaticRoutes, err = strconv.ParseBool(text); isSet && err != nil {
+		pod.Warnings.Add(diagnosis.InvalidValue, "annotation %s has no effect: %q is neither true nor false", StaticRoutesAnnotation, model.Shown(text))
+	}
+}
+
+// PodInterfaceID returns model.Interface.ID for the interface of a pod with a name.
+func (o *Object) PodInterfaceID(name string) string { return string(o.UID) + "/" + name }
+
 // PodInterface returns the interface of a pod with a name and a NetworkAttachmentDefinition.
 func (o *Object) PodInterface(name, namespace, network string) Interface {
-	return Interface{Name: name, Namespace: namespace, Network: network, IDs: []string{string(o.UID) + "/" + name}}
+	return Interface{Name: name, Namespace: namespace, Network: network, IDs: []string{o.PodInterfaceID(name)}}
 }
 
 func (p *podJSON) mayAttach() bool {

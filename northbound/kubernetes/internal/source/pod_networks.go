@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"kvnet/internal/spelling"
 	"kvnet/model"
+	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/kubernetes/internal/warning"
 )
 
 // This file reads Multus's annotations of a pod. Its team can edit both at any time.
@@ -22,6 +26,8 @@ const (
 	networkStatusAnnotation = "k8s.v1.cni.cncf.io/network-status"
 	// maxLinkName is the length of an interface's name in Linux.
 	maxLinkName = 15
+	// maxUnreadKeys bounds the warnings of an entry.
+	maxUnreadKeys = 3
 )
 
 // PodEntry is an entry of NetworksAnnotation.
@@ -33,6 +39,8 @@ type PodEntry struct {
 	IP, IP6 netip.Addr
 	// Err says that a request is invalid.
 	Err error
+	// Unread names the first keys that have no effect.
+	Unread warning.List
 }
 
 type podEntryJSON struct {
@@ -43,6 +51,37 @@ type podEntryJSON struct {
 	Interface string   `json:"interface"`
 	// InterfaceRequest is an older name of Interface.
 	InterfaceRequest string `json:"interfaceRequest"`
+
+	unread warning.List
+}
+
+// podEntryKeys are those of podEntryJSON, and the one that Multus applies by itself.
+var podEntryKeys = []string{"name", "namespace", "ips", "mac", "interface", "interfaceRequest", "default-route"}
+
+// UnmarshalJSON also collects the other keys, of which Multus says nothing.
+func (x *podEntryJSON) UnmarshalJSON(raw []byte) error {
+	type plain podEntryJSON
+	if err := json.Unmarshal(raw, (*plain)(x)); err != nil {
+		return err
+	}
+	for key := range members(raw) {
+		isRead := slices.ContainsFunc(podEntryKeys, func(known string) bool { return strings.EqualFold(known, key) })
+		if !isRead && len(x.unread) < maxUnreadKeys {
+			x.unread.Add(diagnosis.UnreadAnnotation, "annotation %s: %q is not read%s", NetworksAnnotation, model.Shown(key), podEntryHint(key))
+		}
+	}
+	return nil
+}
+
+// podEntryHint also knows the names that a VM has for the same requests.
+func podEntryHint(key string) string {
+	switch strings.ToLower(key) {
+	case "ip", "ipaddress", "ipaddresses", "address", "addresses":
+		return "; did you mean ips? It takes a list"
+	case "macaddress":
+		key = "mac"
+	}
+	return spelling.Hint(key, slices.Values(podEntryKeys))
 }
 
 // namesNetwork is also true for a pod that has lost NetworksAnnotation since Multus gave it a second interface.
@@ -66,7 +105,7 @@ func readPodEntries(namespace, text string) map[string]PodEntry {
 			continue
 		}
 		// The copies keep no long annotation in memory.
-		entry := PodEntry{Namespace: strings.Clone(x.Namespace), Network: strings.Clone(x.Name)}
+		entry := PodEntry{Namespace: strings.Clone(x.Namespace), Network: strings.Clone(x.Name), Unread: x.unread}
 		entry.Err = errors.Join(entry.readMAC(x.MAC), entry.readIPs(x.IPs))
 		entries[strings.Clone(name)] = entry
 	}

@@ -14,7 +14,8 @@ var podAnnotations = map[string]string{
 	`[{"name":"a","ips":["10.0.0.1","10.0.0.2"]},{"name":"b","mac":"01:00:00:00:00:01"},{"name":"c","ips":["x"]}]`: "net1 blue/a invalid; net2 blue/b invalid; net3 blue/c invalid",
 	`[null,{"name":"red/a"},{"name":"a","namespace":"_provider"}]`:                                                 "",
 	`{"name":"a"}`: "",
-	strings.Repeat(",", MaxInterfaces) + "app": "",
+	`[{"name":"a","ip":"x","b":{},"c":[],"d":1}]`: "net1 blue/a",
+	strings.Repeat(",", MaxInterfaces) + "app":    "",
 }
 
 func TestPodEntriesAreReadAsMultusDoes(t *testing.T) {
@@ -43,7 +44,7 @@ func FuzzPodEntries(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		entries := readPodEntries("blue", text)
 		for name, e := range entries {
-			if len(entries) > MaxInterfaces || len(name) > maxLinkName || strings.Contains(e.Namespace+e.Network, "/") || e.MAC.IsMulticast() {
+			if len(entries) > MaxInterfaces || len(name) > maxLinkName || strings.Contains(e.Namespace+e.Network, "/") || e.MAC.IsMulticast() || len(e.Unread) > maxUnreadKeys {
 				t.Errorf("%d entries, with %q: %+v", len(entries), name, e)
 			}
 		}

@@ -6,15 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/model"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // teamCluster implements team.Cluster.
-type teamCluster struct {
-	Snapshot
-	now time.Time
-}
+type teamCluster struct{ Input }
 
 func (c teamCluster) Get(ref team.Ref) *team.Object { return TeamObject(c.Team(ref)) }
 
@@ -48,7 +46,7 @@ func (c teamCluster) VMs(namespace string, selects func(team.Labels) bool) []tea
 	selected := c.selectVMs(namespace, selects, sameForTeams)
 	out := make([]team.VM, len(selected))
 	for i, o := range selected {
-		out[i] = teamVM(o, c.now)
+		out[i] = teamVM(o, c.Now)
 		if !o.Ignores(diagnosis.UncoveredInterface) {
 			out[i].Uncovered = c.InterfacesOutside(o.VM, IsGenerated)
 		}
@@ -66,6 +64,11 @@ func sameForTeams(a, b *Object) bool {
 func (c teamCluster) VMsListed() bool { return c.Known(Machines, Instances, Pods) }
 
 func (c teamCluster) PodsListed() bool { return c.Listed(Pods) }
+
+func (c teamCluster) PodLacksInterface(p *model.Port) bool {
+	pod := c.VMOf(p)
+	return pod != nil && c.LacksInterface(pod, p.Origin.Part)
+}
 
 func teamVM(o *Object, now time.Time) team.VM {
 	out := team.VM{Name: o.VMName(), Instance: o.VM.uid, Labels: o.VM.Labels, Ready: o.VM.ready, GraceUntil: o.VM.graceUntil(now)}
@@ -86,8 +89,12 @@ func teamVM(o *Object, now time.Time) team.VM {
 
 func (c teamCluster) Prefixes() (out []netip.Prefix) {
 	for _, o := range c.All(Nodes) {
-		out = append(out, o.prefixes...)
+		if o.ranges != nil {
+			out = append(out, o.ranges.own...)
+			out = append(out, o.ranges.pods...)
+		}
 	}
+	out = slices.DeleteFunc(out, func(p netip.Prefix) bool { return !p.Addr().Is4() })
 	slices.SortFunc(out, netip.Prefix.Compare)
 	return slices.Compact(out)
 }

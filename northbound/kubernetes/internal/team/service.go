@@ -56,7 +56,12 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		vm.Ready = (vm.Ready || spec.PublishNotReadyAddresses) && (vm.Pod == nil || !vm.Pod.Terminating)
 		namesCurrent = namesCurrent || slices.Contains(vm.Networks, current)
 		for _, p := range ports {
-			backends[p.NetworkID] = append(backends[p.NetworkID], backend{p, vm})
+			b := backend{p, vm}
+			// The kubelet probes a pod on eth0, so it is Ready without this interface too.
+			if b.isReadyPod() && t.Cluster.PodLacksInterface(p) {
+				b.vm.Ready = false
+			}
+			backends[p.NetworkID] = append(backends[p.NetworkID], b)
 		}
 	}
 	name := spec.Network

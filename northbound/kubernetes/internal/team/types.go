@@ -8,6 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"kvnet/model"
 )
 
 // The API group and version of the kinds.
@@ -123,6 +125,8 @@ type Cluster interface {
 	VMsListed() bool
 	// PodsListed reports whether VMs returns the pods.
 	PodsListed() bool
+	// PodLacksInterface reports whether a pod is known to have no working interface for its port.
+	PodLacksInterface(*model.Port) bool
 	// Prefixes returns the IPv4 addresses of all Nodes and their pods, sorted.
 	Prefixes() []netip.Prefix
 }

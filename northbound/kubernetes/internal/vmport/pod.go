@@ -27,6 +27,8 @@ type podInterface struct {
 	stored *model.Port
 	// has is what it was configured with. It is zero if that is unknown.
 	has model.IPRequest
+	// routes are for the ADD that waits, if there is one.
+	routes []netip.Prefix
 }
 
 // isWaiting reports whether an ADD waits for the interface, which may be nil.
@@ -95,6 +97,9 @@ func (p *planner) matchPod(pod *source.Object) (requests []*request, kept []*mod
 			p.conclude(r, err)
 		}
 	}
+	if !p.task.Restore {
+		p.warnPod(pod, requests)
+	}
 	return requests, kept
 }
 
@@ -110,6 +115,10 @@ func (r *request) askForEntry() error {
 	if r.old == nil && len(r.in.PortsOf(r.vm)) >= source.MaxPodPorts {
 		return fmt.Errorf("a pod can have at most %d interfaces in kvnet's networks", source.MaxPodPorts)
 	}
+	if r.vm.VM.Pod.StaticRoutes && !r.in.Listed(source.Nodes) {
+		return source.ErrUnsynced
+	}
+	r.pod.routes = r.podRoutes()
 	return cmp.Or(entry.Err, r.checkClusterIPs())
 }
 

@@ -3,11 +3,8 @@ package vmport
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"slices"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/dedup"
 	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -94,7 +91,7 @@ func (r *request) ipConfig(p *model.Port) externalids.IPConfig {
 	if n.CIDR6.IsValid() {
 		subnets = append(subnets, externalids.Subnet{Prefix: n.CIDR6, Address: n.Addressing6().OfPort(p), Gateway: n.Gateway6()})
 	}
-	for _, route := range r.podRoutes() {
+	for _, route := range r.pod.routes {
 		for i, s := range subnets {
 			if s.Address.BitLen() == route.Addr().BitLen() {
 				subnets[i].Routes = append(subnets[i].Routes, route)
@@ -102,21 +99,4 @@ func (r *request) ipConfig(p *model.Port) externalids.IPConfig {
 		}
 	}
 	return externalids.IPConfig{Network: n.ID, MAC: p.MAC.String(), Subnets: subnets}
-}
-
-// podRoutes returns the prefixes of the other networks behind the Router. One of another namespace gives none: its team
-// could attract any of the pod's connections.
-func (r *request) podRoutes() (routes []netip.Prefix) {
-	for router := range r.in.DB.RoutersByInternal(r.attachment.network) {
-		if !router.IsTeams() || router.Origin.Namespace != r.vm.Namespace {
-			continue
-		}
-		for _, id := range router.Internal {
-			if n := r.in.DB.Network(id); n != nil && id != r.attachment.network {
-				routes = append(routes, n.Prefix(), n.CIDR6)
-			}
-		}
-	}
-	essential := r.in.EssentialClusterIPs()
-	return slices.DeleteFunc(dedup.List(routes), func(p netip.Prefix) bool { return !p.IsValid() || slices.ContainsFunc(essential, p.Contains) })
 }

@@ -14,6 +14,7 @@ parts:
 - &inApp {domain: {devices: {interfaces: [{name: net}]}}, networks: [{name: net, multus: {networkName: app}}]}
 - &vm {apiVersion: kubevirt.io/v1, kind: VirtualMachine, metadata: {name: web}, spec: {runStrategy: Halted, template: {spec: *inApp}}}
 - &instance {apiVersion: kubevirt.io/v1, kind: VirtualMachineInstance, metadata: {name: web}, spec: *inApp}
+- &pod {apiVersion: v1, kind: Pod, metadata: {name: web, annotations: {k8s.v1.cni.cncf.io/networks: app}}, spec: {nodeName: w1}}
 
 examples:
 - check: OutsideCIDR
@@ -315,6 +316,14 @@ examples:
 - check: UnfitNode
   says: 'node gw1 is a gateway'
   objects: [*app, {<<: *instance, status: {nodeName: gw1}}]
+- check: MissingInterface
+  says: 'the pod has no working interface "net1"'
+  needs: a node that was read
+  objects: [*app, {<<: *pod, status: {conditions: [{type: PodReadyToStartContainers, status: "True"}]}}]
+- check: PodRangeOverlap
+  says: '10.10.0.0/24 overlaps the podCIDR of node w3'
+  needs: a pod's interface
+  objects: [*app, {apiVersion: v1, kind: Node, metadata: {name: w3}, spec: {podCIDRs: [10.10.0.0/24]}}, *pod]
 - check: GuestAddressDropped
   says: 'the guest has the address 10.9.0.9'
   objects: [*app, {<<: *instance, status: {interfaces: [{name: net, ipAddresses: [10.9.0.9]}]}}]
