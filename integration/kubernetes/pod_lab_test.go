@@ -1,11 +1,13 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
+	"path"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -34,6 +36,18 @@ type podLab struct {
 	// network has the bridge and the gateway of the pod network.
 	network   *netns.NS
 	sandboxes *atomic.Int32
+	// plugin is the binary that new pods get.
+	plugin string
+	// ipv4Only leaves their eth0 without IPv6.
+	ipv4Only bool
+}
+
+func startPodCluster(ctx context.Context, t testing.TB) *Cluster {
+	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
+	for _, node := range k.NodeBody().Nodes { // a userspace switch loses packets while new links appear
+		harness.UseStaticTunnelRoutes(ctx, t, k.Node(node.Hostname))
+	}
+	return k
 }
 
 // attachPods does what the chart value does.
@@ -52,7 +66,7 @@ func (k *Cluster) attachPods(ctx context.Context, t testing.TB) podLab {
 		address add %s dev lo
 		address add %s dev lo
 `, podGateways[0], podGateways[1], clusterIPs[0], clusterIPs[1])))
-	return podLab{k, t, ctx, network, new(atomic.Int32)}
+	return podLab{Cluster: k, t: t, ctx: ctx, network: network, sandboxes: new(atomic.Int32), plugin: filepath.Join(filepath.Dir(s.Binary), "kvnet-cni")}
 }
 
 // labPod is a scheduled pod with at most one network in its annotation.
@@ -122,7 +136,9 @@ func (p *labPod) mustStart() {
 // start gives the pod a new sandbox, and makes it ready.
 func (p *labPod) start() error {
 	if p.network != "" {
-		definition, err := p.lab.kubevirt.API.Get(p.lab.ctx, kubevirt.Ref{Resource: kubevirt.Definitions, Namespace: p.Namespace, Name: p.network})
+		namespace, name := path.Split(p.network)
+		namespace = cmp.Or(strings.TrimSuffix(namespace, "/"), p.Namespace)
+		definition, err := p.lab.kubevirt.API.Get(p.lab.ctx, kubevirt.Ref{Resource: kubevirt.Definitions, Namespace: namespace, Name: name})
 		p.net1.Interface = "net1"
 		p.net1.Config, _, _ = unstructured.NestedString(definition, "spec", "config")
 		if !strings.Contains(p.net1.Config, "attachPods") {
@@ -135,7 +151,25 @@ func (p *labPod) start() error {
 	if err := p.attach(); err != nil {
 		return err
 	}
+	if p.network != "" {
+		annotations := kubevirt.Object{"k8s.v1.cni.cncf.io/network-status": `[{"interface":"eth0"},{"interface":"net1"}]`}
+		if err := p.lab.kubevirt.API.Patch(p.lab.ctx, p.ref(), kubevirt.Object{"metadata": kubevirt.Object{"annotations": annotations}}); err != nil {
+			return err
+		}
+	}
 	return p.setStatus("Running", "True")
+}
+
+// startWithoutMultus gives the pod a sandbox with only eth0, and makes it ready. Its network-status stays, and so does
+// its switch port, unless detach was called.
+func (p *labPod) startWithoutMultus() error {
+	// The veth pair would end with the former sandbox, which the test's sockets keep alive.
+	if p.NS != nil && p.NS.IP(p.lab.ctx, "link", "show", "net1") == nil {
+		if err := p.NS.IP(p.lab.ctx, "link", "del", "net1"); err != nil {
+			return err
+		}
+	}
+	return errors.Join(p.addSandbox(), p.setStatus("Running", "True"))
 }
 
 // addSandbox makes one that forwards and filters no reverse path, as a pod can inherit from its node.
@@ -147,16 +181,15 @@ func (p *labPod) addSandbox() (err error) {
 		return err
 	}
 	p.podIPs = []netip.Addr{netip.AddrFrom4([4]byte{10, 244, byte(n >> 8), byte(n)}), netip.MustParseAddr(fmt.Sprintf("fd00:244::%x", n))}
+	script := fmt.Sprintf("link set eth0 up\naddress add %s/16 dev eth0\nroute add default via %s\n", p.podIPs[0], podGateways[0])
+	if !l.ipv4Only {
+		script += fmt.Sprintf("address add %s/64 dev eth0 nodad\nroute add default via %s\n", p.podIPs[1], podGateways[1])
+	}
 	return errors.Join(
 		p.NS.Command(l.ctx, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0",
 			"net.ipv4.conf.default.rp_filter=0").Run(),
 		l.network.IP(l.ctx, "link", "add", name, "master", "pods", "up", "type", "veth", "peer", "name", "eth0", "netns", p.NS.Name),
-		p.NS.Batch(l.ctx, fmt.Sprintf(`link set eth0 up
-			address add %s/16 dev eth0
-			address add %s/64 dev eth0 nodad
-			route add default via %s
-			route add default via %s
-`, p.podIPs[0], p.podIPs[1], podGateways[0], podGateways[1])))
+		p.NS.Batch(l.ctx, script))
 }
 
 func (p *labPod) attach() error {
@@ -179,8 +212,7 @@ func (p *labPod) attach() error {
 }
 
 func (p *labPod) cni(command string) ([]byte, error) {
-	plugin := filepath.Join(filepath.Dir(p.lab.Servers[0].Binary), "kvnet-cni")
-	return labNodes{p.lab.Lab, plugin}.call(p.lab.ctx, command, &p.Pod, p.net1)
+	return labNodes{p.lab.Lab, p.lab.plugin}.call(p.lab.ctx, command, &p.Pod, p.net1)
 }
 
 func (p *labPod) detach() error {
@@ -189,7 +221,7 @@ func (p *labPod) detach() error {
 }
 
 func (p *labPod) setStatus(phase, ready string) error {
-	status := kubevirt.Object{"phase": phase, "conditions": []kubevirt.Object{{"type": "Ready", "status": ready}}}
+	status := kubevirt.Object{"phase": phase, "conditions": []kubevirt.Object{{"type": "Ready", "status": ready}, {"type": "PodReadyToStartContainers", "status": ready}}}
 	return p.lab.kubevirt.API.Patch(p.lab.ctx, p.ref(), kubevirt.Object{"status": status}, "status")
 }
 

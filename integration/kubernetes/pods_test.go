@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -64,6 +65,8 @@ type workload struct {
 	name, role, network, node string
 	addresses                 []netip.Addr
 	ns                        *netns.NS
+	// allowed are the allowedAddresses of a VM.
+	allowed []netip.Addr
 	// One of these is nil.
 	vm  *kubevirt.VM
 	pod *labPod
@@ -126,19 +129,21 @@ type podOracle struct {
 
 func drawOne[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
-func (o *podOracle) startVM(w *workload, ip string) {
+func (l podLab) startVM(w *workload, ip string) {
+	allowed, err := json.Marshal(w.allowed)
+	requireNil(l.t, err)
 	w.team.apply(testcluster.Manifest(w.name, w.network,
-		fmt.Sprintf(`{labels: {app: %s}, annotations: {interfaces: '[{"network":%q,"ipAddress":%q}]'}}`, w.role, w.network, ip)))
-	w.vm = o.vm(o.ctx, o.t, w.team.namespace, w.name)
-	ip4 := boot(o.ctx, o.t, w.vm, w.node)
-	ip6, err := o.Address(o.ctx, "-n "+w.team.namespace+" kport/"+w.name+".net", ".status.addresses[1]")
-	requireNil(o.t, err)
+		fmt.Sprintf(`{labels: {app: %s}, annotations: {interfaces: '[{"network":%q,"ipAddress":%q,"allowedAddresses":%s}]'}}`, w.role, w.network, ip, allowed)))
+	w.vm = l.vm(l.ctx, l.t, w.team.namespace, w.name)
+	ip4 := boot(l.ctx, l.t, w.vm, w.node)
+	ip6, err := l.Address(l.ctx, "-n "+w.team.namespace+" kport/"+w.name+".net", ".status.addresses[1]")
+	requireNil(l.t, err)
 	w.addresses = []netip.Addr{ip4, ip6}
 	w.ns = w.vm.NS()
-	requireNil(o.t, w.ns.Command(o.ctx, "sysctl", "-qw", "net.ipv6.conf.eth0.accept_ra=0", "net.ipv6.conf.eth0.disable_ipv6=0").Run())
+	requireNil(l.t, w.ns.Command(l.ctx, "sysctl", "-qw", "net.ipv6.conf.eth0.accept_ra=0", "net.ipv6.conf.eth0.disable_ipv6=0").Run())
 	gateway := netip.PrefixFrom(ip6, 64).Masked().Addr().Next()
-	requireNil(o.t, w.ns.Batch(o.ctx, fmt.Sprintf("address add %s/64 dev eth0 nodad\nroute replace default via %s\n", ip6, gateway)))
-	serveName(o.t, w.ns, w.String())
+	requireNil(l.t, w.ns.Batch(l.ctx, fmt.Sprintf("address add %s/64 dev eth0 nodad\nroute replace default via %s\n", ip6, gateway)))
+	serveName(l.t, w.ns, w.String())
 }
 
 func (o *podOracle) startPod(w *workload, ip string) {
@@ -424,10 +429,7 @@ func (o *podOracle) run(seed int) {
 // TestPodsReachWhatVMsReach replaces VMs with pods, and requires that who reaches whom stays the same.
 func TestPodsReachWhatVMsReach(t *testing.T) {
 	ctx := harness.Context(t, 30*time.Minute)
-	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
-	for _, node := range k.NodeBody().Nodes { // a userspace switch loses packets while new links appear
-		harness.UseStaticTunnelRoutes(ctx, t, k.Node(node.Hostname))
-	}
+	k := startPodCluster(ctx, t)
 	k.must(t, ctx, "kubectl apply -f ../../deploy/examples/provider-network.yaml")
 	if got := k.must(t, ctx, "kubectl auth can-i --list --as system:serviceaccount:kvnet:kvnet"); strings.Contains(got, "pods") {
 		t.Errorf("without attachPods the server may:\n%s", got)
