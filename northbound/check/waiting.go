@@ -98,8 +98,12 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		if p.Cause.Key != "" {
 			return c.missing(p.Cause)
 		}
+		create := "create it with kvnet apply"
+		if p.Cause.Kind == model.KindPort && c.hasKubernetesNodes() {
+			create = "create a VM with that address"
+		}
 		return c.add(warning, "waiting", "missing "+string(p.Cause.Kind), found,
-			fmt.Sprintf("create it with kvnet apply, or correct the reference to it; kvnet get %s lists those that exist", p.Cause.Kind))
+			fmt.Sprintf("%s, or correct the reference to it; kvnet get %s lists those that exist", create, p.Cause.Kind))
 	case model.CodeIncomplete, model.CodeTaken, model.CodeInvalid:
 		if !p.Code.Waits() {
 			found = p.Message

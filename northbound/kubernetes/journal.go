@@ -42,8 +42,8 @@ type failure struct {
 	text string
 	// refusals has the reason of each object.
 	refusals map[types.UID]string
-	// edit is the command that opens the first of them.
-	edit string
+	// first is the first of those objects. It may be nil.
+	first *source.Object
 }
 
 // noteKey identifies an event.
@@ -100,7 +100,7 @@ func (j *journal) record(x subject, err error) {
 		}
 		key := noteKey{r.Object.UID, sentence(r.Err)}
 		f.refusals[key.uid] = key.text
-		f.edit = cmp.Or(f.edit, r.Object.EditCommand())
+		f.first = cmp.Or(f.first, r.Object)
 		due, known := before[key]
 		if !known && r.IsTransient() {
 			due = now.Add(min(settling, j.patience))
@@ -154,17 +154,29 @@ func (j *journal) refused(objects source.Snapshot) (out []Refused) {
 	for _, k := range source.Kinds {
 		for _, o := range objects.All(k) {
 			if o.Complaint() != "" {
-				out = append(out, Refused{Object: o.String(), Reason: o.Complaint(), Warning: o.Err == nil, Edit: o.EditCommand()})
+				out = append(out, Refused{Object: o.String(), Reason: o.Complaint(), Warning: o.Err == nil}.withRemedyFor(o))
 			}
 		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for x, why := range j.said {
-		out = append(out, Refused{Object: x.String(), Reason: why.text, Warning: x.kind == allocatedKind, Edit: why.edit})
+		out = append(out, Refused{Object: x.String(), Reason: why.text, Warning: x.kind == allocatedKind}.withRemedyFor(why.first))
 	}
 	slices.SortFunc(out, func(a, b Refused) int {
 		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Reason, b.Reason))
 	})
 	return out
+}
+
+// withRemedyFor says how to correct an object, which may be nil. An edit of a running pod would end its warning and change nothing.
+func (r Refused) withRemedyFor(o *source.Object) Refused {
+	switch {
+	case o == nil:
+	case o.IsPod():
+		r.Remedy = "correct what the message names, and recreate the pod: it keeps the interfaces, addresses and routes with which it started"
+	default:
+		r.Edit = o.EditCommand()
+	}
+	return r
 }

@@ -225,3 +225,12 @@ func TestARefusedPodIsReportedUntilItStartsOrIsGone(t *testing.T) {
 	l.apply("blue", withoutSandbox(podYAML("b", "app@eth0")), withoutSandbox(withAnnotation(podYAML("c", "app"), "kubernetes.io/config.mirror: hash")))
 	expect("eth0", "static pod")
 }
+
+func TestTheRemedyForARunningPodIsNotToEditIt(t *testing.T) {
+	l := newConnectedPodLab(t)
+	l.start("blue", "a", "app")
+	r := Refused{}.withRemedyFor(l.latest().At(source.Pods, "blue/pod:a"))
+	if r.Edit != "" || !strings.Contains(r.Remedy, "recreate the pod") {
+		t.Errorf("the remedy is %+v", r)
+	}
+}
