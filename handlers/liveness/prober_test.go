@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -351,4 +352,28 @@ func TestNobodyAsksBeforeASwitchObeys(t *testing.T) {
 		l.db.SwitchChanged(asking, func(sw *model.Switch) { sw.Role = model.RoleMaster })
 		l.expect(time.Second, decide.Fails)
 	})
+}
+
+func TestCompleteGatewaysAskFirstByHostname(t *testing.T) {
+	l := newLab(t, func(objects map[string]model.Object) {
+		for i, name := range []string{"z", "incomplete-b", "a", "incomplete-a", "slave", "disconnected"} {
+			status := &model.NodeStatus{Hostname: name, State: model.NodeComplete}
+			if strings.HasPrefix(name, "incomplete") {
+				status.State = model.NodeIncomplete
+			}
+			objects[name] = &model.Node{Hostname: name, Type: model.NodeGateway, IntegrationBridge: model.DeviceID(model.DPID(0x100 + i).String())}
+			objects[name+" status"] = status
+		}
+	})
+	for _, d := range []model.DPID{old, 0x100, 0x101, 0x102, 0x103} {
+		l.connect(d)
+	}
+	l.db.SwitchConnected(model.Switch{DPID: 0x104, Role: model.RoleSlave}, nil)
+	var got []string
+	for _, n := range askers(l.db.Snapshot(), "gw1") {
+		got = append(got, n.Hostname)
+	}
+	if want := []string{"a", "gw2", "z", "incomplete-a", "incomplete-b"}; !slices.Equal(got, want) {
+		t.Errorf("the order is %q, want %q", got, want)
+	}
 }
