@@ -18,8 +18,9 @@ type Follower struct {
 	// Computed are the owners that were computed. Who looks at it clears it first.
 	Computed []flow.Owner
 
-	units *handlers.Follower[[]flow.Owner]
-	sub   *state.Subscription
+	units       *handlers.Follower[[]flow.Owner]
+	sub         *state.Subscription
+	sharesRules bool
 }
 
 // Follow starts a Follower of an empty state.
@@ -36,7 +37,11 @@ func (f *Follower) Close() { f.sub.Close() }
 func (f *Follower) Update() {
 	snap, changes := f.sub.Take()
 	given := map[flow.Owner]bool{} // an owner may pass from one object to another
-	for _, u := range f.units.Update(snap.View, changes) {
+	view := snap.View
+	if f.sharesRules {
+		view = snap.SharingRules()
+	}
+	for _, u := range f.units.Update(view, changes) {
 		before := u.Data
 		u.Data = nil
 		if !u.Gone() {

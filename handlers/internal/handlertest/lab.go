@@ -29,6 +29,13 @@ func New(t *testing.T, hs ...handlers.Handler) *Lab {
 	return l
 }
 
+// NewSharing is New for tests that count owners. As in a server, handlers emit a shared rule once, so its text names no switch.
+func NewSharing(t *testing.T, hs ...handlers.Handler) *Lab {
+	l := New(t, hs...)
+	l.follower.sharesRules = true
+	return l
+}
+
 // NewCloud makes a Lab of two gateways, two workers, networks of all kinds with
 // ports, and the router r1 with the networks net1 and flat1, all decided.
 func NewCloud(t *testing.T, hs ...handlers.Handler) *Lab {
