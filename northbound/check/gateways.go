@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"kvnet/internal/quote"
@@ -12,6 +13,7 @@ import (
 
 // gateways checks that each gateway could run each router, and that there is a standby.
 func (c *checker) gateways() {
+	c.gatewayCount()
 	serving := 0
 	for n := range c.DB.Gateways() {
 		c.gatewayFaults(n)
@@ -30,6 +32,36 @@ func (c *checker) gateways() {
 			c.addGateway("another")).
 			causedBy(c.gatewayOutages()...).affects("gateway redundancy")
 	}
+}
+
+// manyGateways is the number above which docs/reference/sizing.md advises to choose a few.
+const manyGateways = 100
+
+// gatewayCount warns of a large site whose nodes are all gateways, as they are by default with the node egress.
+func (c *checker) gatewayCount() {
+	gateways := slices.Collect(c.DB.Gateways())
+	if len(gateways) <= manyGateways {
+		return
+	}
+	remedy := "keep about eight gateways in different racks"
+	if c.usesChart() {
+		value := "gateways"
+		if countWithNodeEgress(gateways) > len(gateways)/2 {
+			value = "nodeEgressSelector"
+		}
+		remedy = "label about eight nodes in different racks, and select them with the chart value " + value
+	}
+	found := fmt.Sprintf("%d nodes are gateways, and each costs the servers CPU and memory even without a router", len(gateways))
+	c.add(warning, "gateway", "all gateways", found, remedy+" (docs/reference/sizing.md#gateways)")
+}
+
+func countWithNodeEgress(nodes []*model.Node) (count int) {
+	for _, n := range nodes {
+		if n.HasNodeEgress() {
+			count++
+		}
+	}
+	return count
 }
 
 // gatewayOutages returns the faults that would take a gateway out of service.
