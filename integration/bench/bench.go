@@ -27,6 +27,9 @@ type Bench struct {
 	Child func(ctx context.Context, args ...string) *exec.Cmd
 	// Workers is the size of cases q, u and v, Ports that of case q. 0: the case's default.
 	Workers, Ports int
+	// Gateways is how many workers of case u are also gateways on the node egress. All workers then have agents.
+	// 0: there are two dedicated gateways and no agents.
+	Gateways int
 	// Profiles is a directory for the servers' profiles in cases q, r, t, u, v and w. Empty: none are saved.
 	Profiles string
 	// Churn is the duration of case w, in whole minutes. 0: an hour.

@@ -28,6 +28,7 @@ type cost struct {
 	rules, auditedRules int
 	programming         time.Duration
 	programmed, audited usage
+	changes             changes // only with agents
 	restart             takeover
 }
 
@@ -56,9 +57,17 @@ func (s *site) measureCost(ctx context.Context, name string, minRules int, conne
 		return c, s.failed("programming", err)
 	}
 	auditErr := s.failed("audits", s.measureAudits(ctx, name, &c))
-	stopErr := s.failed("shutdown", s.leader.Stop())
-	c.restart, err = s.measureTakeover(ctx, name+"-restart", s.servers, s.leader.Launch, nil)
-	return c, errors.Join(auditErr, stopErr, s.failed("restart", err))
+	var changesErr, stopErr error
+	if s.hasAgents() {
+		c.changes, err = s.measureChanges(ctx, name, len(s.hosts))
+		changesErr = s.failed("changes", errors.Join(err, s.reportRouters(ctx)))
+	}
+	err = s.withoutMoves(name+"-restart", func() (err error) {
+		stopErr = s.failed("shutdown", s.leader.Stop())
+		c.restart, err = s.measureTakeover(ctx, name+"-restart", s.servers, s.leader.Launch, nil)
+		return err
+	})
+	return c, errors.Join(auditErr, changesErr, stopErr, s.failed("restart", err))
 }
 
 // failed reports the error of a phase at once, because later phases still run.

@@ -32,7 +32,8 @@ func (s *site) addFollowers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		m.ManageBridges, m.Args = true, append(m.Args, "--join", s.leader.Gossip)
+		s.enableBridges(m)
+		m.Args = append(m.Args, "--join", s.leader.Gossip)
 		if err := m.Launch(); err != nil {
 			return err
 		}
@@ -41,6 +42,7 @@ func (s *site) addFollowers(ctx context.Context) error {
 		return err
 	}
 	joined := time.Now()
+	s.restartAgents(ctx)
 	if _, err := s.settle(ctx, 0, time.Second); err != nil {
 		return err
 	}

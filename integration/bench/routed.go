@@ -14,6 +14,7 @@ import (
 )
 
 // Case u is case r with tenants, two gateways, OVSDB and scattered node addresses.
+// With Bench.Gateways, it has agents and the node egress instead of those two.
 const (
 	networksPerTenant = 5
 	membersPerTenant  = 3
@@ -41,6 +42,13 @@ func (b *Bench) measureRoutedFleet(ctx context.Context) ([]figure, error) {
 	if workers%networksPerTenant != 0 || workers < portsPerNetwork {
 		return nil, fmt.Errorf("%d workers: case u needs a multiple of %d, and at least %d", workers, networksPerTenant, portsPerNetwork)
 	}
+	if b.Gateways < 0 || b.Gateways > workers {
+		return nil, fmt.Errorf("%d gateways: case u has %d workers that can be gateways", b.Gateways, workers)
+	}
+	goals := routedGoals
+	if b.Gateways > 0 {
+		goals = nil
+	}
 	c, err := b.runRoutedFleet(ctx, "u", workers)
 	var earlier []ratios.Figure
 	if b.Earlier != "" && ctx.Err() == nil {
@@ -48,10 +56,10 @@ func (b *Bench) measureRoutedFleet(ctx context.Context) ([]figure, error) {
 		other := *b
 		other.Binary = b.Earlier
 		otherCost, otherErr := other.runRoutedFleet(ctx, "u-earlier", workers)
-		earlier = otherCost.figures()
+		earlier = otherCost.figures(b.Gateways > 0)
 		err = errors.Join(err, otherErr)
 	}
-	table := ratios.Table(c.figures(), earlier, routedGoals)
+	table := ratios.Table(c.figures(b.Gateways > 0), earlier, goals)
 	return []figure{{part: "u", ratio: fmt.Sprintf("the leader of %d workers:", workers), details: strings.Split(table, "\n")}}, err
 }
 
@@ -61,6 +69,7 @@ func (b *Bench) runRoutedFleet(ctx context.Context, name string, workers int) (c
 	fmt.Fprintf(b.Out, "(u) %d workers with %d ports behind routers, %s with %s:\n", workers, ports, b.Binary, limit)
 	err = b.withSite(func(s *site) error {
 		s.env = []string{limit, "GOGC="} // each binary paces its own collector
+		s.egressWorkers = b.Gateways
 		began := time.Now()
 		if err := s.writeRoutedFleet(ctx, workers, ports); err != nil {
 			return err
@@ -73,7 +82,8 @@ func (b *Bench) runRoutedFleet(ctx context.Context, name string, workers int) (c
 		if err := s.leader.Stop(); err != nil {
 			return err
 		}
-		s.leader.ManageBridges = true
+		s.enableBridges(s.leader)
+		s.restartAgents(ctx)
 		c.cost, err = s.measureCost(ctx, name, rulesOfPort*portsPerNetwork*ports, s.leader.Launch)
 		if c.rules == 0 { // there is nothing to take over
 			return err
@@ -85,8 +95,14 @@ func (b *Bench) runRoutedFleet(ctx context.Context, name string, workers int) (c
 
 // measureLeaderFailure adds followers, kills the leader, and starts VMs.
 func (s *site) measureLeaderFailure(ctx context.Context, name string, c *routedCost, guests []guest) (err error) {
-	if err := s.addFollowers(ctx); err != nil {
+	var joined bool
+	joinErr := s.withoutMoves(name+"-followers", func() error {
+		err := s.addFollowers(ctx)
+		joined = err == nil
 		return err
+	})
+	if !joined {
+		return joinErr
 	}
 	for _, m := range s.followers() {
 		u, err := usageOf(m)
@@ -101,13 +117,16 @@ func (s *site) measureLeaderFailure(ctx context.Context, name string, c *routedC
 			c.follower = u
 		}
 	}
-	c.takeover, err = s.measureTakeover(ctx, name+"-takeover", s.followers(), s.leader.Kill, guests)
-	return err
+	err = s.withoutMoves(name+"-takeover", func() (err error) {
+		c.takeover, err = s.measureTakeover(ctx, name+"-takeover", s.followers(), s.leader.Kill, guests)
+		return err
+	})
+	return errors.Join(joinErr, err)
 }
 
 // writeSmallTenant starts a tenant's VMs on a few workers across the fleet, and returns a further VM for each of those.
 func (s *site) writeSmallTenant(ctx context.Context, workers int) ([]guest, error) {
-	t := tenant{number: workers * networksPerWorker / networksPerTenant, prefix: sharedPrefix, networks: 1}
+	t := tenant{number: routedTenants(workers), prefix: sharedPrefix, networks: 1, nodeEgress: s.hasAgents()}
 	guests := listOf(2*newVMs, func(i int) guest { return t.guest(0, i, (1+i%newVMs)*workers/(1+newVMs)) })
 	if err := s.create(ctx, t.resources()...); err != nil {
 		return nil, err
@@ -119,9 +138,7 @@ func (s *site) writeRoutedFleet(ctx context.Context, workers, ports int) error {
 	if err := s.startFleet(ctx, workers); err != nil {
 		return err
 	}
-	tenants := listOf(workers*networksPerWorker/networksPerTenant, func(i int) tenant {
-		return tenant{number: i, prefix: sharedPrefix, networks: networksPerTenant, balancers: 1, members: membersPerTenant}
-	})
+	tenants := listOf(routedTenants(workers), s.routedTenant)
 	for _, t := range tenants {
 		if err := s.create(ctx, t.resources()...); err != nil {
 			return err
@@ -131,4 +148,10 @@ func (s *site) writeRoutedFleet(ctx context.Context, workers, ports int) error {
 		n := i / portsPerNetwork
 		return tenants[n/networksPerTenant].guest(n%networksPerTenant, i%portsPerNetwork, i%workers)
 	})
+}
+
+func routedTenants(workers int) int { return workers * networksPerWorker / networksPerTenant }
+
+func (s *site) routedTenant(i int) tenant {
+	return tenant{number: i, prefix: sharedPrefix, networks: networksPerTenant, balancers: 1, members: membersPerTenant, nodeEgress: s.hasAgents()}
 }

@@ -7,7 +7,7 @@ import (
 	"kvnet/integration/internal/ratios"
 )
 
-// routedGoals are the ratios to v0.6.0 that case u should not exceed.
+// routedGoals are the ratios to v0.6.0 that case u should not exceed without agents.
 var routedGoals = map[string]float64{
 	"programming: CPU s":                0.8,
 	"audits: CPU s":                     0.7,
@@ -20,7 +20,7 @@ var routedGoals = map[string]float64{
 	"live heap after takeover: MiB":     1.05,
 }
 
-func (c routedCost) figures() (all []ratios.Figure) {
+func (c routedCost) figures(withChanges bool) (all []ratios.Figure) {
 	const mib = 1 << 20
 	add := func(name string, value float64) {
 		all = append(all, ratios.Figure{Name: name, Value: cmp.Or(value, math.NaN())})
@@ -44,6 +44,11 @@ func (c routedCost) figures() (all []ratios.Figure) {
 	}
 	add("audits: CPU s", audits)
 	add("audits: CPU s for a million rules", audits*1e6/float64(c.auditedRules))
+	if withChanges {
+		all = append(all, workFigures("an idle second", c.changes.idle)...)
+		all = append(all, workFigures("a new tenant", c.changes.tenant)...)
+		all = append(all, workFigures("a new worker", c.changes.worker)...)
+	}
 	addTimes("restart, gateways", c.restart.gateways)
 	addTimes("restart, all", c.restart.all)
 	addWrites("restart", c.restart)
@@ -57,4 +62,17 @@ func (c routedCost) figures() (all []ratios.Figure) {
 	add("a follower's live heap: MiB", c.follower.live/mib)
 	add("a follower's peak resident: MiB", float64(c.follower.peak)/mib)
 	return all
+}
+
+// workFigures takes nil for work that was not measured.
+func workFigures(name string, w *work) []ratios.Figure {
+	if w == nil {
+		w = &work{cpuSeconds: math.NaN(), allocated: math.NaN(), owners: math.NaN(), toAgents: math.NaN()}
+	}
+	return []ratios.Figure{
+		{Name: name + ": CPU ms", Value: w.cpuSeconds * 1e3},
+		{Name: name + ": MB allocated", Value: w.allocated / 1e6},
+		{Name: name + ": owners computed", Value: w.owners},
+		{Name: name + ": kB to agents", Value: w.toAgents / 1e3},
+	}
 }

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
+	"kvnet/internal/pki"
 )
 
 // site is real servers with switches that this process simulates.
@@ -31,7 +33,14 @@ type site struct {
 	schema   *sim.Schema
 	hosts    map[string]*sim.Host // by node
 	switches []*sim.Switch        // those without a host
+	gateways []string             // those of the hosts
 	cleanups []func() error
+
+	// egressWorkers is how many workers, from the first, are gateways on the node egress. 0: the gateways are dedicated.
+	egressWorkers int
+	ca            *pki.Authority
+	credentials   []*tls.Config // of each agent
+	agents        *sim.Agents   // nil until they run
 }
 
 // sitePrefix has the addresses of a site's servers and hosts. It excludes fleetAddress, which must stay unreachable.
@@ -57,6 +66,7 @@ func (b *Bench) withSite(f func(*site) error) error {
 	if err = f(s); err != nil && s.leader != nil {
 		err = fmt.Errorf("%w\nthe log of %s ends with:\n%s", err, s.leader.Name, s.leader.LogTail())
 	}
+	s.stopAgents()
 	for _, member := range s.servers {
 		err = errors.Join(err, member.Kill(), member.CheckLog())
 	}
@@ -107,6 +117,9 @@ func (s *site) startCluster(ctx context.Context) error {
 	if err := testbed.WriteKey(s.keyFile()); err != nil {
 		return err
 	}
+	if err := s.loadCA(); err != nil {
+		return err
+	}
 	if s.leader, err = s.newMember(); err != nil {
 		return err
 	}
@@ -132,7 +145,7 @@ func (s *site) manageBridges(ctx context.Context) error {
 	if err := s.leader.Stop(); err != nil {
 		return err
 	}
-	s.leader.ManageBridges = true
+	s.enableBridges(s.leader)
 	return s.leader.Start(ctx)
 }
 
@@ -154,6 +167,15 @@ func (s *site) connectSwitches(ctx context.Context, workers int, bridges func(wo
 	})
 }
 
+// switchesOf returns the switches of a host that need a controller. They are nil before the leader has created them.
+func switchesOf(h *sim.Host) []*sim.Switch {
+	switches := []*sim.Switch{h.Switch(lab.BrInt), h.Switch(lab.BrTun)}
+	if sw := h.Switch(lab.BrGw); sw != nil {
+		switches = append(switches, sw)
+	}
+	return switches
+}
+
 // statuses returns the status of every switch that needs a controller; the zero value for one that does not exist yet.
 func (s *site) statuses() (all []sim.Status, err error) {
 	switches := slices.Clone(s.switches)
@@ -161,7 +183,7 @@ func (s *site) statuses() (all []sim.Status, err error) {
 		if err := h.Err(); err != nil {
 			return nil, err
 		}
-		switches = append(switches, h.Switch(lab.BrInt), h.Switch(lab.BrTun))
+		switches = append(switches, switchesOf(h)...)
 	}
 	all = make([]sim.Status, len(switches))
 	for i, sw := range switches {

@@ -14,21 +14,43 @@ import (
 	"kvnet/model"
 )
 
+// fleetGateways is the number of dedicated gateways in a site without agents.
 const fleetGateways = 2
 
-var gatewayNames = listOf(fleetGateways, func(i int) string { return lab.GatewayName(1 + i) })
+// egressBase begins the default prefix of the node egress.
+const egressBase = 169<<24 | 254<<16 | 192<<8
+
+func (s *site) dedicatedGateways() int {
+	if s.hasAgents() {
+		return 0
+	}
+	return fleetGateways
+}
 
 // startHost starts the i-th host, and returns the body of its node.
-func (s *site) startHost(ctx context.Context, i int) (map[string]any, error) {
-	name, ip := worker(i-fleetGateways), hostAddress(i)
-	n := map[string]any{"type": model.NodeWorker, "managementIp": ip, "dataIp": ip}
-	if i < fleetGateways {
+func (s *site) startHost(ctx context.Context, i int) (n map[string]any, err error) {
+	name, ip := worker(i-s.dedicatedGateways()), hostAddress(i)
+	n = map[string]any{"type": model.NodeWorker, "managementIp": ip, "dataIp": ip}
+	switch {
+	case i < s.dedicatedGateways():
 		name, n["type"], n["gatewayBridgeName"] = lab.GatewayName(1+i), model.NodeGateway, "external"
 		n["phyIntfs"] = []any{map[string]any{"network": "external", "intf": "eth1", "physBridgeId": lab.BridgeDPID(name, lab.BrExternal).String()}}
+		s.gateways = append(s.gateways, name)
+	case i < s.egressWorkers:
+		n["enableGateway"] = true
+		n["gatewayBridgeName"] = model.NodeEgress
+		n["phyIntfs"] = []any{map[string]any{"network": model.NodeEgress, "intf": model.NodeEgress}}
+		s.gateways = append(s.gateways, name)
 	}
 	n["hostname"] = name
 	n["integrationBridge"], n["tunnelBridge"] = lab.BridgeDPID(name, lab.BrInt).String(), lab.BridgeDPID(name, lab.BrTun).String()
-	h, err := sim.StartHost(ctx, s.schema, ip)
+	var config sim.HostConfig
+	if s.hasAgents() {
+		if config, err = s.prepareHost(name, i); err != nil {
+			return nil, err
+		}
+	}
+	h, err := sim.StartHost(ctx, s.schema, ip, config)
 	if err == nil {
 		s.hosts[name] = h
 	}
@@ -53,11 +75,16 @@ func (s *site) startFleet(ctx context.Context, workers int) error {
 	if err := s.startCluster(ctx); err != nil {
 		return err
 	}
-	if err := s.addNodes(ctx, 0, fleetGateways+workers); err != nil {
+	if err := s.addNodes(ctx, 0, s.dedicatedGateways()+workers); err != nil {
 		return err
 	}
 	external := network(externalNet, "172.16.0")
 	external["cidr"] = "172.16.0.0/16"
+	if s.hasAgents() {
+		external = network(externalNet, "169.254.192")
+		external["cidr"] = netip.PrefixFrom(address(egressBase, 0), 18)
+		external["physicalNetwork"] = model.NodeEgress
+	}
 	return s.create(ctx, resource{"network", externalNet, external})
 }
 
@@ -87,6 +114,7 @@ type tenant struct {
 	networks           int    // at most networksPerTenant
 	balancers, members int
 	preservesClients   bool // workers also balance the clients in the first network
+	nodeEgress         bool // the external network is the node egress
 }
 
 // sharedPrefix is for tenants whose addresses overlap.
@@ -97,6 +125,18 @@ func (t tenant) networkID(n int) string { return networkID(t.number*networksPerT
 
 func (t tenant) address(network, host int) netip.Addr { return address(t.prefix, network<<10+host) }
 func (t tenant) vmAddress(network, i int) netip.Addr  { return t.address(network, 10+i) }
+
+func (t tenant) router() resource {
+	body := map[string]any{"name": t.name(), "mac": mac(0xfa, t.number).String(), "enableSnat": true, "internal": listOf(t.networks, t.networkID)}
+	if t.nodeEgress {
+		body["external"] = map[string]any{"ip": address(egressBase, 256+t.number), "network": externalNet}
+		body["peerRouter"] = map[string]any{"ip": address(egressBase, 1)}
+	} else {
+		body["external"] = map[string]any{"ip": address(172<<24|16<<16|256, t.number), "network": externalNet}
+		body["peerRouter"] = map[string]any{"ip": "172.16.0.1", "mac": mac(0x52, 1).String()}
+	}
+	return resource{"router", t.name(), body}
+}
 
 // resources returns all objects but the ports.
 func (t tenant) resources() (all []resource) {
@@ -109,11 +149,7 @@ func (t tenant) resources() (all []resource) {
 	}
 	all = append(all, resource{"security-group", name, map[string]any{"id": name, "name": name, "rules": []any{
 		map[string]any{"id": name, "securityGroupId": name, "direction": "ingress", "remoteGroupId": name}},
-	}}, resource{"router", name, map[string]any{
-		"name": name, "mac": mac(0xfa, t.number).String(), "enableSnat": true, "internal": ids,
-		"external":   map[string]any{"ip": address(172<<24|16<<16|256, t.number), "network": externalNet},
-		"peerRouter": map[string]any{"ip": "172.16.0.1", "mac": mac(0x52, 1).String()},
-	}})
+	}}, t.router())
 	for i := range t.balancers {
 		key := fmt.Sprint(name, "-", i)
 		all = append(all, resource{"loadbalancer", key, map[string]any{

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"kvnet/integration/bench/internal/sim"
-	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
 )
@@ -78,12 +77,16 @@ func totalsOf(all []sim.Status) (t totals) {
 	return t
 }
 
-// settle waits until the switches have at least minRules, all attached VMs have rules, and nothing was written for a while.
+// settle waits until the switches have at least minRules, all attached VMs have rules, all agents are served,
+// and nothing was written for a while.
 func (s *site) settle(ctx context.Context, minRules int, quiet time.Duration) (t totals, err error) {
 	err = s.poll(ctx, quiet/5, func(all []sim.Status) (string, error) {
 		t = totalsOf(all)
 		if t.unread > 0 || t.rules < minRules || time.Since(t.written) < quiet {
 			return fmt.Sprintf("the last write: %d rules of at least %d, %d switches unread", t.rules, minRules, t.unread), nil
+		}
+		if missing := s.missingForAgents(quiet); missing != "" {
+			return missing, nil
 		}
 		for name, h := range s.hosts {
 			if !h.ServesVMs() {
@@ -99,9 +102,10 @@ func (s *site) settle(ctx context.Context, minRules int, quiet time.Duration) (t
 func (s *site) waitGateways(ctx context.Context, began time.Time) error {
 	return s.waitFor(ctx, finePollInterval, func() (string, error) {
 		var switches []sim.Status
-		for _, name := range gatewayNames {
-			h := s.hosts[name]
-			switches = append(switches, h.Switch(lab.BrInt).Status(), h.Switch(lab.BrTun).Status())
+		for _, name := range s.gateways {
+			for _, sw := range switchesOf(s.hosts[name]) {
+				switches = append(switches, sw.Status())
+			}
 		}
 		return s.unserved(ctx, began, switches)
 	})
@@ -143,7 +147,7 @@ func (s *site) unserved(ctx context.Context, began time.Time, switches []sim.Sta
 // masterOf returns the master of a switch, or else the last known leader.
 func (s *site) masterOf(st sim.Status) *server.Server {
 	for _, m := range s.servers {
-		if m.OpenFlow == st.Master {
+		if st.Master == m.OpenFlow || st.Master == addressOf(m, agentOpenFlowPort) {
 			return m
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
 	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
+	"kvnet/model"
 )
 
 // deleteHold is a little longer than a new leader may postpone deletions.
@@ -81,7 +81,7 @@ func (s *site) measureTakeover(ctx context.Context, name string, candidates []*s
 	if err != nil {
 		return t, err
 	}
-	t.written = writesBeside(guests, after) - writesBeside(guests, before)
+	t.written = s.writesBeside(guests, after) - s.writesBeside(guests, before)
 	t.settled = true
 	if t.usage, err = usageOf(s.leader); err != nil {
 		return t, err
@@ -107,7 +107,7 @@ func (s *site) timeTakeover(ctx context.Context, name string, t *takeover, watch
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	gateway := s.hosts[gatewayNames[0]].Switch(lab.BrInt)
+	gateway := s.hosts[s.gateways[0]].Switch(lab.BrInt)
 	var running sync.WaitGroup
 	var gatewaysErr, guestsErr error
 	running.Go(func() {
@@ -159,14 +159,22 @@ func (s *site) startLeaderless(ctx context.Context, began time.Time, guests []gu
 }
 
 // writesBeside counts flow-mods without those that new VMs may cause: any on their workers, and additional rules on gateways.
-func writesBeside(guests []guest, all []sim.Status) (flowMods int) {
-	for _, st := range all {
-		isOn := func(node string) bool {
-			return st.DPID == lab.BridgeDPID(node, lab.BrInt) || st.DPID == lab.BridgeDPID(node, lab.BrTun)
+func (s *site) writesBeside(guests []guest, all []sim.Status) (flowMods int) {
+	bridgesOf := func(nodes []string) map[model.DPID]bool {
+		bridges := map[model.DPID]bool{}
+		for _, name := range nodes {
+			for _, sw := range switchesOf(s.hosts[name]) {
+				bridges[sw.Status().DPID] = true
+			}
 		}
+		return bridges
+	}
+	onWorkers := bridgesOf(listOf(len(guests), func(i int) string { return guests[i].worker }))
+	onGateways := bridgesOf(s.gateways)
+	for _, st := range all {
 		switch {
-		case slices.ContainsFunc(guests, func(g guest) bool { return isOn(g.worker) }):
-		case len(guests) > 0 && slices.ContainsFunc(gatewayNames, isOn):
+		case onWorkers[st.DPID]:
+		case len(guests) > 0 && onGateways[st.DPID]:
 			flowMods += st.FlowMods - st.Rules
 		default:
 			flowMods += st.FlowMods

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -30,6 +31,7 @@ func main() {
 	b := &bench.Bench{Out: os.Stdout}
 	flag.StringVar(&b.Earlier, "earlier", "", "the `path` of an earlier kvnet binary to compare with in case u")
 	flag.IntVar(&b.Workers, "workers", 0, "simulated workers of cases q and u (default 50), and v (default 100)")
+	flag.IntVar(&b.Gateways, "gateways", 0, "workers of case u that are also gateways on the node egress; all workers then have agents (default: two dedicated gateways, no agents)")
 	flag.IntVar(&b.Ports, "ports", bench.DefaultPorts, "ports of case q")
 	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, t, u, v and w")
 	flag.DurationVar(&b.Churn, "churn", time.Hour, "duration of case w, in whole minutes")
@@ -53,7 +55,10 @@ func run(b *bench.Bench, binary, only string, child bool, args []string) error {
 		return bench.RunChild(ctx, os.Stdout, args)
 	}
 	if unknown := strings.Trim(only, bench.Parts); unknown != "" || len(args) > 0 || b.Churn < time.Minute {
-		return fmt.Errorf("usage: bench [-binary file] [-earlier file] [-only letters of %s] [-workers n] [-ports n] [-profiles directory] [-churn 1m or more]", bench.Parts)
+		return fmt.Errorf("usage: bench [-binary file] [-earlier file] [-only letters of %s] [-workers n] [-gateways n] [-ports n] [-profiles directory] [-churn 1m or more]", bench.Parts)
+	}
+	if b.Gateways != 0 && !strings.Contains(only, "u") {
+		return errors.New("-gateways has no effect without case u: add -only u")
 	}
 	binary, err := filepath.Abs(binary)
 	if err != nil {
