@@ -43,7 +43,7 @@ func (s egressSite) addNode(i byte) {
 	s.Put(&model.NodeStatus{Hostname: n.Hostname, Life: n.Created, State: model.NodeComplete, SharedUplink: true, ExternalMAC: model.MAC{0xfe, 5: i}})
 }
 
-// addRouter adds a router with a network and a VM, all on the i-th node.
+// addRouter adds a router with a network, a VM and a load balancer, all on the i-th node. Their private addresses are always the same.
 func (s egressSite) addRouter(i byte) {
 	name, node := fmt.Sprint("r", i), s.DB.Snapshot().Node(fmt.Sprint("n", i))
 	r := handlertest.Router(name, name)
@@ -53,6 +53,12 @@ func (s egressSite) addRouter(i byte) {
 	port.DeviceID = node.IntegrationBridge
 	s.Put(r, port, handlertest.Network(model.NetworkVXLAN, name, fmt.Sprint(100+i), "10.10.0.0/24"))
 	s.Complete(name, node.Hostname, uint16(1+i))
+	lb := &model.LoadBalancer{
+		Name: name, NetworkID: name, VIP: netip.MustParseAddr("10.10.0.200"), Members: []netip.Addr{port.IP},
+		Rules: []model.LoadBalancerRule{pageRule("TCP", 80, 80)}, PreserveClientAddress: true,
+	}
+	s.Put(lb, &model.FloatingIP{ID: name, RouterName: name, FixedIP: lb.VIP, FloatingIP: netip.AddrFrom4([4]byte{172, 16, 0, 200 + i})})
+	s.Put(&model.LoadBalancerStatus{Name: name, Life: lb.Created, GroupID: flow.GroupIDMin + uint32(i), Members: lb.Members})
 }
 
 // computes leaves out the rules of the three workers that probe the tunnels of all gateways.

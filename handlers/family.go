@@ -3,6 +3,7 @@ package handlers
 import (
 	"net/netip"
 
+	"kvnet/handlers/internal/byaddress"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -70,7 +71,7 @@ func MemberAddress(db state.View, lb string, listed netip.Addr) netip.Addr {
 	if db.Family() == model.IPv4 {
 		return listed
 	}
-	if network := balancerNetworks.Of(db, lb); network != "" {
+	if network := byaddress.BalancerNetwork(db, lb); network != "" {
 		return db.MemberAddress(network, listed)
 	}
 	return netip.Addr{}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/handlers/internal/byaddress"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -61,7 +62,8 @@ func (s Site) FloatingMAC(db state.View, f *model.FloatingIP, p *model.Port) mod
 // a client has asked (row L-23 of docs/develop/deviations.md).
 func FirstFloatingIP(db state.View, f *model.FloatingIP) *model.FloatingIP {
 	first := f
-	for o := range db.FloatingIPsByFixed(f.FixedIP.String()) {
+	for _, id := range byaddress.FloatingIPs(db, f.RouterName, f.FixedIP) {
+		o := db.FloatingIP(id)
 		if f.CompetesWith(o) && o.FloatingIP.Is4() && ranksBefore(db, o, first) && FloatingIPStands(db, o) {
 			first = o
 		}
@@ -81,22 +83,8 @@ func ranksBefore(db state.View, a, b *model.FloatingIP) bool {
 
 // FloatingIPStands reports whether there is somebody for whom a floating IP stands.
 func FloatingIPStands(db state.View, f *model.FloatingIP) bool {
-	for name := range db.LoadBalancersByVIP(f.FixedIP) {
-		// Another tenant may have the same VIP behind its own router.
-		if r := db.Router(f.RouterName); r != nil && slices.Contains(r.Internal, balancerNetworks.Of(db, name)) {
-			return true
-		}
-	}
-	return db.PortOfFloatingIP(f) != nil
+	return len(byaddress.BalancersBehind(db, f.RouterName, f.FixedIP)) > 0 || db.PortOfFloatingIP(f) != nil
 }
-
-// balancerNetworks is a fact, so that a change of members recomputes no floating IP.
-var balancerNetworks = state.NewFamilyFact(func(db state.View, name string) string {
-	if lb := db.LoadBalancer(name); lb != nil {
-		return lb.NetworkID
-	}
-	return ""
-})
 
 // CheckSNATAddress says which older router or floating IP of the same external network has the external
 // address of a router, so that the router can't use it. It is empty if none has.
