@@ -44,7 +44,8 @@ var keysOf = state.NewFamilyFact(func(db state.View, network string) (keys []uin
 	return slices.Compact(keys)
 })
 
-var gatewaysByNetwork = shared.NewScopes(func(db state.View, network string) (bridges []model.DPID) {
+// gatewaysByNetwork get the blocked destinations. A gateway that lacks them drops all that its routers send outside.
+var gatewaysByNetwork = shared.NewSpanningScopes(func(db state.View, network string) (bridges []model.DPID) {
 	for _, g := range gatewaysOf.Of(db, network) {
 		bridges = append(bridges, g.sw)
 	}
@@ -57,7 +58,7 @@ type networkKey struct {
 	key     uint32
 }
 
-var gatewaysByKey = shared.NewScopes(func(db state.View, k networkKey) (bridges []model.DPID) {
+var gatewaysByKey = shared.NewSpanningScopes(func(db state.View, k networkKey) (bridges []model.DPID) {
 	for _, g := range gatewaysOf.Of(db, k.network) {
 		if g.key == k.key {
 			bridges = append(bridges, g.sw)

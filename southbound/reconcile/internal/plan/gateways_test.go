@@ -147,8 +147,9 @@ func TestAGatewayGetsBlockedDestinationsAndNeighboursWithItsFirstRouter(t *testi
 	if rules := p.table(next, flow.TableGwBlocked); len(rules) > 0 {
 		t.Errorf("a gateway without a router has %s", rules)
 	}
+	before := len(p.table(next, flow.TableGwLeave))
 	p.apply(failoverOf(p.snap, "red"))
-	p.stepUntil(func() bool { return len(p.table(next, flow.TableGwBlocked)) > 0 })
+	p.stepUntil(func() bool { return len(p.table(next, flow.TableGwLeave)) > before })
 	blocked := p.table(next, flow.TableGwBlocked)
 	for _, to := range []string{"192.0.2.0", "192.0.2.31", "10.0.0.1", "169.254.169.254"} {
 		if !slices.ContainsFunc(blocked, func(r flow.Rule) bool {
@@ -188,4 +189,25 @@ func TestARouterReachesNoNodeWhileANodeHasItsAddress(t *testing.T) {
 	expect("another node joins", "192.0.2.101", true)
 	p.remove(conflicting)
 	expect("the conflict ends", "192.0.2.5", false)
+}
+
+func TestAFailoverThatPassesAnotherTakesTheBlockedDestinationsAlong(t *testing.T) {
+	p := egressPlanner(t)
+	var large []state.Event
+	for _, o := range team("large", 3, 100, 2) {
+		large = append(large, written(o))
+	}
+	p.apply(large...)
+	p.finish()
+	next := p.snap.Node("n1").GatewayDPID()
+	before := len(p.table(next, flow.TableGwLeave))
+	p.apply(failoverOf(p.snap, "large"))
+	p.apply(failoverOf(p.snap, "red"))
+	p.stepUntil(func() bool { return len(p.table(next, flow.TableGwLeave)) > before })
+	if !p.Busy() {
+		t.Error("the small team has waited for the large one")
+	}
+	if !slices.ContainsFunc(p.table(next, flow.TableGwBlocked), func(r flow.Rule) bool { return r.Goto == flow.TableDrops }) {
+		t.Error("the gateway has a router, and lacks the blocked destinations")
+	}
 }

@@ -101,7 +101,7 @@ func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 	overlapping := map[*job]bool{}
 	for _, x := range units {
 		t := p.invalidate(x)
-		t.joins = t.joins || from.infrastructure || p.kindOf(x) != model.KindNode
+		t.joins = t.joins || from.infrastructure || !p.spansNamespaces(x)
 		switch {
 		case t.frozenBy == nil:
 		case u == failover:

@@ -3,8 +3,23 @@ package plan
 import (
 	"slices"
 
+	"kvnet/model"
 	"kvnet/southbound/reconcile/internal/ruleset"
 )
+
+// spanningScope is a flow.Scope whose switches may follow the objects of all namespaces.
+type spanningScope interface{ SpansNamespaces() bool }
+
+// spansNamespaces reports whether a unit is common to all namespaces, so that it must not merge their jobs.
+// The first job to end publishes the switches of such a scope.
+func (p *Planner) spansNamespaces(u *unit) bool {
+	if s, isScope := u.Part.(*scope); isScope {
+		if name, ok := s.name.(spanningScope); ok && name.SpansNamespaces() {
+			return true
+		}
+	}
+	return p.kindOf(u) == model.KindNode
+}
 
 // coordinate keeps a computed job from withdrawing rules of a node that the published rules of another namespace still need.
 // The node's result follows the changes of all jobs that have it, so only additions are safe to publish early.
