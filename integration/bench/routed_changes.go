@@ -15,15 +15,15 @@ const (
 	changeQuiet   = 2 * time.Second
 )
 
-// work is what the leader does in some time.
-type work struct {
+// effort is what the leader does in some time.
+type effort struct {
 	seconds, cpuSeconds float64
 	allocated, toAgents float64 // bytes
 	owners              float64
 }
 
 // plus returns w and a multiple of other.
-func (w work) plus(factor float64, other work) work {
+func (w effort) plus(factor float64, other effort) effort {
 	w.seconds += factor * other.seconds
 	w.cpuSeconds += factor * other.cpuSeconds
 	w.allocated += factor * other.allocated
@@ -32,14 +32,14 @@ func (w work) plus(factor float64, other work) work {
 	return w
 }
 
-func (w work) dividedBy(n float64) work { return work{}.plus(1/n, w) }
+func (w effort) dividedBy(n float64) effort { return effort{}.plus(1/n, w) }
 
-func (w work) String() string {
+func (w effort) String() string {
 	return fmt.Sprintf("%.0f ms of CPU, %.1f MB allocated, %.0f owners computed, %.1f kB to agents", w.cpuSeconds*1e3, w.allocated/1e6, w.owners, w.toAgents/1e3)
 }
 
 // changes has the work of an idle second, and what a change adds to idling. What was not measured is nil.
-type changes struct{ idle, tenant, worker *work }
+type changes struct{ idle, tenant, worker *effort }
 
 // measureChanges adds tenants without VMs, and then workers, to the fleet of case u.
 func (s *site) measureChanges(ctx context.Context, name string, workers int) (c changes, err error) {
@@ -70,7 +70,7 @@ func (s *site) measureChanges(ctx context.Context, name string, workers int) (c 
 }
 
 // measureChange returns the mean work for a change that adds rules, less that of idling as long.
-func (s *site) measureChange(ctx context.Context, name string, idleSecond work, change func(i int) error) (*work, error) {
+func (s *site) measureChange(ctx context.Context, name string, idleSecond effort, change func(i int) error) (*effort, error) {
 	settled, err := s.settle(ctx, 0, changeQuiet)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (s *site) measureChange(ctx context.Context, name string, idleSecond work, 
 }
 
 // measureWork returns the leader's work during f, without that for reading its metrics.
-func (s *site) measureWork(ctx context.Context, name string, f func() error) (w work, err error) {
+func (s *site) measureWork(ctx context.Context, name string, f func() error) (w effort, err error) {
 	_, err = s.measurePhase(ctx, name, func() error {
 		first, firstErr := s.workSoFar(ctx)
 		before, beforeErr := s.workSoFar(ctx)
@@ -111,11 +111,11 @@ func (s *site) measureWork(ctx context.Context, name string, f func() error) (w 
 	return w, err
 }
 
-func (s *site) workSoFar(ctx context.Context) (work, error) {
+func (s *site) workSoFar(ctx context.Context) (effort, error) {
 	owners, ownersErr := metricOf(ctx, s.leader, "kvnet_owners_computed_total")
 	allocated, allocatedErr := metricOf(ctx, s.leader, "go_memstats_alloc_bytes_total")
 	cpu, cpuErr := cpuTimeOf(s.leader)
-	return work{
+	return effort{
 		seconds: float64(time.Now().UnixMilli()) / 1e3, cpuSeconds: cpu.Seconds(),
 		allocated: allocated, toAgents: float64(s.agents.Status().Bytes), owners: owners,
 	}, errors.Join(ownersErr, allocatedErr, cpuErr)

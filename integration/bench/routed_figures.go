@@ -65,9 +65,9 @@ func (c routedCost) figures(withChanges bool) (all []ratios.Figure) {
 }
 
 // workFigures takes nil for work that was not measured.
-func workFigures(name string, w *work) []ratios.Figure {
+func workFigures(name string, w *effort) []ratios.Figure {
 	if w == nil {
-		w = &work{cpuSeconds: math.NaN(), allocated: math.NaN(), owners: math.NaN(), toAgents: math.NaN()}
+		w = &effort{cpuSeconds: math.NaN(), allocated: math.NaN(), owners: math.NaN(), toAgents: math.NaN()}
 	}
 	return []ratios.Figure{
 		{Name: name + ": CPU ms", Value: w.cpuSeconds * 1e3},

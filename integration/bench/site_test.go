@@ -33,7 +33,7 @@ func TestASiteWithAgentsSettlesAndNoticesAMovedRouter(t *testing.T) {
 			return err
 		}
 		s.restartAgents(ctx)
-		added, err := s.measureChange(ctx, "tenant", work{}, func(i int) error { return s.create(ctx, s.routedTenant(i).resources()...) })
+		added, err := s.measureChange(ctx, "tenant", effort{}, func(i int) error { return s.create(ctx, s.routedTenant(i).resources()...) })
 		if err != nil {
 			return err
 		}
