@@ -97,6 +97,9 @@ func (p *Planner) enqueue(units []*unit, u urgency, from origin) *job {
 	if len(units) == 0 {
 		return nil
 	}
+	if u == failover {
+		units = slices.Concat(units, p.unpublishedSpanningScopes())
+	}
 	j := &job{urgency: u, namespace: from.namespace, after: p.taken, tasks: make(map[*task]bool, len(units)), size: len(units)}
 	overlapping := map[*job]bool{}
 	for _, x := range units {
