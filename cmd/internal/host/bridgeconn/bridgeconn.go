@@ -31,7 +31,7 @@ type Config struct {
 	Backlog bool
 	// Open is called for each new connection.
 	Open func(bridge string, conn *openflow.Local) Handler
-	// Interval is the time between two calls of Handler.Tick.
+	// Interval is the time between two calls of Handler.Tick. The second call may come sooner.
 	Interval time.Duration
 	// Report gets the failures of all bridges, or nil, whenever they may have changed.
 	Report func(error)
@@ -143,7 +143,8 @@ func (s *Set) handle(ctx context.Context, bridge string, conn *openflow.Local) e
 	g.Go(func() error {
 		defer conn.Close()
 		for {
-			if err := h.Tick(); err != nil || !pause.For(ctx, s.c.Interval) {
+			// Each time that ovs-vswitchd wakes, it visits all bridges. So all connections send at the same moment.
+			if err := h.Tick(); err != nil || !pause.For(ctx, pause.Aligned(s.c.Interval)) {
 				return err
 			}
 		}
