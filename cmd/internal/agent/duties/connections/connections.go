@@ -96,6 +96,8 @@ type event struct {
 
 	recoveryProbe bool
 	mayBeResponse bool
+	// resetByServer says that the port is the client, and that the packet is a TCP reset for it.
+	resetByServer bool
 }
 
 // connection is what the events of a port must share to be merged.
@@ -241,6 +243,7 @@ func eventOf(p openflow.PacketIn) (e event, ok bool) {
 	// Rules are about the direction in which a connection was opened. An ICMP error does not have its addresses.
 	isError := p.CTState&flow.CTRel != 0 && e.isICMP()
 	if p.CTState&flow.CTRpl != 0 && !isError {
+		e.resetByServer = e.ingress && e.protocol == layers.IPProtocolTCP && isReset(transport)
 		e.tuple = tuple{protocol: e.protocol, source: e.destination, destination: e.source}
 		e.ingress = !e.ingress
 	}
@@ -305,6 +308,11 @@ func (l *Log) recordFor(mac string, port connlog.Port, e event, decision connlog
 	l.copies[mac]++
 	// All VMs of a router get the probes for each other's connections. Anybody can imitate one, so those that pass are logged.
 	if e.recoveryProbe && e.ingress && decision.Verdict == connlog.Deny {
+		return
+	}
+	// A gateway recovers a balanced connection by asking all members. Those that do not have it send a reset from their
+	// own address, which the client has never tried to reach.
+	if e.resetByServer && decision.Verdict == connlog.Deny {
 		return
 	}
 	id := connlog.PortID{MAC: mac, Created: port.Created}

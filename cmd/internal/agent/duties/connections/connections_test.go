@@ -157,6 +157,31 @@ func TestOnlyADeniedRecoveryProbeGetsNoLine(t *testing.T) {
 	})
 }
 
+func TestAServersResetIsNoDeniedConnectionOfItsClient(t *testing.T) {
+	const ack, reset = 0x10, 0x04
+	withLog(t, func(t *testing.T, f *fixture) {
+		close(f.blocked)
+		for i, c := range []struct {
+			flags            byte
+			direction, state uint32
+			lines            int
+		}{
+			{reset, handlers.DirectionIngress, flow.CTRpl, 0},
+			{ack, handlers.DirectionIngress, flow.CTRpl, 1},
+			{reset, handlers.DirectionIngress, 0, 1},
+			{reset, handlers.DirectionEgress, flow.CTRpl, 1},
+		} {
+			p := packetOf(quiet, i, 0)
+			p.Data = append(p.Data, make([]byte, 8)...) // the sequence numbers
+			p.Data = append(p.Data, 0x50, c.flags, 0, 0, 0, 0, 0, 0)
+			p.Registers[handlers.RegDirection] = c.direction
+			p.CTState = c.state
+			f.receive(p)
+			expectCount(t, f.after(0), "\n", c.lines)
+		}
+	})
+}
+
 func TestEqualLinesAreMergedForTenSeconds(t *testing.T) {
 	withLog(t, func(t *testing.T, f *fixture) {
 		close(f.blocked)

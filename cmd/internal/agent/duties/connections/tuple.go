@@ -76,6 +76,10 @@ func isRecoveryProbe(tcp header.TCP) bool {
 	return len(tcp) >= header.TCPMinimumSize && tcp.Flags() == header.TCPFlagAck && tcp.UrgentPointer() == connlog.RecoveryProbe
 }
 
+func isReset(tcp header.TCP) bool {
+	return len(tcp) >= header.TCPMinimumSize && tcp.Flags().Contains(header.TCPFlagRst)
+}
+
 // skipExtensions passes over the extension headers that the switch passes over.
 func skipExtensions(next layers.IPProtocol, b []byte) (_ layers.IPProtocol, payload []byte, firstFragment bool) {
 	const shortest = 8
