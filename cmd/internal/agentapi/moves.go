@@ -57,7 +57,8 @@ type Move struct {
 	Zone uint16 `json:"zone"`
 	// Addresses are the port's own, link-local and allowed ones.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
-	// Settled are the addresses of the zone's ports that run on this node and have not just arrived. No snapshot changes their entries.
+	// Settled are the addresses of the zone's ports that run on this node and have not just arrived. No snapshot changes their entries,
+	// apart from the one that a member has for their connection to a VIP.
 	Settled []netip.Prefix `json:"settled,omitempty"`
 	// Attached are the Addresses of all the zone's ports on this node. No cleanup deletes their entries.
 	Attached []netip.Prefix `json:"attached,omitempty"`

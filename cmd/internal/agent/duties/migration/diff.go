@@ -34,8 +34,10 @@ type comparison struct {
 	current snapshot
 	// previous is empty unless a TCP connection that only it has must have been closed.
 	previous snapshot
-	// local has the target's entries in the scope.
+	// local has the target's entries of the port.
 	local map[conntrack.Tuple]conntrack.Status
+	// clients is empty, except in the network's zone.
+	clients localClients
 	// establishedTimeout is the target's for idle TCP.
 	establishedTimeout uint32
 }
@@ -44,7 +46,7 @@ type comparison struct {
 func (c comparison) diff() iter.Seq2[operation, conntrack.Record] {
 	return func(yield func(operation, conntrack.Record) bool) {
 		for r := range c.current.records(c.scope.role) {
-			if !c.scope.accepts(r) {
+			if !c.accepts(r) {
 				continue
 			}
 			op, wanted := c.change(r)
@@ -58,11 +60,16 @@ func (c comparison) diff() iter.Seq2[operation, conntrack.Record] {
 		}
 		for r := range c.previous.records(c.scope.role) {
 			_, remains := c.local[r.Tuple]
-			if remains && r.Protocol == unix.IPPROTO_TCP && r.Timeout > maxPreviousAge && !yield(remove, r) {
+			wasClosed := r.Protocol == unix.IPPROTO_TCP && r.Timeout > maxPreviousAge
+			if remains && wasClosed && c.accepts(r) && !yield(remove, r) {
 				return
 			}
 		}
 	}
+}
+
+func (c comparison) accepts(r conntrack.Record) bool {
+	return c.scope.accepts(r) || c.clients.haveOpened(r)
 }
 
 func (c comparison) change(r conntrack.Record) (operation, conntrack.Record) {

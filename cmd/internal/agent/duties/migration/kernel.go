@@ -54,7 +54,11 @@ func deleteChoices(c agentapi.Choices) error {
 func applySnapshot(m agentapi.Move, current, previous snapshot, share uint32) (result agentapi.CopyResult, err error) {
 	result.Omitted = current.omitted
 	for _, s := range scopesOf(m) {
-		err = errors.Join(err, applyToZone(comparison{scope: s, current: current, previous: previous}, share, &result))
+		c := comparison{scope: s, current: current, previous: previous}
+		if s.role == networkZone && m.Balancing != nil {
+			c.clients = newLocalClients(*m.Balancing)
+		}
+		err = errors.Join(err, applyToZone(c, share, &result))
 	}
 	if err != nil && result.Failed == 0 { // it has failed before the first write
 		result.Failed = current.count
@@ -67,7 +71,8 @@ func applyToZone(c comparison, share uint32, result *agentapi.CopyResult) (failu
 	var inZone uint32
 	readErr := conntrack.EachRecord(c.scope.zone, func(r conntrack.Record) {
 		inZone++
-		if c.scope.mayChange(r.Tuple) {
+		c.clients.observe(r.Tuple)
+		if c.scope.concerns(r.Tuple) {
 			c.local[r.Tuple] = r.Status
 		}
 	})
