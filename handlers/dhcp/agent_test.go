@@ -99,7 +99,7 @@ func TestWhichPortsHaveRecords(t *testing.T) {
 		"bound":                     {func(*lab) {}, true, true},
 		"unbound":                   {func(l *lab) { l.Bind(vmF, "", "") }, false, false},
 		"the policy of v0.7.0":      {func(l *lab) { l.Put(&model.Policy{Guard: true}) }, false, false},
-		"beside an external router": {func(l *lab) { l.Delete(model.KindRouter, "r1") }, true, false},
+		"beside an external router": {func(l *lab) { l.Delete(model.KindRouter, "r1") }, true, true},
 		"declined": {func(l *lab) {
 			l.EditStatus(vmF, func(st *model.PortStatus) { st.Declined = netip.MustParseAddr("192.168.10.31") })
 		}, false, true},

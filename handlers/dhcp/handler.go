@@ -59,10 +59,11 @@ func requests6(db state.View, p *model.Port, network advertising) (rules []flow.
 		forged.IPSrc = flow.Host(m.source)
 		carriers = append(carriers, rule(forged, 0))
 	}
+	solicitsLAN := network.served && handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID)
 	switch {
 	case network.served:
 		carriers[0] = rule(handlers.ICMPv6(flow.RouterSolicitation), flow.TableMetered)
-		if handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID) { // that one gets it too, from an address that is surely the port's
+		if solicitsLAN { // its router gets it too, from an address that is surely the port's
 			carriers[0].Actions = []flow.Action{flow.Clone{flow.SetIP{Field: flow.FieldIPv6Src, IP: p.LinkLocalAddress()}, forward}}
 		}
 		others = []flow.Rule{handlers.IPv6ToController(0, p.MAC), rule(handlers.DHCPv6Request, flow.TableMetered)}
@@ -82,15 +83,24 @@ func requests6(db state.View, p *model.Port, network advertising) (rules []flow.
 			here = append(here, r)
 		}
 		here = append(here, others...)
-		// Only the leader solicits an external router.
-		if times, ok := timesForAgent(db, a); ok && !handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID) {
+		if times, ok := timesForAgent(db, a); ok {
 			if record, ok := record6Of(db, p, times); ok {
 				here = withAgent(here, record)
+				if solicitsLAN {
+					here = append(here, solicitationsToBoth(p.MAC, record))
+				}
 			}
 		}
 		rules = handlers.AppendOn(rules, a.DPID, here...)
 	}
 	return rules
+}
+
+// solicitationsToBoth sends router solicitations to the leader as well as to the agent, because only the leader repeats them on the LAN.
+func solicitationsToBoth(mac model.MAC, record record6) flow.Rule {
+	toLeader := handlers.ToController(0, mac, handlers.ICMPv6(flow.RouterSolicitation))
+	toLeader.Priority++ // The result must override the agent's rule for all of IPv6.
+	return offload.Override(toLeader, append(toLeader.Actions, offload.Send(offload.GuestsID, record))...)
 }
 
 // timesForAgent returns the lease times, if the agent may respond on a bridge. It cannot tell who has sent the frames of an unbound port.
