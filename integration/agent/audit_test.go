@@ -203,7 +203,7 @@ func TestWorkloadSurvivesRulesFromItsAudit(t *testing.T) {
 	s.settle()
 	s.NoError(s.traffic.Check(noLoss).Err())
 	time.Sleep(5 * time.Second) // agents report every three
-	for _, vm := range []*workloadVM{s.consumer, s.web, s.database, s.appliance} {
+	for _, vm := range s.vms {
 		s.replaceAudit(vm.mac, true) // each check has other silent hosts
 	}
 	s.settle()

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"errors"
 	"net/netip"
 	"slices"
 	"testing"
@@ -73,7 +72,7 @@ func encryptionOnAndOff() disturbance {
 		expectPlaintext(s)
 	}
 	return disturbance{
-		name: "encryption on and off", nodes: twoGateways, prepare: (*workloadSite).useStrictReversePathFilters,
+		name: "encryption on and off", nodes: twoGateways, arrange: webApart, prepare: (*workloadSite).useStrictReversePathFilters,
 		steps: []step{{"turning it on", turnOn, noLoss}, {"turning it off", turnOff, noLoss}},
 	}
 }
@@ -110,14 +109,7 @@ func TestEncryptionOfV080IsUpgradedUnderTheWorkload(t *testing.T) {
 	}
 	steps := []step{{"the upgrade", upgrade, noLoss}, {"marking all packets", mark, noLoss}, {"turning it off", turnOff, noLoss}}
 	s := newWorkloadSite(t, disturbance{nodes: oneGateway, released: true, prepare: turnOn, steps: steps})
-	for _, step := range steps {
-		step.do(s)
-		report := s.traffic.Check(step.Allowance)
-		t.Logf("after %s: %s", step.name, report)
-		if err := errors.Join(report.Err(), s.checkLog()); err != nil {
-			t.Errorf("after %s:\n%v", step.name, err)
-		}
-	}
+	s.runSteps(steps)
 	for node, want := range before {
 		if got := s.Shell(node, hostState); got != want {
 			t.Errorf("%s has:\n%s\nand before:\n%s", node, got, want)

@@ -24,8 +24,12 @@ func (vm *workloadVM) otherWorker() string {
 	return w1
 }
 
+func (s *workloadSite) vmsNamed(names []string) []*workloadVM {
+	return slices.DeleteFunc(slices.Clone(s.vms), func(vm *workloadVM) bool { return !slices.Contains(names, vm.Name) })
+}
+
 func (s *workloadSite) mobileVMs() []*workloadVM {
-	return []*workloadVM{s.consumer, s.web, s.appliance}
+	return s.vmsNamed(slices.Concat(s.layout.mobile[:]...))
 }
 
 // migrate moves VMs together, each to the other worker.
@@ -65,18 +69,24 @@ func (s *workloadSite) unplugUnused(vms ...*workloadVM) {
 	time.Sleep(500 * time.Millisecond)
 }
 
-// migrateInTurn lets the consumer join the worker of its server, which then leaves.
 func migrateInTurn(s *workloadSite) {
-	s.migrate(s.consumer, s.appliance)
-	s.migrate(s.web)
+	for _, group := range s.layout.mobile {
+		s.migrate(s.vmsNamed(group)...)
+	}
 }
+
+func migrateConsumer(s *workloadSite) { s.migrate(s.consumer) }
+
+func migrateWeb(s *workloadSite) { s.migrate(s.web) }
 
 func migrateTogether(s *workloadSite) { s.migrate(s.mobileVMs()...) }
 
 // migrateFromOneWorker is a drain of VMs that talk to each other.
 func migrateFromOneWorker(s *workloadSite) {
-	s.migrate(s.web)
-	migrateTogether(s)
+	if s.web.worker != s.consumer.worker {
+		s.migrate(s.web)
+	}
+	s.migrate(slices.DeleteFunc(slices.Clone(s.vms), func(vm *workloadVM) bool { return vm.worker != s.consumer.worker })...)
 }
 
 func migrateAndBack(s *workloadSite) {
@@ -254,13 +264,13 @@ func restoreAfter(event func(*workloadSite)) func(*workloadSite) {
 	}
 }
 
-// restoreWithout restores a backup while w1 is cut off. Two of the three VMs that it has there have left since.
+// restoreWithout restores a backup while w1 is cut off. It needs someLeaveW1.
 func restoreWithout(cut func(s *site, node string) (reconnect func())) []step {
 	var restore, reconnect func()
 	return []step{
 		{"the migrations since the backup", func(s *workloadSite) {
 			restore = s.backUp()
-			s.migrate(s.consumer, s.appliance)
+			migrateTogether(s)
 		}, handover},
 		{"the restore", func(s *workloadSite) {
 			reconnect = cut(s.site, w1)

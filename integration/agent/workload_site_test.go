@@ -25,6 +25,11 @@ const (
 	portRevoked  = 82 // a Deny comes when its flows are open
 	portBalanced = 83
 	portOpening  = 84 // of the connections that keep opening
+	portTarget   = 85 // some load balancers translate portBalanced to it
+
+	// These are like portDenied and portRevoked, but the client's rules stop them.
+	portDeniedEgress  = 86
+	portRevokedEgress = 87
 )
 
 var (
@@ -47,7 +52,7 @@ var (
 	deadHostIP         = testbed.External.Address(100) // more dead hosts precede it, and the silent ones follow
 )
 
-// workloadSite has agents, and dual-stack VMs with a team's usual rules: they may open any connection, and admit only their services.
+// workloadSite has agents, and dual-stack VMs that admit only their services. Its layout is drawn.
 //
 //	consumer, web ── app ──┐          ┌── upstream router ── the internet, narrowClient
 //	                     router ── external
@@ -56,7 +61,11 @@ var (
 //	appliance ───── provider ── providerHost
 type workloadSite struct {
 	*site
-	// Those behind the router are each the member of a load balancer, and web has a floating IP. The database never migrates.
+	layout siteLayout
+	vms    []*workloadVM
+	// members has those of each load balancer.
+	members map[string][]*workloadVM
+	// Those behind the router are each the member of a load balancer, and web has a floating IP.
 	consumer, web, database, appliance            *workloadVM
 	upstream, lanHost, narrowClient, providerHost *netns.NS
 
@@ -79,7 +88,12 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	if d.released {
 		binary = func() (string, error) { return released.Last(t), nil }
 	}
-	s := &workloadSite{site: newSiteWithBinary(t, binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
+	layout := drawLayout(t)
+	if d.arrange != nil {
+		d.arrange(&layout)
+	}
+	t.Log(layout)
+	s := &workloadSite{layout: layout, site: newSiteWithBinary(t, binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
 	s.Ctx = harness.Context(t, time.Hour)
 	s.StartAgentsOn(s.Nodes())
 	if d.prepare != nil {
@@ -88,10 +102,8 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.waitComplete(s.Nodes()...)
 	s.addOutside(len(d.steps))
 	s.addNetworks()
-	s.consumer = s.addVM("consumer", appNetwork, 11, w1)
-	s.web = s.addVM("web", appNetwork, 12, w2)
-	s.database = s.addVM("database", backNetwork, 13, w1)
-	s.appliance = s.addVM("appliance", providerNetwork, 14, w1)
+	s.addGroup()
+	s.addVMs()
 	s.addServices()
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
@@ -202,18 +214,23 @@ func (s *workloadSite) addNetworks() {
 	router := testbed.RouterBody("router", "fa:16:3e:01:00:01", testbed.External.ID, routerIP.String(), appNetwork.ID, backNetwork.ID)
 	router["routeExternal6"] = true
 	s.Create(s.Ctx, "router", router)
-
-	rules := []testbed.Object{{"direction": "egress"}}
-	for _, port := range []int{portAllowed, portRevoked, portBalanced, portOpening} {
-		rules = append(rules, portRule("ingress", "tcp", port), portRule("ingress", "udp", port))
-	}
-	group := testbed.GroupBody("team", inBothFamilies(rules...)...)
-	group["log"] = "Denied"
-	s.Create(s.Ctx, "security-group", group)
 }
 
-func (s *workloadSite) addVM(name string, n testbed.Network, host int, worker string) *workloadVM {
+func (s *workloadSite) addVMs() {
 	s.T.Helper()
+	s.consumer = s.addVM("consumer", appNetwork, 11)
+	s.web = s.addVM("web", appNetwork, 12)
+	s.database = s.addVM("database", backNetwork, 13)
+	s.appliance = s.addVM("appliance", providerNetwork, 14)
+	s.members = map[string][]*workloadVM{"web": {s.web}, "idle": {s.consumer}, "database": {s.database}}
+	if _, drawn := s.layout.workers["replica"]; drawn {
+		s.members["web"] = append(s.members["web"], s.addVM("replica", appNetwork, 15))
+	}
+}
+
+func (s *workloadSite) addVM(name string, n testbed.Network, host int) *workloadVM {
+	s.T.Helper()
+	worker := s.layout.workers[name]
 	vm := &workloadVM{mac: fmt.Sprintf("fa:16:3e:00:00:%02x", host), ip: n.Address(host), worker: worker}
 	var err error
 	vm.Mobile, err = s.AddMobile(s.Ctx, n.Guest(name, vm.mac, vm.ip.String()))
@@ -224,40 +241,8 @@ func (s *workloadSite) addVM(name string, n testbed.Network, host int, worker st
 	s.NoError(err)
 	s.Create(s.Ctx, "port", testbed.PortBody(name, n.ID, vm.mac, vm.ip.String(), "", "team"))
 	s.NoError(vm.Run(s.Ctx, s.Node(worker)))
+	s.vms = append(s.vms, vm)
 	return vm
-}
-
-func (s *workloadSite) addServices() {
-	s.T.Helper()
-	floatingIP := func(floating, fixed netip.Addr) testbed.Object {
-		return testbed.Object{"id": floating, "routerName": "router", "networkName": testbed.External.ID, "floatingIp": floating, "fixedIp": fixed}
-	}
-	addBalancer := func(name string, n testbed.Network, vip netip.Addr, member *workloadVM) {
-		var rules []testbed.Object
-		for _, protocol := range []string{"TCP", "UDP"} {
-			rules = append(rules, testbed.Object{"protocol": protocol, "portRangeMin": portBalanced, "portRangeMax": portBalanced})
-		}
-		s.Create(s.Ctx, "loadbalancer", testbed.Object{
-			"name": name, "networkId": n.ID, "vip": vip, "vip6": "auto", "members": []netip.Addr{member.ip}, "rules": rules,
-		})
-	}
-	addBalancer("web", appNetwork, webVIP, s.web)
-	addBalancer("idle", appNetwork, idleVIP, s.consumer)
-	addBalancer("database", backNetwork, databaseVIP, s.database)
-	s.Create(s.Ctx, "floating-ip", floatingIP(balancerFloatingIP, webVIP))
-	s.Create(s.Ctx, "floating-ip", floatingIP(idleFloatingIP, idleVIP))
-	ofWeb := floatingIP(webFloatingIP, s.web.ip)
-	ofWeb["vmName"] = s.web.Name
-	s.Create(s.Ctx, "floating-ip", ofWeb)
-}
-
-func (s *workloadSite) revoke() {
-	s.T.Helper()
-	s.Create(s.Ctx, "firewall-policy", testbed.Object{
-		"name": "revoke", "priority": 100, "action": "Deny", "ports": []string{s.web.mac, s.appliance.mac},
-		"rules": []testbed.Object{portRule("ingress", "tcp", portRevoked), portRule("ingress", "udp", portRevoked)},
-	})
-	s.settle()
 }
 
 // settle waits until packets follow the last change. By the virtual clock, a pause lasts until all processes have done their work.

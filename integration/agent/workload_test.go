@@ -27,12 +27,12 @@ type disturbance struct {
 	servers int // default: 1
 	// released starts the lab with the last release.
 	released bool
+	// arrange sets the parts of the drawn layout that the steps depend on.
+	arrange func(*siteLayout)
 	// prepare runs before the lab has VMs.
 	prepare func(*workloadSite)
 	// The workload is checked after each step. Without -short, six idle minutes are one more.
 	steps []step
-	// lasting is the allowance for those minutes.
-	lasting workload.Allowance
 }
 
 type step struct {
@@ -52,25 +52,37 @@ var (
 	subscriptionsThroughSNAT = workload.Exemption{Kind: workload.Subscription, Paths: []string{"SNAT", "LAN"}, Reason: "SNAT resumes when the VM sends"}
 	balancedSubscriptions    = workload.Exemption{
 		Kind:   workload.Subscription,
-		Paths:  []string{"balancer from outside", "balancer from outside, IPv6", "balancer from its network", "balancer from its network, IPv6"},
+		Paths:  []string{"balancer from outside", "balancer from outside, IPv6"},
 		Reason: "a load balancer when its client sends",
 	}
-	dhcpBesideAnExternalRouter = workload.Exemption{
-		Kind:   workload.DHCP,
-		Paths:  []string{"provider network, IPv6"},
-		Reason: "DHCPv6 and router advertisements in a FLAT or VLAN network without a router of kvnet",
+	hairpinSubscriptions = workload.Exemption{
+		Kind:   workload.Subscription,
+		Paths:  []string{"balancer from its network", "balancer from its network, IPv6"},
+		Reason: balancedSubscriptions.Reason,
 	}
 
 	noLoss   = workload.Allowance{}
-	noLeader = workload.Allowance{Exempt: []workload.Exemption{dhcpBesideAnExternalRouter}}
 	handover = workload.Allowance{Gap: 400 * time.Millisecond} // a datagram at each of two handovers
-	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT, balancedSubscriptions}}
+	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT, balancedSubscriptions, hairpinSubscriptions}}
 )
 
 var disturbances = []disturbance{
 	{name: "nothing", nodes: oneGateway, steps: []step{{"a second", nothing, noLoss}}},
 
-	{name: "migration", short: true, nodes: oneGateway, steps: []step{{"the migrations", migrateInTurn, handover}}},
+	{name: "migration", nodes: oneGateway, steps: []step{{"the migrations", migrateInTurn, handover}}},
+	{name: "migration of a member to its client", short: true, nodes: oneGateway, arrange: preservedClient, steps: []step{
+		{"the migrations", migrateInTurn, handover},
+	}},
+	// The connections take the gateway by then, and the member's worker has no NAT entry for them.
+	{name: "migration of a member long after its client", nodes: oneGateway, arrange: preservedNeighbour, steps: []step{
+		{"that of the client", migrateConsumer, handover},
+		{"a pause", stayIdle, noLoss},
+		{"that of the member", migrateWeb, handover},
+	}},
+	{name: "migration of a client and two members", nodes: combinedNodes, arrange: clientAndTwoMembers, steps: []step{
+		{"an exchange of workers", migrateTogether, handover},
+		{"the return", migrateTogether, handover},
+	}},
 	{name: "migration straight back", nodes: oneGateway, steps: []step{{"the return", migrateAndBack, handover}}},
 	{name: "migration back before the source is removed", nodes: oneGateway, steps: []step{
 		{"the handover", migrateAndKeepSources, handover},
@@ -110,12 +122,12 @@ var disturbances = []disturbance{
 		{"that of a current backup", restoreAfter(nothing), noLoss},
 		{"that of one from before a migration", restoreAfter(migrateTogether), handover},
 	}},
-	{name: "restore without a node", nodes: oneGateway, steps: restoreWithout((*site).cutControl)},
-	{name: "restore without an OVSDB", nodes: oneGateway, steps: restoreWithout((*site).cutOVSDB)},
+	{name: "restore without a node", nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutControl)},
+	{name: "restore without an OVSDB", nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutOVSDB)},
 
-	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLeader}}, lasting: noLeader},
+	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLoss}}},
 	{name: "no leader for a while", nodes: oneGateway, steps: []step{
-		{"the server's death", killServers, noLeader},
+		{"the server's death", killServers, noLoss},
 		{"its return", startServers, noLoss},
 	}},
 }
@@ -130,19 +142,31 @@ func TestWorkloadSurvives(t *testing.T) {
 		t.Run(d.name, func(t *testing.T) {
 			harness.LongUnless(t, d.short)
 			if *idleMinutes && !testing.Short() {
-				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, d.lasting})
+				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, noLoss})
 			}
-			s := newWorkloadSite(t, d)
-			for _, step := range d.steps {
-				step.do(s)
-				report := s.traffic.Check(step.Allowance)
-				t.Logf("after %s: %s", step.name, report)
-				if err := errors.Join(report.Err(), s.checkLog()); err != nil {
-					t.Errorf("after %s:\n%v", step.name, err)
-				}
-			}
+			newWorkloadSite(t, d).runSteps(d.steps)
 		})
 	}
+}
+
+func (s *workloadSite) runSteps(steps []step) {
+	for _, step := range steps {
+		step.do(s)
+		report := s.traffic.Check(s.allowanceFor(step))
+		s.T.Logf("after %s: %s", step.name, report)
+		if err := errors.Join(report.Err(), s.checkLog()); err != nil {
+			s.T.Errorf("after %s:\n%v", step.name, err)
+		}
+	}
+}
+
+// allowanceFor leaves out the exemption of flows that need no gateway in this site.
+func (s *workloadSite) allowanceFor(step step) workload.Allowance {
+	a := step.Allowance
+	if s.layout.balancers["web"].preserveClientAddress {
+		a.Exempt = slices.DeleteFunc(slices.Clone(a.Exempt), func(e workload.Exemption) bool { return slices.Equal(e.Paths, hairpinSubscriptions.Paths) })
+	}
+	return a
 }
 
 // checkLog checks that the lines of the connection log are about denied and revoked flows, and about no others.
@@ -158,7 +182,7 @@ func (s *workloadSite) checkLog() error {
 				continue
 			}
 			logged[l.DestinationPort] = true
-			if l.Verdict != "deny" || l.Direction != "ingress" || l.DestinationPort != portDenied && l.DestinationPort != portRevoked {
+			if l.Verdict != "deny" || l.Direction != stoppedAt[l.DestinationPort] {
 				wrong = append(wrong, node+": "+string(line))
 			}
 		}
@@ -166,8 +190,10 @@ func (s *workloadSite) checkLog() error {
 	if len(wrong) > 0 {
 		return fmt.Errorf("the connection log has %d false lines, such as:\n%s", len(wrong), strings.Join(wrong[:min(len(wrong), 10)], ""))
 	}
-	if !logged[portDenied] || !logged[portRevoked] {
-		return fmt.Errorf("the connection log lacks port %d or %d: it has %v", portDenied, portRevoked, logged)
+	for _, f := range s.layout.forbidden() {
+		if !logged[f.port] {
+			return fmt.Errorf("the connection log lacks port %d: it has %v", f.port, logged)
+		}
 	}
 	return nil
 }
