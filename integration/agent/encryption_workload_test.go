@@ -1,9 +1,12 @@
 package agent
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"kvnet/integration/internal/released"
 	"kvnet/integration/ovs"
@@ -32,9 +35,25 @@ func withEncryption(d disturbance) disturbance {
 		c := s.watchCables()
 		s.setEncryption(true)
 		s.waitEncryption(model.EncryptionRequire, 0)
+		s.waitFirstHandshakes()
 		s.T.Cleanup(func() { c.expectEncrypted("in the whole test") })
 	}
 	return encrypted
+}
+
+// waitFirstHandshakes keeps the workload's first SYNs out of WireGuard's queue. It repeats a failed handshake after 5 s,
+// and would deliver them in the middle of their connections.
+func (s *workloadSite) waitFirstHandshakes() {
+	s.T.Helper()
+	for _, node := range s.Nodes() {
+		s.Eventually("the handshakes of "+node, func() error {
+			if times := s.Shell(node, "wg show kvnet-wg latest-handshakes"); slices.Contains(strings.Fields(times), "0") {
+				time.Sleep(time.Second) // A process costs real time, and waiting does not.
+				return fmt.Errorf("a peer has had none:\n%s", times)
+			}
+			return nil
+		})
+	}
 }
 
 func encryptionOnAndOff() disturbance {
