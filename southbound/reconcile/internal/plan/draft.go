@@ -59,8 +59,11 @@ func (t *task) leaveDraft() {
 // advanceDraft takes a step for a job whose tasks are computed, and reports whether its draft is complete.
 func (p *Planner) advanceDraft(j *job) bool {
 	if j.draft == nil || j.draft.void {
-		if j.frozen == nil && p.coordinate(j) {
-			return false
+		if j.frozen == nil { // a frozen job shares no task with one that can run
+			if p.coordinate(j) {
+				return false
+			}
+			p.postponeDepartures(j)
 		}
 		j.draft = newDraft(j)
 		j.drafts++

@@ -76,6 +76,21 @@ func TestAPrefixStaysDeniedWhileItChangesItsList(t *testing.T) {
 	newOracle(t, append(back, group("team", 0, closedPort))...).edit([]int{2, 1, 0, 0, 0, 2, 0, 1}, slices.Concat(there, back, there, back)...)
 }
 
+func TestFailoversCutOffNoRouterWhileBlockedDestinationsChange(t *testing.T) {
+	o := newOracle(t)
+	for i := range 8 {
+		ext := *o.snap.Network("ext")
+		ext.BlockedPrefixes = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}[:min(i%4, 1)]
+		o.write(written(blocklist(1 + i))) // this makes the edit's job long
+		o.write(written(&ext))
+		for _, router := range []string{"team", "small"}[:1+min(i%3, 1)] {
+			o.update(0)
+			o.write(nextFailover(o.db.Snapshot(), router))
+		}
+		o.finish()
+	}
+}
+
 func TestEachPublicationFollowsTheStatesSinceThePublishedPosition(t *testing.T) {
 	seed := testseed.Get(t)
 	for i := range *histories {

@@ -3,41 +3,8 @@ package plan
 import (
 	"slices"
 
-	"kvnet/model"
 	"kvnet/southbound/reconcile/internal/ruleset"
 )
-
-// spanningScope is a flow.Scope whose switches may follow the objects of all namespaces.
-type spanningScope interface{ SpansNamespaces() bool }
-
-// spansNamespaces reports whether a unit is common to all namespaces, so that it must not merge their jobs.
-// The first job to end publishes the switches of such a scope.
-func (p *Planner) spansNamespaces(u *unit) bool {
-	s, isScope := u.Part.(*scope)
-	return isScope && s.isSpanning() || p.kindOf(u) == model.KindNode
-}
-
-func (s *scope) isSpanning() bool {
-	name, ok := s.name.(spanningScope)
-	return ok && name.SpansNamespaces()
-}
-
-// unpublishedSpanningScopes returns those that the jobs of teams have yet to publish. A failover takes them along,
-// because its gateway may have joined one through a job that it passes.
-func (p *Planner) unpublishedSpanningScopes() (units []*unit) {
-	if !p.Busy() {
-		return nil
-	}
-	for _, s := range p.scopes {
-		if !s.isSpanning() {
-			continue
-		}
-		if t := p.tasks[s.unit.Subject]; t != nil && !t.joins {
-			units = append(units, s.unit)
-		}
-	}
-	return units
-}
 
 // coordinate keeps a computed job from withdrawing rules of a node that the published rules of another namespace still need.
 // The node's result follows the changes of all jobs that have it, so only additions are safe to publish early.
