@@ -187,7 +187,7 @@ func TestAPodWithAnUnreadKeyStartsAndIsTold(t *testing.T) {
 	l := newConnectedPodLab(t)
 	for keys, want := range map[string][]string{
 		`"ip":"10.10.0.9"`:                 {`"ip" is not read; did you mean ips?`},
-		`"macAddress":"x","interfase":"y"`: {"did you mean mac?", "did you mean interface?"},
+		`"macAddress":"x","interfacx":"y"`: {"did you mean mac?", "did you mean interface?"},
 		`"cni-args":{}`:                    {`"cni-args" is not read`},
 		`"IPs":[],"default-route":[]`:      nil,
 	} {
