@@ -3,6 +3,8 @@ package model
 import (
 	"fmt"
 	"time"
+
+	"kvnet/internal/uplinks"
 )
 
 // AgentReport is what only the agent on a host knows. It is zero for a host without one.
@@ -18,6 +20,8 @@ type AgentReport struct {
 	// MTUs are those of the uplinks and of DataInterface, which has the node's dataIp.
 	MTUs          []InterfaceMTU
 	DataInterface string
+	// UplinkVLANs has the tagged VLANs that reach kvnet, for each uplink that filters VLANs and passes any.
+	UplinkVLANs map[string]uplinks.VLANs
 	// ConntrackPercent says how full the fullest conntrack table is.
 	ConntrackPercent int
 	// AllowTunnels has the commands that open the host's firewall for tunnels, if it has one.

@@ -66,6 +66,9 @@ func freeAddress(db state.View, p *model.Port, a Allocation) (netip.Addr, error)
 	if n == nil {
 		return netip.Addr{}, &NoAddressError{Network: p.NetworkID, Reason: "there is no such network"}
 	}
+	if n.Plain {
+		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "it is plain, so its ports have none"}
+	}
 	place := fnv.New64a()
 	_, _ = place.Write(p.MAC[:])
 	pool := decide.AddressPoolOf(db, n)

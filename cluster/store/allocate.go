@@ -368,6 +368,9 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 	if n == nil {
 		return netip.Addr{}, refuse(false, "network %s does not exist", network)
 	}
+	if n.Plain {
+		return netip.Addr{}, refuse(false, "network %s is plain, so it has no addresses", network)
+	}
 	floating := obj.Kind() == model.KindFloatingIP && n.HasFloatingPool()
 	poolOf := decide.AddressPoolOf
 	name := fmt.Sprintf("the pool of network %s, %s to %s", network, n.IPPool.Start, n.IPPool.End)

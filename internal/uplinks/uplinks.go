@@ -28,6 +28,8 @@ type Report struct {
 	NoCarrier bool `json:"noCarrier,omitempty"`
 	// Shared says that the host has an address on a device, or on one of its VLANs.
 	Shared bool `json:"shared,omitempty"`
+	// VLANs are the tagged ones of kvnet's port, if a Linux bridge filters them.
+	VLANs VLANs `json:"vlans,omitempty"`
 	// Refusal says why the uplink must not be attached, and what to do.
 	Refusal string `json:"refusal,omitempty"`
 }
@@ -40,7 +42,7 @@ const maxEncoded = 1 << 18
 
 // Encode returns the reports as the value of a key in OVSDB.
 func (r Reports) Encode() string {
-	text, _ := json.Marshal(r) // holds only strings and booleans
+	text, _ := json.Marshal(r) // holds only strings, numbers and booleans
 	return string(text)
 }
 

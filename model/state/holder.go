@@ -158,6 +158,9 @@ func (v View) PortOfFloatingIP(f *model.FloatingIP) *model.Port {
 		if !slices.Contains(r.Internal, p.NetworkID) || p.IP != f.FixedIP && !p.Allows(f.FixedIP) {
 			continue
 		}
+		if p.IP != f.FixedIP && v.Network(p.NetworkID).IsPlain() { // It would stand in for the VM's port that has the address.
+			continue
+		}
 		switch holder := v.HolderOfAddress(p.NetworkID, f.FixedIP); {
 		case p.IP == f.FixedIP && holder.MAC == p.MAC:
 			return p

@@ -37,3 +37,8 @@ func (v View) QuarantinedBy(p *model.Port) (policy string) {
 	}
 	return policy
 }
+
+// EscapesPolicies reports whether no firewall policy filters a port, because it is in a plain network and not quarantined.
+func (v View) EscapesPolicies(p *model.Port) bool {
+	return v.Network(p.NetworkID).IsPlain() && v.QuarantinedBy(p) == ""
+}

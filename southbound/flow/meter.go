@@ -24,6 +24,9 @@ const (
 	fragmentBurst       = 1000
 )
 
+// MeterIDWake limits how often the plain networks of a bridge wake the main thread of ovs-vswitchd.
+const MeterIDWake = MeterIDGatewayFragments + 1
+
 // The first ids of the meters that limit bandwidth, and the last id that is kvnet's. Each router and each
 // port has two: one for ingress, then one for egress.
 const (

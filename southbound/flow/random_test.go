@@ -229,7 +229,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 	if m != nil {
 		// ovs-ofctl cannot parse check_pkt_larger in a bucket.
 		choices = append(choices, CheckLength{rapid.Uint16().Draw(t, "length"), rapid.SampledFrom([]Field{FieldReg0, FieldReg7}).Draw(t, "length into")})
-		choices = append(choices, LearnFlag{Table: 75, Cookie: 1<<48 - 1})
+		choices = append(choices, LearnFlag{Table: 75, Cookie: 1<<48 - 1}, LearnMAC{Table: 100, HardTimeout: 300, Cookie: 1, Limit: 2048})
 		choices = append(choices, LearnCounter{Table: 248, IdleTimeout: rapid.Uint16().Draw(t, "counter timeout"), Cookie: 1})
 		choices = append(choices, LearnPort{rapid.Uint8Max(254).Draw(t, "learn table"), rapid.Uint16().Draw(t, "hard"), rapid.Uint64Range(1, 1<<48-1).Draw(t, "learn cookie"), rapid.Bool().Draw(t, "by metadata")})
 	}

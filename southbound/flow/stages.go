@@ -110,6 +110,18 @@ const (
 	TableDNSMeter    uint8 = 253 // the limit of each port; it is last for the reason given at TableGwMetered
 )
 
+// Tables of a worker's br-int and br-tun for plain networks.
+const (
+	TablePlainMACs    uint8 = 100 // the switch learns here where each MAC is
+	TablePlainMoved   uint8 = 101 // it learns here which MACs have just moved
+	TablePlainSource  uint8 = 102 // is the source MAC new, known here, or known elsewhere?
+	TablePlainMove    uint8 = 103 // moves a MAC, unless it has just moved
+	TablePlainDeliver uint8 = 104 // to the destination's location, or to all
+	TablePlainLearn   uint8 = 105 // adds or refreshes a MAC
+	// TableFloodLimit limits what each port floods. It is last for the reason given at TableGwMetered.
+	TableFloodLimit uint8 = 253
+)
+
 // TableAgentLease says whether the node's agent responds in place of the leader, on the bridges of VMs and of routers. Only the agent writes it.
 const TableAgentLease uint8 = 21
 

@@ -70,7 +70,7 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 		return c, nil
 	case flow.DecTTL:
 		return ofp.NewActionDecNwTtl(), nil
-	case flow.ClearCT, flow.Clone, flow.Learn, flow.LearnPort, flow.LearnNeighbour, flow.LearnCounter, flow.LearnFlag, flow.CheckLength,
+	case flow.ClearCT, flow.Clone, flow.Learn, flow.LearnPort, flow.LearnNeighbour, flow.LearnCounter, flow.LearnFlag, flow.LearnMAC, flow.CheckLength,
 		flow.HashSource, flow.CopyToController, flow.ToControllerWithData: // unknown to the library
 		b, err := flow.AppendActions(nil, []flow.Action{a})
 		return encoded{value: b}, err

@@ -171,6 +171,7 @@ func ruleKinds() map[string]flow.Rule {
 		"conjunctions":     {ip(flow.Match{}), []flow.Action{flow.Conjunction{ID: 1, Dimension: 1, Of: 2}, flow.Conjunction{ID: 1<<32 - 1, Dimension: 64, Of: 64}}},
 		"learn":            {ip(flow.Match{}), []flow.Action{flow.Learn{Table: 39, Priority: 5, IdleTimeout: 60, Cookie: 7, If: flow.Load{Field: flow.FieldReg1, Value: 1<<32 - 1}, Then: flow.Load{Field: flow.FieldReg2}}, output(1)}},
 		"learn port":       {flow.Match{}, []flow.Action{flow.LearnPort{Table: 99, HardTimeout: 300, Cookie: 1<<48 - 1}, flow.LearnPort{Table: 98, Cookie: 1, ByMetadata: true}, output(1)}},
+		"learn mac":        {flow.Match{}, []flow.Action{flow.LearnMAC{Table: 100, HardTimeout: 300, Cookie: 3, Limit: 2048}}},
 		"learn flag":       {flow.Match{}, []flow.Action{flow.LearnFlag{Table: 75, Cookie: 3}}},
 		"learn counter":    {ip(flow.Match{}), []flow.Action{flow.LearnCounter{Table: 96, IdleTimeout: 60, Cookie: 1}, flow.LearnCounter{Table: 96, Cookie: 2, Key: flow.CountByIPv4Source}}},
 		"learn counter 6":  {flow.Match{EthType: flow.EthTypeIPv6}, []flow.Action{flow.LearnCounter{Table: 96, Cookie: 3, Key: flow.CountByIPv6Source}}},

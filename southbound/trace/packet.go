@@ -97,12 +97,18 @@ func (p Packet) Answer() Packet {
 }
 
 // Source returns the source address, with the port if the protocol has one.
-func (p Packet) Source() string { return p.end(p.Src, p.SrcPort) }
+func (p Packet) Source() string { return p.end(p.EthSrc, p.Src, p.SrcPort) }
 
 // Destination is like Source.
-func (p Packet) Destination() string { return p.end(p.Dst, p.DstPort) }
+func (p Packet) Destination() string { return p.end(p.EthDst, p.Dst, p.DstPort) }
 
-func (p Packet) end(ip netip.Addr, port uint16) string {
+// isBareFrame reports whether the packet has only an Ethernet header.
+func (p Packet) isBareFrame() bool { return p.EtherType != 0 && !p.Src.IsValid() }
+
+func (p Packet) end(mac model.MAC, ip netip.Addr, port uint16) string {
+	if p.isBareFrame() {
+		return mac.String()
+	}
 	if p.IsICMP() {
 		return ip.String()
 	}
@@ -123,6 +129,9 @@ func (p Packet) String() string {
 }
 
 func (p Packet) protocol() string {
+	if p.isBareFrame() {
+		return "Ethernet"
+	}
 	switch p.Protocol {
 	case flow.ProtoTCP:
 		return model.ProtocolTCP

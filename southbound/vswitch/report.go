@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvnet/internal/externalids"
+	"kvnet/internal/uplinks"
 	"kvnet/model"
 )
 
@@ -46,6 +47,15 @@ func (v *view) agent() model.AgentReport {
 		if mtu, err := strconv.Atoi(text); err == nil {
 			r.MTUs = append(r.MTUs, model.InterfaceMTU{Name: name, MTU: mtu})
 		}
+	}
+	for name, uplink := range uplinks.Decode(key(externalids.AgentUplinks)) {
+		if len(uplink.VLANs) == 0 {
+			continue
+		}
+		if r.UplinkVLANs == nil {
+			r.UplinkVLANs = map[string]uplinks.VLANs{}
+		}
+		r.UplinkVLANs[name] = uplink.VLANs
 	}
 	return r
 }
