@@ -21,14 +21,27 @@ type Attachment struct {
 	ClusterIngress string
 }
 
-// Attachments returns the bridges with rules for a port: where its VM runs, then its migration targets.
-// missing says why a bridge has none.
+// Attachments is AllAttachments for rules that serve or filter a port's addresses. A port of a plain network has none.
 func Attachments(db state.View, p *model.Port) (out []Attachment, missing *model.Problem) {
+	if IsPlain(db, p.NetworkID) {
+		return nil, nil
+	}
+	return AllAttachments(db, p)
+}
+
+// AllAttachments returns the bridges with rules for a port: where its VM runs, then its migration targets.
+// missing says why a bridge has none.
+func AllAttachments(db state.View, p *model.Port) (out []Attachment, missing *model.Problem) {
 	if p.MAC.IsMulticast() {
 		return nil, waitfor.UnicastMAC(p.MAC)
 	}
 	if missing = CheckMAC(db, p); missing != nil {
 		return nil, missing
+	}
+	if IsPlain(db, p.NetworkID) {
+		if missing = CheckPlainLimit(db, p); missing != nil {
+			return nil, missing
+		}
 	}
 	add := func(s Switch, at location) {
 		segment, why := SegmentOn(db, s.Worker, p.NetworkID)
@@ -93,6 +106,9 @@ func locationsOf(db state.View, p *model.Port) (out []location) {
 			continue
 		}
 		tenant, ok := tenantOf(db, h, x, p.NetworkID)
+		if boundOnIntegration := x.Interface != "" && tenant == 0; !boundOnIntegration && IsPlain(db, p.NetworkID) {
+			continue // Only its interface tells the frames of such a port from those of others.
+		}
 		if ok && !slices.ContainsFunc(out, func(l location) bool { return l.worker == h.name && l.tenant == tenant }) {
 			out = append(out, location{h.name, tenant, x.Interface, i > 0, x.ClusterIngress})
 		}

@@ -163,3 +163,19 @@ func guardedPageState(t *testing.T) *handlertest.Lab {
 	})
 	return l
 }
+
+// plainPageState has a plain network with a port on each of two workers.
+func plainPageState(t *testing.T) *handlertest.Lab {
+	l := handlertest.New(t)
+	n := model.PlainNetwork("lab", 1446)
+	n.SegmentID = "4095"
+	l.Put(n)
+	for i, hostname := range []string{"w1", "w2"} {
+		node := handlertest.Node(model.NodeWorker, hostname, byte(i+1))
+		p := &model.Port{NetworkID: n.ID, MAC: model.MAC{0xfa, 0x16, 0x3e, 0, 0, byte(i + 1)}, DeviceID: node.IntegrationBridge}
+		l.Put(node, p)
+		l.KnowInterfaces(hostname)
+		l.Bind(p.Key(), "tap1", model.BridgeIntegration)
+	}
+	return l
+}

@@ -63,8 +63,12 @@ func dump(t *testing.T, db state.View, h handlers.Handler) string {
 }
 
 func TestTheDumpsOfThePipelinePageAreWhatTheHandlersCompute(t *testing.T) {
-	db := guardedPageState(t).DB.Snapshot().View
+	example := guardedPageState(t).DB.Snapshot().View
 	for _, h := range all.Handlers() {
+		db := example
+		if h.Name == "plain" {
+			db = plainPageState(t).DB.Snapshot().View
+		}
 		file, got := "testdata/rules/"+h.Name+".txt", dump(t, db, h)
 		if got == "" {
 			t.Errorf("the example has no rules of %s", h.Name)

@@ -204,7 +204,7 @@ func TestRandomStatesReachEveryTable(t *testing.T) {
 	}
 	for name, table := range tablesOf(t, "stages.go") {
 		// The switch, the reconciler and the holders of leases fill these.
-		if !slices.Contains([]string{"TableRunning", "TableGwLearned", "TableGwEmptyZones", "TableDNSLease", "TableAgentLease", "TableLogFilter"}, name) && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
+		if !slices.Contains([]string{"TableRunning", "TableGwLearned", "TableGwEmptyZones", "TableDNSLease", "TableAgentLease", "TableLogFilter", "TablePlainMACs", "TablePlainMoved"}, name) && !reached[place{!strings.HasPrefix(name, "TableGw"), table}] {
 			t.Errorf("no random state has a rule in %s", name)
 		}
 	}

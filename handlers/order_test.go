@@ -134,6 +134,13 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		n.CIDR6, n.IPv6Mode = pick(t, "cidr6", cidrs6), usually(t, "ipv6Mode", "", model.ModeSLAAC, model.ModeExternal)
 		n.GatewayIP6 = usually(t, "gateway6", netip.Addr{}, n.CIDR6.Addr().Next().Next())
 	}
+	if n.Type.IsTunnel() && usually(t, "plain", false, true) {
+		plain := model.PlainNetwork(id, n.MTU)
+		plain.Type = n.Type
+		plain.SegmentID = n.SegmentID
+		plain.Bandwidth = n.Bandwidth
+		return plain
+	}
 	return n
 }
 

@@ -39,6 +39,14 @@ const (
 	RegMTURank    = 7 // how many of the distinct MTUs of a router's tunnel networks are smaller than that of the sender's
 )
 
+// Registers of a plain network, on br-int and br-tun. flow.LearnMAC reads and writes them.
+const (
+	RegMACLow       = 1 // the last four bytes of the MAC that is looked up
+	RegMACHigh      = 2 // its first two bytes, and above them the frame's outer VLAN id
+	RegLocation     = 3 // where the switch has learned that MAC; 0: nowhere
+	RegFromLocation = 6 // where the frame has come from
+)
+
 // Registers of a load balancer's choice, on br-tun and on gateways.
 const (
 	RegBalancer = 1 // its group

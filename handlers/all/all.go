@@ -20,6 +20,7 @@ import (
 	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/mld"
 	"kvnet/handlers/internal/neighbour"
+	"kvnet/handlers/internal/plain"
 	"kvnet/handlers/internal/reach"
 	"kvnet/handlers/internal/switching"
 	"kvnet/handlers/internal/virtualip"
@@ -166,6 +167,10 @@ var features = []feature{
 			{kind: model.KindNode, pattern: "node/="},
 			{kind: model.KindPort, pattern: "port/="},
 		},
+	},
+	{
+		rules:  plain.New,
+		owners: []owner{{kind: model.KindNetwork, pattern: "network/="}, {kind: model.KindPort, pattern: "port/="}},
 	},
 	{
 		rules:  virtualip.New,

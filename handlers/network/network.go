@@ -37,7 +37,7 @@ func gateway(db state.View, router, network string, give handlers.Give) {
 	wait := func(why *model.Problem) { give.Emit(owner(router, network), flow.Set{}, why) }
 	n := handlers.NetworkOf(db, network)
 	if n == nil {
-		wait(model.NotFound(model.KindNetwork, network))
+		wait(handlers.CheckNetwork(db, network))
 		return
 	}
 	tunnel := n.Type.IsTunnel()

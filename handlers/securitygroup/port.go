@@ -14,7 +14,7 @@ import (
 // port computes what the VM of a port and its address need.
 func port(db state.View, p *model.Port, give handlers.Give) {
 	rules, on := policyOf(db)
-	if !on {
+	if !on || handlers.IsPlain(db, p.NetworkID) {
 		return
 	}
 	ofVM(db, p, rules.closed || len(p.SecurityGroups) > 0, give)

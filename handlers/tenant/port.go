@@ -9,7 +9,7 @@ import (
 )
 
 // port forwards frames for a port's MACs to its worker, from each worker where its network has a port.
-// During a live migration they go to both of its workers.
+// During a live migration they go to both of its workers. A plain network learns its MACs instead.
 func port(db state.View, p *model.Port, give handlers.Give) {
 	t := handlers.TunnelOf(db, p.NetworkID)
 	if t == (handlers.Tunnel{}) || t.Problem != nil || p.MAC.IsMulticast() || handlers.CheckMAC(db, p) != nil {
@@ -18,7 +18,7 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	places := handlers.PlacesOf(db, p)
 	var set flow.Set
 	for _, mac := range handlers.HeldMACs(db, p) {
-		if places[0] == (handlers.Place{}) {
+		if places[0] == (handlers.Place{}) || handlers.IsPlain(db, p.NetworkID) {
 			break
 		}
 		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: mac}

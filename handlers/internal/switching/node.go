@@ -56,6 +56,9 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 
 // tunnelFloods computes the flood lists of a tunnel network on a worker's bridges.
 func tunnelFloods(db state.View, network, worker string, give handlers.Give) {
+	if handlers.IsPlain(db, network) {
+		return
+	}
 	segment, _ := handlers.SegmentOn(db, worker, network)
 	var set flow.Set
 	for _, s := range handlers.SwitchesOf(db, network) {

@@ -17,6 +17,10 @@ var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // port computes how frames from and for a port are recognised and delivered.
 func port(db state.View, p *model.Port, give handlers.Give) {
+	if handlers.IsPlain(db, p.NetworkID) {
+		plainPort(db, p, give)
+		return
+	}
 	attachments, missing := handlers.Attachments(db, p)
 	anywhere := handlers.MayBeAnywhere(db, p)
 	rates := handlers.RatesOf(db, p)
@@ -44,6 +48,17 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 			give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: appendDirectARP(nil, db, p, attachments)}, nil)
 		})
 	}
+}
+
+// plainPort connects the interfaces of a port in a plain network. Package plain decides which frames they get.
+func plainPort(db state.View, p *model.Port, give handlers.Give) {
+	attachments, missing := handlers.AllAttachments(db, p)
+	rates := handlers.RatesOf(db, p)
+	var rules []flow.Rule
+	for _, a := range attachments {
+		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(classify(db, a, p, p.MAC, false, rates.Egress != 0), output(a, p.MAC), limits(db, a, p, rates))...)
+	}
+	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
 }
 
 // classify recognises the port by its interface, or by one of its MACs on unbound interfaces with the right tag.
@@ -195,14 +210,6 @@ func appendDirectARP(rules []flow.Rule, db state.View, p *model.Port, attachment
 			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(request), Goto: flow.TableEgress,
 		})
 	}
-	return networkBridges.Append(rules, db, p.NetworkID,
+	return shared.NetworkBridges.Append(rules, db, p.NetworkID,
 		flow.Rule{Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
 }
-
-// networkBridges are the bridges with a port of a network.
-var networkBridges = shared.NewScopes(func(db state.View, network string) (out []model.DPID) {
-	for _, s := range handlers.SwitchesOf(db, network) {
-		out = append(out, s.DPID)
-	}
-	return out
-})

@@ -1,0 +1,106 @@
+// Package plain computes the rules of plain networks, for which br-int and br-tun are each a learning switch.
+//
+// A learned rule only loads a location: a number for a port or br-tun on br-int, and for another worker on br-tun.
+// The rules that deliver to a location all match the segment, so a stale entry cannot reach another network.
+package plain
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+)
+
+const name = "plain"
+
+// New makes the handler. It has an owner for each plain network, and for each of its ports.
+func New() handlers.Handler {
+	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(network), handlers.For(port)}}
+}
+
+// These priorities are above those of other networks, whose matches would otherwise split the megaflows.
+const (
+	priorityNetwork = 2000 + iota
+	priorityClass
+	prioritySender
+)
+
+// network computes all rules that are not about a single port.
+func network(db state.View, n *model.Network, give handlers.Give) {
+	if !n.Plain {
+		return
+	}
+	t := handlers.TunnelOf(db, n.ID)
+	if t.Problem != nil {
+		return
+	}
+	members := membersOf(db, n.ID)
+	s := segment{handlers.TunnelSegment(t.Segment)}
+	learning := s.learning(cookieOf(t, members))
+	rules := s.floodLists(members)
+	rules = shared.NetworkBridges.AppendAll(rules, db, n.ID, slices.Concat(learning, s.integrationBridge()))
+	give(handlers.OwnerOf(name, "network", n.ID), flow.Set{Rules: rules}, nil)
+
+	rules = s.otherWorkers(db, t, members)
+	rules = shared.NetworkTunnels.AppendAll(rules, db, n.ID, slices.Concat(learning, s.tunnelBridge()))
+	give(handlers.OwnerOf(name, "network", n.ID, "tunnels"), flow.Set{Rules: rules}, nil)
+}
+
+// member is a port that sends and receives.
+type member struct {
+	mac model.MAC
+	// attachments are sorted by worker, so that the handover of a migration does not reorder them.
+	attachments []handlers.Attachment
+}
+
+// isMigrating reports whether the port has several interfaces. A hypervisor announces none of the MACs inside
+// its VM, so each interface then gets what is sent to any of them.
+func (m member) isMigrating() bool { return len(m.attachments) > 1 }
+
+func membersOf(db state.View, network string) (members []member) {
+	for p := range db.PortsByNetwork(network) {
+		attachments, _ := handlers.AllAttachments(db, p)
+		if len(attachments) > 0 && db.QuarantinedBy(p) == "" {
+			slices.SortFunc(attachments, func(a, b handlers.Attachment) int { return strings.Compare(a.Worker, b.Worker) })
+			members = append(members, member{p.MAC, attachments})
+		}
+	}
+	return members
+}
+
+// cookieOf returns the cookie of the learned rules. It changes when an interface comes or goes, and the switches then
+// forget the network's MACs. Forgetting at a handover would not do, because the counters of cached flows teach the
+// old location again.
+func cookieOf(t handlers.Tunnel, members []member) uint64 {
+	h := fnv.New32a()
+	for _, m := range members {
+		for _, a := range m.attachments {
+			fmt.Fprintln(h, m.mac, a.Worker, a.Interface)
+		}
+	}
+	const hashBits = 24
+	return uint64(t.Segment)<<hashBits | uint64(h.Sum32()%(1<<hashBits))
+}
+
+// segment builds the rules of one network.
+type segment struct{ handlers.Segment }
+
+func (s segment) match() flow.Match { return flow.Match{Registers: s.Exactly()} }
+
+// with narrows a match to one value of a register.
+func with(m flow.Match, register int, value uint32) flow.Match {
+	m.Registers = m.Registers.And(register, value, 1<<32-1)
+	return m
+}
+
+func rule(table uint8, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
+	return flow.Rule{Table: table, Priority: priority, Match: m, Actions: actions}
+}
+
+func resubmit(table uint8) flow.Action { return flow.Resubmit{Table: table} }
