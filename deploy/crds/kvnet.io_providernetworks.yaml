@@ -122,7 +122,8 @@ spec:
                 nullable: true
                 type: array
               cidr:
-                description: The network's IPv4 prefix, of 8 to 30 bits. Immutable.
+                description: The network's IPv4 prefix, of 8 to 30 bits. Only a plain
+                  Network has none. Immutable.
                 maxLength: 18
                 type: string
                 x-kubernetes-validations:

@@ -19,8 +19,9 @@ type IPConfig struct {
 	// Refusal is the cause and the remedy of an ADD that must fail.
 	Refusal string `json:"refusal,omitempty"`
 	// Network is the id of the port's network.
-	Network string   `json:"network,omitempty"`
-	MAC     string   `json:"mac,omitempty"`
+	Network string `json:"network,omitempty"`
+	MAC     string `json:"mac,omitempty"`
+	// Subnets is empty for a plain network.
 	Subnets []Subnet `json:"subnets,omitempty"`
 }
 

@@ -30,6 +30,8 @@ type Trace struct {
 	Notes []string `json:"notes,omitempty"`
 	// How far a real packet got, and where the installed rules differ from the desired ones.
 	Live []string `json:"live,omitempty"`
+	// Whether the path is in a plain network, which has no live test.
+	Plain bool `json:"plain,omitempty"`
 } // @name Trace
 
 // Way is the path of one packet.

@@ -71,6 +71,12 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	for d := range c.bridges {
 		do(func() { c.foreignRules(ctx, d) })
 	}
+	for n := range s.DB.Networks() {
+		if n.Plain {
+			do(func() { c.plainNetwork(ctx, n) })
+		}
+	}
+	c.filteredVLANs()
 	c.nodes()
 	c.contestedPorts()
 	c.connectionCopies()

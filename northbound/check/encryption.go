@@ -50,9 +50,9 @@ func (c *checker) fragmentedNetworks() {
 	needed := 0
 	var networks []string
 	for n := range c.DB.Networks() {
-		if n.Type.IsTunnel() && !n.HasUnencryptableTunnel() && n.MTU > fitting {
-			networks = append(networks, n.ID)
-			needed = max(needed, defaults.EncryptedLength(int(n.MTU)+tunnelKinds[n.Type].overhead))
+		if n.Type.IsTunnel() && !n.HasUnencryptableTunnel() && n.TaggedMTU() > fitting {
+			networks = append(networks, nameForMTU(n))
+			needed = max(needed, defaults.EncryptedLength(int(n.TaggedMTU())+tunnelKinds[n.Type].overhead))
 		}
 	}
 	if len(networks) == 0 {

@@ -34,7 +34,7 @@ func (c *checker) policy() {
 	}
 	var open []string
 	for p := range c.DB.Ports() {
-		if !policy.Closed() && len(p.SecurityGroups) == 0 {
+		if !policy.Closed() && len(p.SecurityGroups) == 0 && !c.DB.Network(p.NetworkID).IsPlain() {
 			open = append(open, vmOf(p))
 		}
 	}
@@ -50,9 +50,9 @@ func vmOf(p *model.Port) string {
 // bindings reports the ports that are bound to no interface. Those that an interface names have a finding of
 // their own, if anything is wrong with it.
 func (c *checker) bindings() {
-	var anywhere, unbound, unreachable []string
+	var anywhere, unbound, unreachable, plain []string
 	for p := range c.DB.Ports() {
-		attachments, missing := handlers.Attachments(c.DB.View, p)
+		attachments, missing := handlers.AllAttachments(c.DB.View, p)
 		switch {
 		case len(decide.InterfacesOf(c.DB, p)) > 0 || len(attachments) == 0 && missing != nil:
 		case len(attachments) > 0 && attachments[0].Interface != "":
@@ -60,6 +60,8 @@ func (c *checker) bindings() {
 			anywhere = append(anywhere, vmOf(p))
 		case handlers.MayBeAnywhere(c.DB.View, p):
 			unreachable = append(unreachable, vmOf(p)+" on any worker")
+		case c.DB.Network(p.NetworkID).IsPlain() && p.Origin == (model.Origin{}) && p.DeviceID != "":
+			plain = append(plain, vmOf(p))
 		case len(attachments) == 0: // its VM doesn't run
 		case c.hasInterface(attachments[0]):
 			unbound = append(unbound, vmOf(p))
@@ -73,6 +75,7 @@ func (c *checker) bindings() {
 		}
 	}
 	const bind = "on the VM's worker: ovs-vsctl set interface NAME external_ids:attached-mac=MAC; kvnet sees that unless --manage-bridges is false"
+	report(plain, "without traffic, because a port of a plain network must be bound to an interface of br-int", bind)
 	report(unbound, "recognised only by MAC, which a VM on another unbound interface of the worker can forge", bind)
 	report(anywhere, "recognised only by MAC on all workers, which a VM on any unbound interface can forge", "give the port a deviceId, or "+bind)
 	report(unreachable, "unreachable, because no interface names the port and no unbound one has its network's VLAN tag",

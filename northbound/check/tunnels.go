@@ -84,9 +84,10 @@ func (c *checker) tunnels(ctx context.Context) error {
 	}
 	networks := map[probeType][]string{}
 	for n := range c.DB.Networks() {
-		for _, t := range []probeType{{n.Type, shortest}, {n.Type, probeLength(n)}} {
-			networks[t] = append(networks[t], n.ID)
-		}
+		short := probeType{n.Type, shortest}
+		full := probeType{n.Type, probeLength(n)}
+		networks[short] = append(networks[short], n.ID)
+		networks[full] = append(networks[full], nameForMTU(n))
 	}
 	c.blockedTunnels(results, networks)
 	c.narrowTunnels(results, networks)
@@ -211,7 +212,7 @@ func (c *checker) tunnelSources(ctx context.Context, ways []crossing) error {
 	return nil
 }
 
-func probeLength(n *model.Network) int { return min(max(int(n.MTU), shortest), longest) }
+func probeLength(n *model.Network) int { return min(max(int(n.TaggedMTU()), shortest), longest) }
 
 func (c *checker) tunnelPort(n *model.Node, kind model.NetworkType) *model.SwitchPort {
 	return c.DB.SwitchPort(n.TunnelDPID(), strings.ToLower(string(kind)))

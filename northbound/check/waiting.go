@@ -108,7 +108,11 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		if !p.Code.Waits() {
 			found = p.Message
 		}
-		f := c.addFor(warning, "waiting", p.Cause, found, fmt.Sprintf("correct %s: %s", p.Field, c.edit(p.Cause)))
+		remedy := fmt.Sprintf("correct %s: %s", p.Field, c.edit(p.Cause))
+		if p.Field == "plain" { // That field is immutable.
+			remedy = "remove the network from the affected objects with kvnet edit"
+		}
+		f := c.addFor(warning, "waiting", p.Cause, found, remedy)
 		if p.Cause.Kind == model.KindNode { // the checks of nodes and gateways say more
 			return f.causedBy(field)
 		}

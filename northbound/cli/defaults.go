@@ -62,6 +62,10 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	n.NetworkID = cmp.Or(n.NetworkID, n.Name)
 	stored = cmp.Or(stored, &api.Network{})
 	n.Name = cmp.Or(n.Name, stored.Name, n.NetworkID)
+	if stored.NetworkID != nil && stored.IsPlain() != n.IsPlain() {
+		return model.ErrPlainChanged
+	}
+	n.CompletePlain()
 	n.DefaultRoute = cmp.Or(n.DefaultRoute, stored.DefaultRoute, new(true))
 	switch {
 	case n.Type != nil:
@@ -80,6 +84,9 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 		if tunnel {
 			n.SegmentID = cmp.Or(n.SegmentID, stored.SegmentID)
 		}
+	}
+	if n.IsPlain() {
+		n.MTU = cmp.Or(n.MTU, new(int32(defaults.TunnelMTU-model.VLANTagLength)))
 	}
 	if tunnel {
 		n.MTU = cmp.Or(n.MTU, new(int32(defaults.TunnelMTU)))

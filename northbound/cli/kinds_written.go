@@ -21,6 +21,10 @@ var networks = &Kind{
 	store:   typedStore[api.Network]{client.Networks, []string{"cidr"}, fillNetwork, api.Read[api.Network], previewNetwork},
 	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS"},
 	list: listOf(client.Networks, func(n api.Network) row {
+		if n.IsPlain() {
+			return row{key: text(n.NetworkID), aliases: []string{text(n.Name)}, cells: []string{
+				text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), "plain", "", text(n.MTU), "", ""}}
+		}
 		pool := cmp.Or(n.IPPool, &api.IPPool{})
 		dns := commas(n.DNSes)
 		if dns == "" && (n.DHCP == nil || *n.DHCP) {

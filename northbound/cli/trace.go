@@ -29,6 +29,8 @@ func (s Session) Trace(ctx context.Context, q api.TraceQuery) error {
 	switch {
 	case t.Works && q.Live:
 		p.line("Result: it works.")
+	case t.Works && t.Plain:
+		p.line("Result: the desired rules let it pass.")
 	case t.Works:
 		p.line("Result: the desired rules let it pass. Use --live to test with a real packet.")
 	case t.Request.Arrives && (t.Answer == nil || t.Answer.Arrives):

@@ -46,7 +46,11 @@ func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) 
 	if q.Live { // conntrack may still know an earlier trace
 		q.SourcePort = cmp.Or(q.SourcePort, uint16(61000+rand.IntN(4000)))
 	}
-	from, p, err := resolve(s.DB, withInterfaces(s.DB, q))
+	chosen := withInterfaces(s.DB, q)
+	if namesPlainPort(s.DB, chosen.From) || namesPlainPort(s.DB, chosen.To) {
+		return newFabric(ctx, s).tracePlain(chosen)
+	}
+	from, p, err := resolve(s.DB, chosen)
 	if err != nil {
 		return api.Trace{}, err
 	}
@@ -142,11 +146,14 @@ func (f *fabric) send(t *trace.Tracer, from machine, p trace.Packet) leg {
 		l.stuck = first.Text
 		return l
 	}
-	l.path = slices.MaxFunc(t.Trace(first.Bridge, first.In, first.Packet), func(a, b trace.Path) int {
+	l.path = f.withNeighbours(f.nearest(t.Trace(first.Bridge, first.In, first.Packet)))
+	return l
+}
+
+func (f *fabric) nearest(paths []trace.Path) trace.Path {
+	return slices.MaxFunc(paths, func(a, b trace.Path) int {
 		return cmp.Or(cmp.Compare(f.nearness(a), f.nearness(b)), cmp.Compare(len(a.Steps), len(b.Steps)))
 	})
-	l.path = f.withNeighbours(l.path)
-	return l
 }
 
 func (f *fabric) nearness(p trace.Path) int {

@@ -176,7 +176,7 @@ func (f *fabric) addInterfaces(b *trace.Bridge) {
 			if !f.mayBeOn(p, b.Node) {
 				continue
 			}
-			attachments, _ := handlers.Attachments(f.DB.View, p)
+			attachments, _ := handlers.AllAttachments(f.DB.View, p)
 			blind, _ := f.blind(attachments)
 			for _, a := range attachments {
 				if a.DPID == b.DPID && (a.Interface != "" || a == blind) {

@@ -35,7 +35,7 @@ func (x plug) at(b *trace.Bridge, port trace.Port) bool { return x.bridge == b &
 
 // plugOf returns where the VM of a port is.
 func (f *fabric) plugOf(p *model.Port) plug {
-	attachments, missing := handlers.Attachments(f.DB.View, p)
+	attachments, missing := handlers.AllAttachments(f.DB.View, p)
 	attachments = slices.DeleteFunc(attachments, func(a handlers.Attachment) bool { return a.Target })
 	named := decide.InterfacesOf(f.DB, p)
 	switch {
@@ -51,6 +51,8 @@ func (f *fabric) plugOf(p *model.Port) plug {
 		return x
 	case len(named) > 0 && f.DB.Node(named[0].Hostname) != nil && f.DB.Network(p.NetworkID) != nil:
 		return f.misplugged(p, named[0])
+	case handlers.IsPlain(f.DB.View, p.NetworkID):
+		return plug{trouble: fmt.Sprintf("the port of %s is bound to no interface of br-int, which it must be in a plain network", vmName(p))}
 	case len(attachments) == 0 && f.needsNoRules(p):
 		return plug{}
 	case len(attachments) == 0 && !handlers.MayBeAnywhere(f.DB.View, p):

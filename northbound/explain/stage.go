@@ -32,6 +32,7 @@ var stages = map[uint8]string{
 	flow.TableDNSLease: stageServices, flow.TableDNSMeter: stageServices, flow.TableDNSDispatch: stageServices, flow.TableAgentLease: stageServices,
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
+	flow.TablePlainMACs: stageForward, flow.TablePlainSource: stageForward, flow.TablePlainLearn: stageForward, flow.TablePlainDeliver: stageForward,
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
 	flow.TableBalanceClient: stageBalance, flow.TableBalance: stageBalance, flow.TableGwAffinity: stageBalance, flow.TableGwSlots: stageBalance,
 	flow.TableGwMember: stageBalance, flow.TableBalanceCommit: stageBalance, flow.TableBalanceForward: stageBalance,

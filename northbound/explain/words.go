@@ -87,6 +87,9 @@ func (f *fabric) ownerOf(s trace.Step) flow.Owner {
 // the traced packet goes on in the bridge, so that what the rule sends is a copy.
 func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string, minor bool) {
 	r := s.Rule
+	if text, minor := plainStep(s); text != "" {
+		return text, minor
+	}
 	if text := f.decides(s); text != "" {
 		return text, false
 	}

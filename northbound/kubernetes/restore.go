@@ -352,6 +352,7 @@ func (r restorer) restoreObject(ctx context.Context, o *source.Object, shown tea
 	spec := *o.Spec
 	spec.Allocated = shown.Allocated
 	translator := in.Translator()
+	translator.PlainNetworks = true // Its status shows that it was admitted.
 	result := translator.Translate(&spec)
 	for _, key := range spec.Keys() {
 		old := translator.DB.Get(key.Kind, key.ID)

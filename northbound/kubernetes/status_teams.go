@@ -109,10 +109,11 @@ func teamCondition(ref team.Ref, in statusInput, warnings []*model.Problem) (rea
 			return string(model.CodeConflict), fmt.Sprintf("%s exists and was not created by kvnet: delete it, or use another name", definition)
 		}
 	}
+	mayLackGroups := ref.Kind == team.KindProviderNetwork || ref.Kind == team.KindNetwork && in.DB.Network(ref.ID()).IsPlain()
 	var notes []*model.Problem
 	for _, key := range ref.Keys() {
 		o := in.DB.Get(key.Kind, key.ID)
-		if o == nil && (key.Kind == model.KindSecurityGroup && ref.Kind == team.KindProviderNetwork || key.Kind == model.KindFloatingIP && !last.exposure.HasFloatingIP()) {
+		if o == nil && (key.Kind == model.KindSecurityGroup && mayLackGroups || key.Kind == model.KindFloatingIP && !last.exposure.HasFloatingIP()) {
 			continue
 		}
 		if o == nil || source.OriginOf(o).UID != string(last.uid) {

@@ -13,6 +13,7 @@ import (
 	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/openflow"
 )
 
 // Store takes what clients write. *store.Store implements it.
@@ -65,6 +66,8 @@ type Config struct {
 	Diagnoser Diagnoser
 	// Traffic reads counters; nil: there are no such routes and metrics.
 	Traffic TrafficReader
+	// Session returns nil for a switch that is not connected. Without it, a plain network is described without its MACs.
+	Session func(model.DPID) *openflow.Session
 	// Connections are shown with the counters of a port; nil: none.
 	Connections *connlog.Recent
 	// Capturer captures the packets of VMs; nil: there is no such route.

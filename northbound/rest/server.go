@@ -21,6 +21,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
+	"kvnet/southbound/openflow"
 )
 
 // Server serves REST and the metrics.
@@ -43,6 +44,7 @@ type Server struct {
 	keeper         Cluster
 	diagnoser      Diagnoser
 	traffic        TrafficReader
+	session        func(model.DPID) *openflow.Session
 	connections    *connlog.Recent
 	capturer       Capturer
 	leader         Leader
@@ -115,7 +117,7 @@ func New(c Config) (*Server, error) {
 	}
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
-		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, connections: c.Connections, leader: c.Leader,
+		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, session: c.Session, connections: c.Connections, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
 		bgpPeerings:    c.BGPPeerings,
 		capturer:       c.Capturer,

@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/describe"
+	"kvnet/northbound/internal/mactable"
 	"kvnet/northbound/rest/internal/view"
 )
 
@@ -55,6 +56,9 @@ func (s *Server) story(c *gin.Context) error {
 	}
 	if s.bgpPeerings != nil {
 		out.Decided = append(out.Decided, describe.BGPPeers(db, o, s.bgpPeerings())...)
+	}
+	if n, _ := o.(*model.Network); n.IsPlain() && s.session != nil {
+		out.Decided = append(out.Decided, describe.LearnedMACs(mactable.Read(c.Request.Context(), db.View, s.session, n.ID))...)
 	}
 	if out.Events, err = s.feed.Latest(kind, key, storyEvents); err != nil {
 		return err

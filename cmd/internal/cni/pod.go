@@ -45,7 +45,7 @@ func preparePod(ctx context.Context, db *database, s *sandbox, r *request) error
 	if !r.needsAddresses {
 		return nil
 	}
-	if err := s.isolatePod(r, nil); err != nil {
+	if err := s.isolatePod(r, externalids.IPConfig{}); err != nil {
 		return err
 	}
 	err := s.do(func() error {
@@ -69,9 +69,15 @@ func preparePod(ctx context.Context, db *database, s *sandbox, r *request) error
 	return removeAttachments(ctx, db, earlier)
 }
 
-func (s *sandbox) isolatePod(r *request, subnets []externalids.Subnet) error {
+func (s *sandbox) isolatePod(r *request, c externalids.IPConfig) error {
+	if isPlain := c.Network != "" && len(c.Subnets) == 0; isPlain {
+		if err := s.do(func() error { return filter.IsolatePlainPodLink(r.hostName(), r.ifName) }); err != nil {
+			return fmt.Errorf("cannot isolate the pod's interface in the plain network %s: %w. The node's kernel needs CONFIG_NFT_FIB_INET", c.Network, err)
+		}
+		return nil
+	}
 	var prefixes []netip.Prefix
-	for _, subnet := range subnets {
+	for _, subnet := range c.Subnets {
 		prefixes = append(prefixes, subnet.Prefix)
 	}
 	if err := s.do(func() error { return filter.IsolatePodLink(r.hostName(), r.ifName, prefixes) }); err != nil {
@@ -92,7 +98,7 @@ func configurePod(ctx context.Context, db *database, s *sandbox, r *request, lin
 	if err := s.avoidOverlaps(&c); err != nil {
 		return nil, err
 	}
-	if err := s.isolatePod(r, c.Subnets); err != nil {
+	if err := s.isolatePod(r, c); err != nil {
 		return nil, err
 	}
 	if err := setMAC(ctx, db, s, r, link, c.MAC); err != nil {

@@ -10,11 +10,23 @@ import (
 )
 
 func TestAPodKeepsItsNetworkAndThePodNetworkApart(t *testing.T) {
+	t.Run("an ordinary network", func(t *testing.T) { testPodIsolation(t, false) })
+	t.Run("a plain network", func(t *testing.T) { testPodIsolation(t, true) })
+}
+
+func testPodIsolation(t *testing.T, isPlain bool) {
 	w := newWorker(t)
 	c, node := w.podIn("web")
-	_, err := w.addWith(c, w.storedResponse())
+	response := w.storedResponse()
+	if isPlain {
+		response = `{"network":"blue/lab","mac":"02:00:00:00:00:05"}`
+	}
+	_, err := w.addWith(c, response)
 	w.must(err)
 	pod := c.Container
+	if isPlain {
+		w.in(pod, "ip address add 10.10.0.5/24 dev "+c.IfName+"; ip route add 10.20.0.0/24 via 10.10.0.1")
+	}
 	w.in(pod, "ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward; for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done")
 
 	gateway := w.gatewayOf(c)
@@ -41,6 +53,9 @@ func TestAPodKeepsItsNetworkAndThePodNetworkApart(t *testing.T) {
 		{"the pod network reaches the pod's address in the Network", inPodNetwork, pod, "10.10.0.5:9"},
 		{"the pod network reaches a network behind the router", inPodNetwork, gateway, "10.20.0.9:9"},
 	} {
+		if isPlain && path.from == inPodNetwork && path.to == pod {
+			continue // The plugin does not know that address.
+		}
 		service := harness.ServeUDP(t, path.to, netip.MustParseAddrPort(path.destination))
 		conn, err := path.from.Dial(w.ctx, "udp", path.destination)
 		w.must(err)

@@ -16,6 +16,7 @@ import (
 	"kvnet/northbound/kubernetes"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/hosts"
+	"kvnet/southbound/openflow"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/vswitch"
@@ -58,6 +59,8 @@ func (d diagnoser) traffic(ctx context.Context, objects []model.Object) ([]api.T
 	}
 	return traffic.Read(ctx, traffic.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session}, objects), nil
 }
+
+func (d diagnoser) session(sw model.DPID) *openflow.Session { return d.s.of.Session(sw) }
 
 func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error) {
 	l, err := d.leader()

@@ -120,7 +120,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 	api, err := rest.New(rest.Config{
 		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
-		Diagnoser: diagnoser{s}, Traffic: diagnoser{s}.traffic, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
+		Diagnoser: diagnoser{s}, Traffic: diagnoser{s}.traffic, Session: diagnoser{s}.session, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},

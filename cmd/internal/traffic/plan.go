@@ -26,6 +26,7 @@ var (
 	bandwidthEgress  = api.Drops{Reason: "bandwidthEgress", Description: "bandwidth limit, egress"}
 	bandwidthIngress = api.Drops{Reason: "bandwidthIngress", Description: "bandwidth limit, ingress"}
 	dnsLimit         = api.Drops{Reason: "dnsLimit", Description: "limit of DNS queries"}
+	floodLimit       = api.Drops{Reason: "floodLimit", Description: "limit of flooded frames"}
 )
 
 // plan says which counters of the switches add up to the traffic of one object.

@@ -26,6 +26,7 @@ func (p *plan) port(port *model.Port) {
 		p.out.Drops = append(p.out.Drops, firewallEgress, firewallIngress)
 	}
 	p.countDNSLimit(port)
+	p.countFloodLimit(port)
 	rules := p.rules(port, port.Key())
 	for _, r := range rules[counted.Interface] {
 		p.learnedDrops(port, r.Switch)
@@ -61,6 +62,17 @@ func (p *plan) countDNSLimit(port *model.Port) {
 	p.out.Drops = append(p.out.Drops, dnsLimit)
 	for _, r := range p.engine.RulesIn(port.Key(), all.OwnersOf(port.Kind(), port.Key()), flow.TableDNSMeter) {
 		p.countMeter(dnsLimit, r)
+	}
+}
+
+// countFloodLimit is like countDNSLimit, for what a port of a plain network floods.
+func (p *plan) countFloodLimit(port *model.Port) {
+	if !p.db.Network(port.NetworkID).IsPlain() {
+		return
+	}
+	p.out.Drops = append(p.out.Drops, floodLimit)
+	for _, r := range p.engine.RulesIn(port.Key(), all.OwnersOf(port.Kind(), port.Key()), flow.TableFloodLimit) {
+		p.countMeter(floodLimit, r)
 	}
 }
 

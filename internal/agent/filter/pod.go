@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"kvnet/internal/agent/ruleset"
 )
@@ -33,6 +35,24 @@ func destinedFor(p netip.Prefix) []expr.Any {
 // IsolatePodLink keeps a pod from forwarding from or to an interface. It also admits packets for the interface's subnets
 // only there, and no others. A later call with the same id replaces the rules.
 func IsolatePodLink(id, link string, subnets []netip.Prefix) error {
+	return isolatePodLink(id, link, subnets)
+}
+
+// IsolatePlainPodLink is IsolatePodLink for an interface without known subnets. It admits packets for the addresses that
+// the pod gives to that interface.
+func IsolatePlainPodLink(id, link string) error {
+	return isolatePodLink(id, link, nil, destinationOnLink(unix.RTN_LOCAL), destinationOnLink(unix.RTN_BROADCAST))
+}
+
+// destinationOnLink matches if the destination has a route type on the interface on which the packet arrives.
+func destinationOnLink(routeType uint32) []expr.Any {
+	return []expr.Any{
+		&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
+		equals(binaryutil.NativeEndian.PutUint32(routeType)...),
+	}
+}
+
+func isolatePodLink(id, link string, subnets []netip.Prefix, alsoAdmitted ...[]expr.Any) error {
 	w := replace(podTable(id))
 	forward := w.hook("forward", nftables.ChainHookForward, afterDNAT)
 	w.add(forward, from(link), drop)
@@ -42,6 +62,9 @@ func IsolatePodLink(id, link string, subnets []netip.Prefix) error {
 	w.add(raw, from("lo"), accept)
 	for _, p := range slices.Concat(subnets, onLink) {
 		w.add(raw, from(link), destinedFor(p), accept)
+	}
+	for _, match := range alsoAdmitted {
+		w.add(raw, from(link), match, accept)
 	}
 	w.add(raw, from(link), drop)
 	for _, p := range subnets {

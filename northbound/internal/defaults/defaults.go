@@ -25,7 +25,18 @@ const vxlanOverhead = 50
 
 // FittingTunnelMTU returns TunnelMTU, or less if encryption or a smaller MTU between the nodes needs that. It is
 // never more, because a node that joins later may not have jumbo frames.
-func FittingTunnelMTU(db state.View) int32 {
+func FittingTunnelMTU(db state.View) int32 { return min(largestFittingMTU(db), TunnelMTU) }
+
+// FittingPlainMTU is FittingTunnelMTU for a plain network, which needs room for a VLAN tag. It is PhysicalMTU where
+// that fits, because no DHCP tells the guests of another.
+func FittingPlainMTU(db state.View) int32 {
+	if largestFittingMTU(db)-model.VLANTagLength >= PhysicalMTU {
+		return PhysicalMTU
+	}
+	return FittingTunnelMTU(db) - model.VLANTagLength
+}
+
+func largestFittingMTU(db state.View) int32 {
 	limit, known := MaxTunnelMTU(db)
 	if !known {
 		limit = TunnelMTU
@@ -33,7 +44,7 @@ func FittingTunnelMTU(db state.View) int32 {
 	if db.Policy().TunnelEncryption().Enabled {
 		limit = encryptedMTU(limit)
 	}
-	return min(limit, TunnelMTU)
+	return limit
 }
 
 // MaxTunnelMTU returns the largest MTU that fits between all nodes whose agent reports theirs.

@@ -33,6 +33,11 @@ func specOf(body any, text json.RawMessage) (json.RawMessage, error) {
 	if err := json.Unmarshal(text, &values); err != nil {
 		return nil, fmt.Errorf("separate spec and status: %w", err)
 	}
+	if n, ok := body.(*api.Network); ok && n.IsPlain() { // These have fixed values, which only released clients need.
+		for _, name := range []string{"cidr", "gatewayIp", "ipPool", "defaultRoute", "dhcp", "dedicatedBridge"} {
+			delete(values, name)
+		}
+	}
 	var spec []string
 	for _, f := range fields.Of(reflect.Indirect(reflect.ValueOf(body)).Type()) {
 		if value, ok := values[f.Name]; ok && !f.ReadOnly {

@@ -68,6 +68,10 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	switch x := o.(type) {
 	case *model.Network:
 		d.add("bridge", x.Bridge())
+		if x.Plain {
+			d.addWorkloads(shownNames(db.PortsByNetwork(x.ID)))
+			break
+		}
 		d.uplinks(db, x)
 		d.add("free addresses", fmt.Sprint(decide.AddressPoolOf(db.View, x).Free()))
 		if x.HasFloatingPool() {
@@ -209,6 +213,10 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	d.add("binding", bindingOf(db, p))
 	d.add("interfaces", plugs...)
 	d.bandwidth("bandwidth", p.Bandwidth, model.BandwidthOf(db.Network(p.NetworkID)))
+	if db.Network(p.NetworkID).IsPlain() {
+		d.add("plain network", "any MAC, address and VLAN tag passes, and no policy but a quarantine applies")
+		return
+	}
 	if len(p.AllowedAddresses) > 0 || p.Addressless() {
 		d.add("virtual addresses", virtual...)
 	}
@@ -258,6 +266,8 @@ func bindingOf(db state.Snapshot, p *model.Port) string {
 		return fmt.Sprintf("%s on %s of %s", st.Interface, st.Bridge, worker)
 	case p.BindsOnlyByPod(db.Network(p.NetworkID)):
 		return "unbound" + misplaced(db, p) + ": it has no traffic until its VM's pod is attached"
+	case db.Network(p.NetworkID).IsPlain():
+		return "unbound" + misplaced(db, p) + ": in a plain network it has no traffic"
 	case db.Policy().Guarded():
 		return "unbound" + misplaced(db, p) + ": recognised only by its source MAC, which is weaker protection"
 	}

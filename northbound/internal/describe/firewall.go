@@ -14,6 +14,10 @@ func (d *details) firewallPolicy(db state.Snapshot, p *model.FirewallPolicy) {
 	}
 	ports := slices.Collect(db.PortsSelectedBy(p))
 	d.addWorkloads(slices.Compact(shownNames(slices.Values(ports))))
+	plain := slices.DeleteFunc(slices.Clone(ports), func(port *model.Port) bool { return !db.EscapesPolicies(port) })
+	if len(plain) > 0 {
+		d.add("VMs with unfiltered interfaces in plain networks", slices.Compact(shownNames(slices.Values(plain)))...)
+	}
 	unfiltered := slices.DeleteFunc(ports, func(port *model.Port) bool { return len(port.ForeignInterfaces) == 0 })
 	if len(unfiltered) > 0 {
 		d.add("VMs with interfaces outside kvnet", slices.Compact(shownNames(slices.Values(unfiltered)))...)

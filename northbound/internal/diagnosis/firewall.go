@@ -87,7 +87,7 @@ func asymmetricPathsEnd(db state.Snapshot, p *model.FirewallPolicy) lint.Finding
 	}
 	var vms []lint.Mention
 	for port := range db.PortsSelectedBy(p) {
-		if isOpen(db, port, model.AccessList{}) && isOpen(db, port, model.AccessList{Egress: true}) {
+		if !db.Network(port.NetworkID).IsPlain() && isOpen(db, port, model.AccessList{}) && isOpen(db, port, model.AccessList{Egress: true}) {
 			vms = append(vms, mention(port, "%s", model.Shown(port.QualifiedVMName())))
 		}
 	}

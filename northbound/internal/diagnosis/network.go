@@ -60,10 +60,14 @@ func exceedsUnderlay(db state.Snapshot, n *model.Network) lint.Findings {
 	if !n.Type.IsTunnel() || n.Type == model.NetworkGRE {
 		return nil
 	}
-	if limit := maxTunnelMTU.Of(db.View, struct{}{}); limit != 0 && n.MTU > limit {
-		return lint.Found("{mtu} %d is more than the %d that the network between the nodes carries: longer packets are lost", n.MTU, limit)
+	limit := maxTunnelMTU.Of(db.View, struct{}{})
+	switch {
+	case limit == 0 || n.TaggedMTU() <= limit:
+		return nil
+	case n.Plain:
+		return lint.Found("{mtu} %d leaves no room for a VLAN tag between the nodes, so full frames are lost: a plain network can have %d", n.MTU, limit-model.VLANTagLength)
 	}
-	return nil
+	return lint.Found("{mtu} %d is more than the %d that the network between the nodes carries: longer packets are lost", n.MTU, limit)
 }
 
 // SegmentConflicts says which older network has the tunnel key or the VLAN of a stored network.

@@ -49,7 +49,7 @@ var nodeLost = state.NewFact(func(db state.View, hostname string) bool {
 func Learned(table uint8) bool {
 	switch table {
 	case flow.TableGwAffinity, flow.TableGwLearned, flow.TableLearned, flow.TableMigrated, flow.TableRunning, flow.TableDrops, flow.TableDNSLease, flow.TableAgentLease,
-		flow.TableLogFilter:
+		flow.TableLogFilter, flow.TablePlainMACs, flow.TablePlainMoved:
 		return true
 	}
 	return false

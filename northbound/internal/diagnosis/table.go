@@ -35,7 +35,7 @@ func awaited[T model.Object](field string, run func(state.Snapshot, T) lint.Find
 var stateChecks = lint.Table{
 	// Networks
 	{
-		Name: "SegmentInUse", Severity: lint.Degraded, Field: "segmentId", Run: lint.Join(awaited("segmentId", segmentWarnings), onCarriers(vlanConflict)),
+		Name: "SegmentInUse", Severity: lint.Degraded, Field: "segmentId", Run: lint.Join(awaited("segmentId", segmentWarnings), onCarriers(vlanConflict)), ForPlain: true,
 		Summary: "An older network has the segment id or VLAN id.",
 		Example: "network/db {cidr: 10.2.0.0/24}",
 	},
@@ -72,7 +72,7 @@ var stateChecks = lint.Table{
 		Example: "network/app {dnses: [10.1.0.1]}",
 	},
 	{
-		Name: MTUExceedsUnderlay, Severity: lint.Degraded, Field: "mtu", Run: lint.For(exceedsUnderlay),
+		Name: MTUExceedsUnderlay, Severity: lint.Degraded, Field: "mtu", Run: lint.For(exceedsUnderlay), ForPlain: true,
 		Summary: "The network between the nodes does not carry the MTU.",
 		Example: "network/app {mtu: 9000}",
 	},
@@ -215,7 +215,7 @@ var stateChecks = lint.Table{
 		NotInKubernetes: "a VM's port is bound by its pod",
 	},
 	{
-		Name: "UnknownDevice", Severity: lint.Degraded, Field: "deviceId", Run: lint.For(unknownDevice),
+		Name: "UnknownDevice", Severity: lint.Degraded, Field: "deviceId", Run: lint.For(unknownDevice), ForPlain: true,
 		Summary:         "A port names a bridge that no node has.",
 		Example:         "port/web {deviceId: 'of:00000000000000ff'}",
 		NotInKubernetes: lint.NoSuchField,
@@ -238,7 +238,7 @@ var stateChecks = lint.Table{
 
 	// Routers
 	{
-		Name: "MACInUse", Severity: lint.Degraded, Field: "mac", Run: lint.Join(awaited("mac", macWarnings), awaited("macAddress", portWithRouterMAC)),
+		Name: "MACInUse", Severity: lint.Degraded, Field: "mac", Run: lint.Join(awaited("mac", macWarnings), awaited("macAddress", portWithRouterMAC)), ForPlain: true,
 		Summary:         "An older router or port has the MAC.",
 		Example:         "router/second {internal: null, external: out}",
 		NotInKubernetes: lint.Refused,
@@ -346,18 +346,25 @@ var stateChecks = lint.Table{
 		NotInKubernetes: lint.Refused,
 	},
 	{
+		Name: "IdleInPlainNetwork", Severity: lint.Degraded, Field: "ipAddress", ForPlain: true,
+		Run:             lint.Join(lint.For(idlePortFields), plainReferences, lint.For(plainPolicyTargets)),
+		Summary:         "A port, router, load balancer or firewall policy relies on addresses or filters that a plain network does not have.",
+		Example:         "network/lab {plain: true, cidr: null, dnsDomain: null, segmentId: 300}; port/web {networkId: lab, securityGroups: null}",
+		NotInKubernetes: "what has no effect is not stored, and the object that asks for it says so",
+	},
+	{
 		Name: "SharedDNSName", Severity: lint.Advisory, Field: "vmName", Run: lint.Join(lint.For(sharedNameOfVM), lint.For(sharedNameOfLoadBalancer)),
 		Summary: "Two VMs, or a VM and a load balancer, have one DNS name.",
 		Example: "port/web.test {macAddress: '02:00:00:00:00:02', ipAddress: 10.1.0.11}",
 	},
 	{
-		Name: "DisplacesOther", Severity: lint.OnWrite, Field: "segmentId", Run: displaced,
+		Name: "DisplacesOther", Severity: lint.OnWrite, Field: "segmentId", Run: displaced, ForPlain: true,
 		Summary:         "The object takes an address, port, MAC or segment id from a younger one.",
 		Example:         "network/db {segmentId: 101}; network/app {segmentId: 101}",
 		NotInKubernetes: lint.NoWriter,
 	},
 	{
-		Name: "HeldDown", Severity: lint.OnWrite, Field: "segmentId", Run: holdDownWarnings,
+		Name: "HeldDown", Severity: lint.OnWrite, Field: "segmentId", Run: holdDownWarnings, ForPlain: true,
 		Summary:         "An id or address is not usable until a disconnected node is back.",
 		Example:         "network/db {segmentId: 101}",
 		NotInKubernetes: lint.NoWriter,

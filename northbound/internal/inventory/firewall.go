@@ -16,7 +16,9 @@ func FirewallRules(db state.Snapshot, o model.Object) (out []api.FirewallRuleSum
 	case *model.FirewallPolicy:
 		policies = append(policies, x)
 	case *model.Port:
-		policies, _ = db.FirewallPoliciesOf(x)
+		if !db.EscapesPolicies(x) {
+			policies, _ = db.FirewallPoliciesOf(x)
+		}
 	}
 	for _, p := range policies {
 		out = append(out, policySummaries(p)...)

@@ -17,7 +17,9 @@ func SecurityRules(db state.Snapshot, o model.Object) (out []api.SecurityRuleSum
 	case *model.SecurityGroup:
 		ids = []string{x.ID}
 	case *model.Port:
-		ids = x.SecurityGroups
+		if !db.Network(x.NetworkID).IsPlain() {
+			ids = x.SecurityGroups
+		}
 	}
 	onos := db.Policy() != nil && db.Policy().SecurityGroups == model.SecurityGroupsONOS
 	for _, id := range ids {

@@ -96,6 +96,9 @@ func addressesOf(db state.Snapshot, o model.Object) (out []string) {
 	var addresses []netip.Addr
 	switch x := o.(type) {
 	case *model.Network:
+		if x.Plain {
+			return nil
+		}
 		if x.CIDR6.IsValid() {
 			return []string{x.CIDR, x.CIDR6.String()}
 		}
@@ -126,7 +129,11 @@ func addressesOf(db state.Snapshot, o model.Object) (out []string) {
 func detailsOf(db state.Snapshot, o model.Object) []string {
 	switch x := o.(type) {
 	case *model.Network:
-		return []string{strings.TrimSpace(string(x.Type) + " " + x.SegmentID), fmt.Sprint("MTU ", x.MTU)}
+		kind := strings.TrimSpace(string(x.Type) + " " + x.SegmentID)
+		if x.Plain {
+			kind = "plain, " + kind
+		}
+		return []string{kind, fmt.Sprint("MTU ", x.MTU)}
 	case *model.Port:
 		return []string{labeled("on", handlers.PlaceOf(db.View, x).Worker), labeled("network", x.NetworkID), x.Key()}
 	case *model.Router:

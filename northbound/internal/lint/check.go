@@ -52,6 +52,8 @@ type Check struct {
 	Code model.ProblemCode
 	// FindsMissing says that the check is about absent objects, and so needs all that exist.
 	FindsMissing bool
+	// ForPlain says that the check also applies to plain networks and their ports, which have no addresses or groups.
+	ForPlain bool
 	// Run is nil if the stored object does not show the mistake. Then the readers of the input report it.
 	Run Func
 }
@@ -101,8 +103,9 @@ func (t Table) Named(name string) *Check {
 
 // Run returns the findings of at least some severity, the worst first.
 func (t Table) Run(db state.Snapshot, o model.Object, least Severity) (out Findings) {
+	plain := isPlain(db, o)
 	for _, c := range t {
-		if c.Severity < least || c.Run == nil {
+		if c.Severity < least || c.Run == nil || plain && !c.ForPlain {
 			continue
 		}
 		for _, f := range c.Run(db, o) {
@@ -114,6 +117,15 @@ func (t Table) Run(db state.Snapshot, o model.Object, least Severity) (out Findi
 	}
 	slices.SortStableFunc(out, func(a, b Finding) int { return cmp.Compare(b.Check.Severity, a.Check.Severity) })
 	return out
+}
+
+// isPlain reports whether an object is a plain network, or a port of one.
+func isPlain(db state.Snapshot, o model.Object) bool {
+	if p, ok := o.(*model.Port); ok {
+		return db.Network(p.NetworkID).IsPlain()
+	}
+	n, _ := o.(*model.Network)
+	return n.IsPlain()
 }
 
 var noObjects = sync.OnceValue(func() state.Snapshot { return state.New().Snapshot() })

@@ -25,7 +25,7 @@ func needsExternal(r *model.Router) (out Findings) {
 func overlappingNetworks(db state.Snapshot, r *model.Router) (out Findings) {
 	var internal []*model.Network
 	for _, id := range r.Internal {
-		if n := db.Network(id); n != nil && n.Prefix().IsValid() {
+		if n := db.Network(id); n != nil && n.Prefix().IsValid() && !n.Plain {
 			internal = append(internal, n)
 		}
 	}

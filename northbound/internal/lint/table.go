@@ -13,13 +13,13 @@ const (
 var Checks = Table{
 	// Networks
 	{
-		Name: "UnusableMTU", Severity: Degraded, Field: "mtu", Run: Join(ofModel(model.LintMTU), single(unusableMTU)),
+		Name: "UnusableMTU", Severity: Degraded, Field: "mtu", Run: Join(ofModel(model.LintMTU), single(unusableMTU)), ForPlain: true,
 		Summary:         "The MTU cannot carry IPv4.",
 		Example:         "network/app {mtu: 50}",
 		NotInKubernetes: Refused,
 	},
 	{
-		Name: "WrongNetworkType", Severity: Degraded, Field: "physicalNetwork", Run: ofModel(model.LintNetworkType),
+		Name: "WrongNetworkType", Severity: Degraded, Field: "physicalNetwork", Run: ofModel(model.LintNetworkType), ForPlain: true,
 		Summary:         "A field has no effect in a network of this type.",
 		Example:         "network/app {type: VXLAN, physicalNetwork: lan}",
 		NotInKubernetes: NoSuchField,
@@ -64,7 +64,7 @@ var Checks = Table{
 
 	// Nodes and ports
 	{
-		Name: "InvalidDatapathID", Severity: Degraded, Field: "deviceId", Run: Join(ofModel(model.LintBridgeIDs), ofModel(model.LintDeviceID)),
+		Name: "InvalidDatapathID", Severity: Degraded, Field: "deviceId", Run: Join(ofModel(model.LintBridgeIDs), ofModel(model.LintDeviceID)), ForPlain: true,
 		Summary:         "No switch can have the id.",
 		Example:         "port/web {deviceId: 'of:w1'}",
 		NotInKubernetes: NoSuchField,
@@ -199,7 +199,7 @@ var Checks = Table{
 		Example: "security-group/web {rules: [{direction: ingress, remoteIpPrefix: 0.0.0.0/32}]}",
 	},
 	{
-		Name: "UnexpandedTemplate", Severity: Advisory, Field: "vmName", Run: single(unexpandedTemplate),
+		Name: "UnexpandedTemplate", Severity: Advisory, Field: "vmName", Run: single(unexpandedTemplate), ForPlain: true,
 		Summary:         "A name looks like a template with an unset variable.",
 		Example:         "port/web {vmName: '${NAME}'}",
 		NotInKubernetes: Refused,

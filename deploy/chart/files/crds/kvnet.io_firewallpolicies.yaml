@@ -522,8 +522,8 @@ spec:
                 format: int32
                 type: integer
               uncoveredVMs:
-                description: The first 16 selected VMs that also have interfaces outside
-                  kvnet, where no policy applies.
+                description: 'The first 16 selected VMs that have interfaces where
+                  the policy does not apply: outside kvnet, or in a plain Network.'
                 items:
                   maxLength: 317
                   type: string

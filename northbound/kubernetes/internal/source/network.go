@@ -29,6 +29,9 @@ func networkOf(m *metav1.ObjectMeta, definition []byte) (Wanted, error) {
 	if err := decodeJSON(text, &written); err != nil {
 		return nil, fault(err)
 	}
+	if written["plain"] == true { // It would get around --plain-networks, and other namespaces may use such a definition.
+		return nil, fault(errors.New("plain is not supported here: create a Network of kvnet.io"))
+	}
 	body := map[string]any{"defaultRoute": false}
 	for _, f := range fields.Of(reflect.TypeFor[api.Network]()) {
 		if v := written[f.Name]; v != nil {

@@ -19,6 +19,9 @@ func (t Translator) Attach(namespace string, vm Labels, network Ref, current *mo
 	if p := t.access(network, namespace, forVMs, current != nil); p != nil {
 		return Groups{}, p
 	}
+	if t.DB.Network(network.ID()).IsPlain() {
+		return Groups{}, nil
+	}
 	var groups []string
 	if current != nil {
 		groups = current.SecurityGroups

@@ -28,6 +28,9 @@ func (t Translator) translateFloatingIP(r *Result, o *Object, spec *FloatingIPSp
 // targets returns what a FloatingIP may lead to, and what it waits for if there is nothing.
 func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []target, missing *model.Problem) {
 	network := defaults.ID(namespace, spec.Network)
+	if spec.Network != "" && t.DB.Network(network).IsPlain() {
+		return nil, notInPlain(network)
+	}
 	if spec.VM != "" {
 		for _, p := range t.portsOf(namespace, spec.VM) {
 			if !p.IsPod() && (spec.Network == "" || p.NetworkID == network) {
@@ -36,6 +39,11 @@ func (t Translator) targets(namespace string, spec *FloatingIPSpec) (out []targe
 		}
 		if spec.Network != "" {
 			return out, problem(model.CodeWaiting, "a VM %s with an address in Network %s", spec.VM, network)
+		}
+		for p := range t.DB.PortsByQualifiedVM(namespace + "/" + spec.VM) {
+			if t.DB.Network(p.NetworkID).IsPlain() {
+				return out, problem(model.CodeWaiting, "VM %s to have an interface in a Network that is not plain", spec.VM)
+			}
 		}
 		return out, problem(model.CodeWaiting, "a VM %s with an address in a Network of the namespace", spec.VM)
 	}

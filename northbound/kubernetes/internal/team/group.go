@@ -65,6 +65,10 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 			case w.Network != "":
 				peer = Ref{KindNetwork, o.Namespace, w.Network}
 				n := stored[*model.Network](t.DB, peer.ID())
+				if n.IsPlain() {
+					r.Warnings.Add(diagnosis.UnmatchedPeer, "%s allows nothing: %s is plain, so it has no prefix; use cidr", path, peer)
+					continue
+				}
 				if found = n != nil; found {
 					rule.RemoteIPPrefix, rule6.RemoteIPPrefix = n.Prefix(), n.CIDR6
 				}
@@ -104,6 +108,7 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 		vms := t.Cluster.VMs(o.Namespace, spec.VMSelector.Selects)
 		t.warnOfEmptyGroups(r, o, spec, vms)
 		warnOfUncoveredInterfaces(r, vms)
+		t.warnOfPlainVMs(r, o, vms)
 	}
 }
 

@@ -84,7 +84,7 @@ type FirewallPolicyStatus struct {
 	CommonStatus `json:",inline"`
 	// The number of VM interfaces to which the policy applies.
 	Ports int32 `json:"ports"`
-	// The first 16 selected VMs that also have interfaces outside kvnet, where no policy applies.
+	// The first 16 selected VMs that have interfaces where the policy does not apply: outside kvnet, or in a plain Network.
 	// +kubebuilder:validation:MaxItems=16
 	// +kubebuilder:validation:items:MaxLength=317
 	UncoveredVMs []string `json:"uncoveredVMs"`

@@ -117,6 +117,12 @@ var relaxedRules = map[string]string{
 	"isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) in [cidr(self).masked()]": "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
 }
 
+// plainRules hold for every Network that has a cidr and lacks plain, as all released ones do.
+var plainRules = []string{
+	"has(self.cidr) || has(self.plain) && self.plain",
+	"(has(self.plain) && self.plain) == (has(oldSelf.plain) && oldSelf.plain)",
+}
+
 // restrictions says where next may refuse, prune or change what released accepts.
 func restrictions(path string, released, next *schema) (out []string) {
 	add := func(format string, args ...any) { out = append(out, path+": "+fmt.Sprintf(format, args...)) }
@@ -156,6 +162,8 @@ func restrictions(path string, released, next *schema) (out []string) {
 	for _, r := range next.Rules {
 		kept := slices.ContainsFunc(released.Rules, func(old struct{ Rule string }) bool { return old.Rule == r.Rule || old.Rule == relaxedRules[r.Rule] })
 		kept = kept || r.Rule == "isIP(self)" && released.Keywords["format"] == "ipv4"
+		kept = kept || slices.Contains(plainRules, r.Rule)
+		kept = kept || slices.Contains(released.Rules, struct{ Rule string }{strings.Replace(r.Rule, "!has(self.cidr) || ", "", 1)})
 		kept = kept || inSelector && strings.Contains(r.Rule, "dyn(self")
 		for name := range next.Properties { // a rule about a new field passes without that field
 			kept = kept || released.Properties[name] == nil && strings.HasPrefix(r.Rule, "!has(self."+name+") || ")

@@ -43,7 +43,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	selected := false
 	current := cmp.Or(old.NetworkID, o.Allocated.VIP.Network)
 	namesCurrent := false
-	for _, vm := range slices.Concat(t.Cluster.VMs(o.Namespace, spec.Selects), t.unlistedMembers(spec, old)) {
+	vms := t.Cluster.VMs(o.Namespace, spec.Selects)
+	t.warnOfPlainVMs(r, o, vms)
+	for _, vm := range slices.Concat(vms, t.unlistedMembers(spec, old)) {
 		ports := t.portsOf(o.Namespace, vm.Name)
 		if vm.Pod != nil {
 			// The port of an earlier pod with this name may still be stored.
@@ -137,6 +139,10 @@ func (t Translator) serviceNetwork(r *Result, o *Object, name, current string, b
 		if n == nil {
 			r.Problems = append(r.Problems, waitFor(ref))
 		}
+		if n.IsPlain() {
+			r.Problems = append(r.Problems, notInPlain(n.ID))
+			return nil
+		}
 		return n
 	}
 	routed := func(id string) bool { return t.routerOf(o.Namespace, id, "") != nil }
@@ -155,7 +161,7 @@ func (t Translator) serviceNetwork(r *Result, o *Object, name, current string, b
 		}
 	}
 	for _, id := range candidates {
-		if n := stored[*model.Network](t.DB, id); n != nil && n.Origin.Namespace == o.Namespace {
+		if n := stored[*model.Network](t.DB, id); n != nil && !n.Plain && n.Origin.Namespace == o.Namespace {
 			return n
 		}
 	}

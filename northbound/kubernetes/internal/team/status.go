@@ -199,10 +199,16 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 		s := NetworkStatus{CommonStatus: common}
 		if n := stored[*model.Network](db, id); n != nil {
 			segment, _ := n.Segment()
-			s.SegmentID, s.MTU, s.Gateway, s.Pool = orNil(segment), &n.MTU, &n.GatewayIP, new(Pool(n.IPPool))
+			s.SegmentID = orNil(segment)
+			s.MTU = &n.MTU
+			s.ConntrackZone = handlers.ZoneOf(db, id)
+			if n.Plain {
+				return s
+			}
+			s.Gateway = &n.GatewayIP
+			s.Pool = new(Pool(n.IPPool))
 			s.CIDR6, s.GatewayIP6 = orNil(n.CIDR6), orNil(n.Gateway6())
 			s.PoolUsage, s.DHCPHostName = []PoolUsage{UsageOf(db, n)}, orNil(n.DHCPOptions.HostName)
-			s.ConntrackZone = handlers.ZoneOf(db, id)
 			s.DNSDomain = orNil(n.DNSDomain)
 			s.DNSServers = append(n.DNSServers4(), n.DNSServers6()...)
 		}

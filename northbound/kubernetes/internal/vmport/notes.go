@@ -107,7 +107,7 @@ func (r *request) noteHosts() {
 func (r *request) noteReportedAddresses(p *model.Port) {
 	db := r.in.DB
 	n := db.Network(p.NetworkID)
-	if policy := db.Policy(); n == nil || policy != nil && !policy.Guard {
+	if policy := db.Policy(); n == nil || n.Plain || policy != nil && !policy.Guard {
 		return
 	}
 	for _, ip := range r.Reported {

@@ -87,6 +87,9 @@ func (r *request) checkClusterIPs() error {
 
 func (r *request) ipConfig(p *model.Port) externalids.IPConfig {
 	n := r.in.DB.Network(p.NetworkID)
+	if n.Plain {
+		return externalids.IPConfig{Network: n.ID, MAC: p.MAC.String()}
+	}
 	subnets := []externalids.Subnet{{Prefix: n.Prefix(), Address: p.IP, Gateway: n.GatewayIP}}
 	if n.CIDR6.IsValid() {
 		subnets = append(subnets, externalids.Subnet{Prefix: n.CIDR6, Address: n.Addressing6().OfPort(p), Gateway: n.Gateway6()})

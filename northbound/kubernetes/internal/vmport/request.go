@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"net/netip"
 	"path"
 	"slices"
 
@@ -116,6 +117,9 @@ func (r *request) decide() (*model.Port, error) {
 	if err := r.applyLimits(); err != nil {
 		return nil, noPort(err)
 	}
+	if err := r.fitToPlain(); err != nil {
+		return nil, noPort(err)
+	}
 	r.notes = append(r.notes, r.attachment.notes...)
 	next, err := r.wantedPort()
 	if err != nil {
@@ -207,6 +211,10 @@ func (r *request) wantedPort() (*model.Port, error) {
 		next.NetworkNamespace = r.attachment.owner
 	}
 	if n := r.in.DB.Network(next.NetworkID); n != nil && n.ExternalIPv4 && next.AwaitsIP() {
+		next.IPGiven = false
+	}
+	if r.isPlain() {
+		next.IP = netip.Addr{}
 		next.IPGiven = false
 	}
 	next.InterfaceIDs = r.usableIDs(slices.Concat(r.IDs, r.receiverIDs()))

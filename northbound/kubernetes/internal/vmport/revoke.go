@@ -48,7 +48,7 @@ func withSelectors(in source.Input, p *model.Port) *model.Port {
 	if !ok || vm == nil || vm.VM == nil || !canAttach(in) || !network.Owns(in.DB.Get(model.KindNetwork, p.NetworkID)) {
 		return p
 	}
-	if p.Addressless() && !in.DB.Network(p.NetworkID).ExternalIPv4 {
+	if n := in.DB.Network(p.NetworkID); p.Addressless() && !n.ExternalIPv4 && !n.Plain {
 		return nil // it could go on using any address
 	}
 	switch groups, problem := in.Translator().Attach(vm.Namespace, vm.VM.Labels, network, p); {

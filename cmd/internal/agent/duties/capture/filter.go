@@ -10,7 +10,7 @@ import (
 	"kvnet/model"
 )
 
-// Offsets in a frame. The kernel has removed a VLAN tag before the filter runs.
+// Offsets in a frame without VLAN tags.
 const (
 	etherTypeAt    = 12
 	networkAt      = 14
@@ -32,13 +32,44 @@ func newFilter(protocol string, port uint16, snaplen uint32) ([]bpf.Instruction,
 	case "":
 		return []bpf.Instruction{accept}, nil
 	case model.ProtocolICMP:
-		return icmpFilter(accept), nil
+		return behindTags(icmpFilter(accept), maxTags), nil
 	case model.ProtocolTCP:
-		return portFilter(layers.IPProtocolTCP, port, accept), nil
+		return behindTags(portFilter(layers.IPProtocolTCP, port, accept), maxTags), nil
 	case model.ProtocolUDP:
-		return portFilter(layers.IPProtocolUDP, port, accept), nil
+		return behindTags(portFilter(layers.IPProtocolUDP, port, accept), maxTags), nil
 	}
 	return nil, fmt.Errorf("protocol: %q is not TCP, UDP or ICMP", model.Shown(protocol))
+}
+
+// maxTags is how many VLAN tags a filter skips. The kernel may have removed an outer one before the filter runs.
+const maxTags = 2
+
+// behindTags returns a program that applies a filter to frames with up to so many VLAN tags.
+func behindTags(filter []bpf.Instruction, tags int) []bpf.Instruction {
+	if tags == 0 {
+		return filter
+	}
+	skipIfTagged := []bpf.Instruction{
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(layers.EthernetTypeDot1Q), SkipTrue: uint8(len(filter) + 1)},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(layers.EthernetTypeQinQ), SkipTrue: uint8(len(filter))},
+	}
+	return slices.Concat(load(etherTypeAt, 2), skipIfTagged, filter, shiftedByTag(behindTags(filter, tags-1)))
+}
+
+// shiftedByTag returns a program that reads each field one VLAN tag further on.
+func shiftedByTag(program []bpf.Instruction) []bpf.Instruction {
+	out := slices.Clone(program)
+	for i, instruction := range out {
+		switch x := instruction.(type) {
+		case bpf.LoadAbsolute:
+			out[i] = bpf.LoadAbsolute{Off: x.Off + vlanSize, Size: x.Size}
+		case bpf.LoadIndirect:
+			out[i] = bpf.LoadIndirect{Off: x.Off + vlanSize, Size: x.Size}
+		case bpf.LoadMemShift:
+			out[i] = bpf.LoadMemShift{Off: x.Off + vlanSize}
+		}
+	}
+	return out
 }
 
 // icmpFilter matches all fragments.

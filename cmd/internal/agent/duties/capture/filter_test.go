@@ -84,8 +84,11 @@ func TestEachFilterKeepsOnlyItsFrames(t *testing.T) {
 			if protocol == "" || protocol == c.keptBy {
 				want = snaplen
 			}
-			if kept, err := machine.Run(c.frame); kept != want || err != nil {
-				t.Errorf("%s: the filter %q keeps %d bytes, want %d (error: %v)", c.name, protocol, kept, want, err)
+			for _, tags := range [][]byte{nil, {0x81, 0, 0, 5}, {0x88, 0xa8, 0, 5, 0x81, 0, 0, 6}} {
+				frame := slices.Concat(c.frame[:etherTypeAt], tags, c.frame[etherTypeAt:])
+				if kept, err := machine.Run(frame); kept != want || err != nil {
+					t.Errorf("%s, with the tags %x: the filter %q keeps %d bytes, want %d (error: %v)", c.name, tags, protocol, kept, want, err)
+				}
 			}
 		}
 	}

@@ -101,11 +101,31 @@ func rulesOf(spec node) []node {
 	return []node{spec.at("properties", "ingress", "items"), spec.at("properties", "egress", "items")}
 }
 
+// editNetwork lets a Network have plain instead of cidr, which the type that it shares with ProviderNetwork requires.
+func editNetwork(spec node) {
+	delete(spec, "required")
+	for _, rule := range spec["x-kubernetes-validations"].([]any) {
+		rule := rule.(map[string]any)
+		rule["rule"] = strings.Replace(rule["rule"].(string), "!isCIDR(self.cidr)", "!has(self.cidr) || !isCIDR(self.cidr)", 1)
+	}
+	spec.require("has(self.cidr) || has(self.plain) && self.plain", "cidr is required, unless the Network is plain")
+	var others []string
+	for _, name := range spec.keys() {
+		if name != "plain" && name != "mtu" && name != "bandwidth" {
+			others = append(others, fmt.Sprintf("has(self.%s)", name))
+		}
+	}
+	spec.require("!has(self.plain) || !self.plain || !("+strings.Join(others, " || ")+")", "plain excludes all fields but mtu and bandwidth")
+}
+
 func editSpec(spec node, kind string) {
 	for _, name := range spec.keys() {
 		if field := spec.at("properties", name); field.at("properties", "matchLabels") != nil {
 			editSelector(field)
 		}
+	}
+	if kind == "Network" {
+		editNetwork(spec)
 	}
 	switch kind {
 	case "FirewallPolicy":

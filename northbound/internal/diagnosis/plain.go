@@ -1,0 +1,55 @@
+package diagnosis
+
+import (
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/internal/lint"
+)
+
+// idlePortFields warns of the fields that a port of a plain network does not use.
+func idlePortFields(db state.Snapshot, p *model.Port) (out lint.Findings) {
+	if !db.Network(p.NetworkID).IsPlain() {
+		return nil
+	}
+	warnIf := func(isSet bool, field string) {
+		if isSet {
+			out.Add("{%s} has no effect: network %s is plain, so kvnet neither assigns addresses nor filters there", field, model.Shown(p.NetworkID))
+		}
+	}
+	warnIf(p.IP.IsValid(), "ipAddress")
+	warnIf(p.IP6.IsValid(), "ipAddress6")
+	warnIf(len(p.SecurityGroups) > 0, "securityGroups")
+	warnIf(len(p.AllowedAddresses) > 0, "allowedAddresses")
+	warnIf(len(p.AllowedMACs) > 0, "allowedMacs")
+	return out
+}
+
+// plainReferences warns of a router or load balancer that names a plain network.
+func plainReferences(db state.Snapshot, o model.Object) (out lint.Findings) {
+	for _, r := range lint.References(o) {
+		if r.Kind == model.KindNetwork && db.Network(r.Key).IsPlain() {
+			found := lint.Found("{%s}: network %s is left out, because it is plain and so has no addresses", r.Field, model.Shown(r.Key))
+			out = append(out, found.CausedBy(model.Ref{Kind: r.Kind, Key: r.Key}, "plain")...)
+		}
+	}
+	return out
+}
+
+// plainPolicyTargets warns of a policy that names a plain network or a port of one, and is no quarantine.
+func plainPolicyTargets(db state.Snapshot, policy *model.FirewallPolicy) (out lint.Findings) {
+	if policy.DeniesAllEgress(model.IPv4) {
+		return nil
+	}
+	const why = "where no policy but a quarantine applies"
+	for _, id := range policy.Networks {
+		if db.Network(id).IsPlain() {
+			out.Add("{networks} has the plain network %s, %s", model.Shown(id), why)
+		}
+	}
+	for _, mac := range policy.Ports {
+		if p := db.Port(mac); p != nil && db.Network(p.NetworkID).IsPlain() {
+			out.Add("{ports} has %s of the plain network %s, %s", mac, model.Shown(p.NetworkID), why)
+		}
+	}
+	return out
+}
