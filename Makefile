@@ -137,7 +137,7 @@ test: root deps ## Run those and the quick tests with real switches (PACKAGES=./
 	@$(if $(PACKAGES),,echo 'That left out integration/tenants, agent and packets. After a change to rules or to the agent, run: make test PACKAGES=./...')
 
 # The longest package comes first.
-SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes) ./handlers/securitygroup \
+SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes lan) ./handlers/securitygroup \
 	./cmd/internal/agent/duties/encryption ./cmd/internal/host/uplink
 # Debian's own releases mishandle fragments in userspace, so these run on the image's userspace datapath too.
 FRAGMENT_TESTS := FragmentsStayWithTheirTenant ClientsThatStopReading

@@ -29,6 +29,10 @@ guest:
 samba:
 	@integration/guest/samba bin/samba
 
+# docs/tasks/trunk.md needs a newer CNI plugin than Debian has.
+bin/cni-plugins/bridge:
+	GOBIN=$(CURDIR)/$(@D) $(GO) install github.com/containernetworking/plugins/plugins/main/bridge@v1.9.1
+
 .PHONY: firewalls
 firewalls:
 	@integration/firewall/run build
@@ -41,7 +45,7 @@ releases:
 	@set -e; for release in $(TESTED_RELEASES); do GO='$(GO)' .ci/earlier $$release >/dev/null; done
 
 .PHONY: long-deps
-long-deps: root deps guest samba releases
+long-deps: root deps guest samba releases bin/cni-plugins/bridge
 	@.ci/deps ipvsadm strace
 
 .PHONY: kubernetes
@@ -83,7 +87,8 @@ browser: root deps build
 # that the two datapaths implement differently.
 QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeEgressWaits SwitchRestartsWithItsRules TunnelsSendFrom \
 	UplinkOnTheKernelsDatapath NoTunnelPacket AZoneAtItsLimit ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
-	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster
+	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster \
+	PlainNetworks/keepalived
 
 .PHONY: test-shipped-quick
 test-shipped-quick: shipped
@@ -115,10 +120,10 @@ long-%: ALONE := -p 1 -parallel 1
 
 # The long cases that skip on the userspace datapath. test-long fails for one that is missing here.
 LONG_SHIPPED := WorkloadSurvives Migrated Encryption GuestsOutlast ANamespaceWithManyZones ARouterOnTheNodeEgressWaits \
-	AgentsFragment NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway:
+	AgentsFragment APhysicalTrunk PlainNetworks NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway:
 
 # The clock is virtual, so other parts can run meanwhile. It must be preemptive for kube-apiserver, which spins while it starts.
-needs-of-long-shipped: shipped kubernetes releases
+needs-of-long-shipped: shipped kubernetes releases bin/cni-plugins/bridge
 long-shipped: needs-of-long-shipped
 	@$(MAKE) --no-print-directory --keep-going GOFLAGS='$(GOFLAGS) -p=1' test-shipped long-shipped-cases long-shipped-apiserver
 

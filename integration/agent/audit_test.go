@@ -204,7 +204,9 @@ func TestWorkloadSurvivesRulesFromItsAudit(t *testing.T) {
 	s.NoError(s.traffic.Check(noLoss).Err())
 	time.Sleep(5 * time.Second) // agents report every three
 	for _, vm := range s.vms {
-		s.replaceAudit(vm.mac, true) // each check has other silent hosts
+		if !vm.isPlain {
+			s.replaceAudit(vm.mac, true) // each check has other silent hosts
+		}
 	}
 	s.settle()
 	s.NoError(s.traffic.Check(noLoss).Err())

@@ -68,6 +68,8 @@ type workloadSite struct {
 	// Those behind the router are each the member of a load balancer, and web has a floating IP.
 	consumer, web, database, appliance            *workloadVM
 	upstream, lanHost, narrowClient, providerHost *netns.NS
+	// plainRoutes is empty in a site that starts with the last release.
+	plainRoutes []route
 
 	traffic *workload.Workload
 	// These pass from one step to a later one.
@@ -80,6 +82,8 @@ type workloadVM struct {
 	mac    string
 	ip     netip.Addr
 	worker string
+	// isPlain says that its network is plain, so it has no security group.
+	isPlain bool
 }
 
 func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
@@ -105,6 +109,9 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addGroup()
 	s.addVMs()
 	s.addServices()
+	if !d.released {
+		s.addPlainNetwork()
+	}
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
 	return s
@@ -237,12 +244,17 @@ func (s *workloadSite) addVM(name string, n testbed.Network, host int) *workload
 	s.NoError(err)
 	s.addIPv6(vm.NS, vm.mac, vm.ip)
 	s.ip(vm.NS, "link set eth0 mtu %d\nroute add default via %s", testbed.TunnelMTU, twin(n.Address(1)))
-	_, err = vm.Plug(s.Ctx, s.Node(worker), lab.BrInt)
-	s.NoError(err)
-	s.Create(s.Ctx, "port", testbed.PortBody(name, n.ID, vm.mac, vm.ip.String(), "", "team"))
-	s.NoError(vm.Run(s.Ctx, s.Node(worker)))
-	s.vms = append(s.vms, vm)
+	s.startVM(vm, testbed.PortBody(name, n.ID, vm.mac, vm.ip.String(), "", "team"))
 	return vm
+}
+
+func (s *workloadSite) startVM(vm *workloadVM, port testbed.Object) {
+	s.T.Helper()
+	_, err := vm.Plug(s.Ctx, s.Node(vm.worker), lab.BrInt)
+	s.NoError(err)
+	s.Create(s.Ctx, "port", port)
+	s.NoError(vm.Run(s.Ctx, s.Node(vm.worker)))
+	s.vms = append(s.vms, vm)
 }
 
 // settle waits until packets follow the last change. By the virtual clock, a pause lasts until all processes have done their work.

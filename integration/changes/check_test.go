@@ -124,7 +124,7 @@ func (s *site) settle() error {
 		flowErr = s.awaitFlows(fresh, slices.Concat(fresh, slices.DeleteFunc(without(others, fresh), unrelated)))
 	}
 	clear(s.touched)
-	return errors.Join(traceErr, flowErr, s.await(s.checkClusterIngress), s.await(s.checkNames))
+	return errors.Join(traceErr, flowErr, s.await(s.checkClusterIngress), s.await(s.checkNames), s.await(s.checkPlainNetworks))
 }
 
 func (s *site) awaitGuests() error {

@@ -10,7 +10,7 @@ import (
 )
 
 // needLab are the kinds of changes that do more than edit objects.
-var needLab = []string{"port/delete", "port/migrate", "router/address", "router/gateway", "balancer/health", "node/drain", "server/restart", "upstream/forget"}
+var needLab = []string{"port/delete", "port/migrate", "plain/migrate", "router/address", "router/gateway", "balancer/health", "node/drain", "server/restart", "upstream/forget"}
 
 func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 	s := planSite(t, 1)
@@ -40,7 +40,6 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		"LoadBalancer.SourceRanges":        noOracle,
 		"Network.AllowedPrefixes":          noOracle,
 		"Network.BlockedPrefixes":          noOracle,
-		"Network.DHCP":                     noOracle,
 		"Network.DHCPOptions":              noOracle,
 		"Network.GrantedMACs":              noOracle,
 		"Port.IP6":                         noOracle,

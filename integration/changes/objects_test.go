@@ -282,6 +282,8 @@ type tenant struct {
 	web      *balancer
 	forward  *balancer // has a port of the SNAT address; nil: none
 	forwards int       // how many there have been
+
+	plain *plainNetwork
 }
 
 func (t *tenant) networks() []*network { return []*network{t.front, t.back} }
@@ -384,6 +386,7 @@ func (s *site) objects() (all []stored) {
 				add("port", v.mac.String(), v.body())
 			}
 		}
+		t.plain.addObjects(add)
 		add("router", t.name, t.routerBody())
 		add("loadbalancer", t.web.name, t.web.body())
 		if b := t.forward; b != nil {

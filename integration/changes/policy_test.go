@@ -24,7 +24,7 @@ const (
 const mostPolicies = 6
 
 var (
-	priorities  = []int{0, 500, 999}
+	priorities  = []int{1, 500, 999} // 0 is for the guests of plain networks
 	logSettings = []string{"", "Denied", "All"}
 )
 

@@ -112,6 +112,7 @@ func (s *site) addTenant(name string, front, back model.NetworkType) {
 	t.web = &balancer{name: name + "-web", network: t.back, host: 100, port: webPort, targetPort: webTarget}
 	t.web.members = []*vm{t.servers[0], t.servers[1]}
 	t.forwardTo(t.servers[2])
+	t.plain = newPlainNetwork(t)
 	s.tenants = append(s.tenants, t)
 }
 
@@ -128,6 +129,7 @@ func (s *site) startGuests(t *tenant) {
 	}
 	s.addNestedMachine(t)
 	s.addPod(t)
+	s.startPlainGuests(t.plain)
 }
 
 // forwardTo gives the forwarded port to a new load balancer.

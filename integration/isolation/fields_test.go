@@ -18,6 +18,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		w.topology.drawOptional(d)
 		w.topology.drawLogging(d)
 		w.topology.drawPolicies(d)
+		w.topology.addPlainNetworks()
 		w.createPolicies(w.topology.policies...)
 		w.createNetworksAndGroups()
 		w.createPortsAndRouters()
@@ -44,7 +45,6 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		"LoadBalancer.SourceRanges":   noOracle,
 		"Network.AllowedPrefixes":     noOracle,
 		"Network.BlockedPrefixes":     noOracle,
-		"Network.DHCP":                noOracle,
 		"Network.DHCPOptions":         noOracle,
 		"Network.GrantedMACs":         noOracle,
 		"Port.IP6":                    noOracle,

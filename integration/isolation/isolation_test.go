@@ -65,6 +65,9 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 		}
 	}()
 	w := build(t, drawn)
+	forPlain := dice{rand.New(rand.NewPCG(^seed, ^uint64(i)))}
+	w.checkPlain(forPlain, drawn) // These come first, so that the plain networks have learned the other tenants' MACs.
+	w.checkPlain(forPlain, drawn.inIPv6())
 	w.check(d6, drawn.inIPv6(), drawFrame, count/2, total6)
 	count -= count / 2
 	w.check(d, drawn, drawFrame, count, total)

@@ -62,6 +62,12 @@ func (w *world) createPortsAndRouters() {
 }
 
 func (w *world) createNetwork(n *network) {
+	if n.plain {
+		body := testbed.PlainBody(n.id, n.segment)
+		body["type"] = n.kind
+		w.create("network", body)
+		return
+	}
 	body := testbed.Network{ID: n.id, CIDR: n.cidr.String(), Type: model.NetworkType(n.kind), Segment: uint32(n.segment), MTU: 1400}.Body()
 	body["ipPool"] = object{"start": n.address(firstVMHost), "end": n.address(virtualHost - 1)}
 	if n.isTunnel() {

@@ -56,8 +56,9 @@ type network struct {
 	member    *port // of its load balancer, which serves udpPorts[0] at vipHost; nil: it has none
 	preserves bool  // the load balancer has preserveClientAddress
 	mode      ipv6Mode
-	cluster   bool     // it has clusterIngress
-	names     bool     // it has a dnsDomain
+	cluster   bool // it has clusterIngress
+	names     bool // it has a dnsDomain
+	plain     bool
 	ipv4      *network // in the IPv6 topology, its original
 }
 

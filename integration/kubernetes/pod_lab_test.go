@@ -54,10 +54,7 @@ func startPodCluster(ctx context.Context, t testing.TB) *Cluster {
 func (k *Cluster) attachPods(ctx context.Context, t testing.TB) podLab {
 	k.must(t, ctx, `helm template kvnet ../../deploy/chart -n kvnet --kube-version 1.34.0 --set existingSecret=x,attachPods=true -s templates/rbac.yaml |
 		kubectl apply --server-side --force-conflicts -f -`)
-	s := k.Servers[0]
-	requireNil(t, s.Stop())
-	s.Args = append(s.Args, "--attach-pods")
-	requireNil(t, s.Start(ctx))
+	k.restartWith(ctx, t, "--attach-pods")
 	network, err := k.AddNamespace(ctx, "pods")
 	requireNil(t, err)
 	requireNil(t, network.Batch(ctx, fmt.Sprintf(`link add pods address 02:44:00:00:00:01 up type bridge mcast_snooping 0
@@ -66,7 +63,7 @@ func (k *Cluster) attachPods(ctx context.Context, t testing.TB) podLab {
 		address add %s dev lo
 		address add %s dev lo
 `, podGateways[0], podGateways[1], clusterIPs[0], clusterIPs[1])))
-	return podLab{Cluster: k, t: t, ctx: ctx, network: network, sandboxes: new(atomic.Int32), plugin: filepath.Join(filepath.Dir(s.Binary), "kvnet-cni")}
+	return podLab{Cluster: k, t: t, ctx: ctx, network: network, sandboxes: new(atomic.Int32), plugin: filepath.Join(filepath.Dir(k.Servers[0].Binary), "kvnet-cni")}
 }
 
 // labPod is a scheduled pod with at most one network in its annotation.

@@ -25,7 +25,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	// The last page of each entry is the task, and the others are what it builds on. remove-node loses a node, so it is last.
 	tasks := [][]string{
 		{"lan"}, {"lan", "ssh"}, {"lan", "service"}, {"lan", "ipv6"}, {"lan", "diagnose"},
-		{"security-groups"}, {"fixed-address"}, {"nested"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
+		{"security-groups"}, {"fixed-address"}, {"nested"}, {"plain"}, {"firewall-pair"}, {"vlan"}, {"migrate"}, {"backup"},
 		{"lan", "block-smtp"}, {"quarantine"}, {"lan", "ssh", "default-deny"}, {"lan", "no-internet"}, {"lan", "ipv6", "blocklist"},
 		{"import"}, {"windows"}, {"gitops"}, {"second-interface"}, {"lan", "pods"}, {"lan", "ssh", "bgp"}, {"lan", "remove-node"},
 	}
@@ -35,8 +35,8 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	followed = append(followed, "kubernetes", "encrypt", "install", "moving-from-onos")
 	// No test executes these pages. Package kubelets has its own copy of the move to the chart, and internal/doctest compares the alerts.
 	followed = append(followed, "without-helm", "alerts")
-	followed = append(followed, "downgrade") // by downgrade_test.go
-	followed = append(followed, "keep-log")  // by integration/agent
+	followed = append(followed, "downgrade")         // by downgrade_test.go
+	followed = append(followed, "keep-log", "trunk") // by integration/agent
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)
@@ -206,6 +206,12 @@ func (r *taskRun) run(ctx context.Context, t *testing.T, command string) {
 	}
 	if strings.Contains(command, "attachPods=true") {
 		r.podLab = r.attachPods(ctx, t)
+	}
+	if strings.Contains(command, "plainNetworks=true") {
+		r.restartWith(ctx, t, "--plain-networks")
+	}
+	if strings.HasPrefix(command, "kubectl apply -f hv1.yaml") {
+		r.startHypervisors(ctx, t)
 	}
 	if command == "kubectl apply -f shop.yaml" {
 		r.startShop(ctx, t)

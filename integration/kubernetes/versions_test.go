@@ -84,6 +84,13 @@ var verdicts = []struct {
 	{anyNetwork, "cidr: 'fd00::/16'", "IPv4"},
 	{anyNetwork, "cidr: 10.0.0.0/31", "8 to 30 bits"},
 	{anyNetwork, "cidr: 198.19.0.0/16, clusterIngress: true", "overlaps cidr"},
+	{anyNetwork, "mtu: 1400", "cidr is required"},
+	{anyNetwork, "plain: false, gateway: 10.0.0.1", "cidr is required"},
+	{anyNetwork, "plain: true, namespaceSelector: {}", "plain excludes"},
+	{anyNetwork, "plain: true, gateway: 10.0.0.1", "plain excludes"},
+	{anyNetwork, "plain: true, mtu: 1400, bandwidth: {egress: 10M}", ""},
+	{aNetwork, "plain: true", "plain excludes"},
+	{aNetwork, "plain: false", ""},
 	{aNetwork, "gateway: 10.0.1.1", "spec.gateway"},
 	{aNetwork, "pool: {start: 10.0.0.5, end: 10.0.1.5}", "spec.pool"},
 	{aNetwork, "dnsServers: [nonsense]", "must be an IP address"},
@@ -172,10 +179,14 @@ func (w *world) checkVerdicts() {
 }
 
 func (w *world) checkImmutableFields() {
+	w.kubectlWith("create", anyNetwork.manifest("lab", "plain: true"))
 	for _, c := range []struct{ object, change, refusal string }{
 		{"knet app", "cidr: 10.11.0.0/24", "is immutable"},
 		{"knet app", "gateway: 10.10.0.9", "is immutable"},
 		{"knet app", "mtu: 1400, dnsServers: [9.9.9.9]", ""},
+		{"knet app", "plain: true, cidr: null, dnsServers: null", "is immutable"},
+		{"knet lab", "plain: null, cidr: 10.11.0.0/24", "is immutable"},
+		{"knet lab", "mtu: 1400", ""},
 		{"kpnet outside", "vlan: 7", "is immutable"},
 		{"kpnet outside", "external: null", "is immutable"},
 	} {

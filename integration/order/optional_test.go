@@ -61,6 +61,13 @@ func (w *world) drawOptional(o model.Object) {
 }
 
 func (w *world) drawOptionalOfNetwork(n *model.Network) {
+	if n.Type.IsTunnel() && w.rnd.IntN(4) == 0 {
+		plain := model.PlainNetwork(n.ID, 1446)
+		plain.SegmentID = n.SegmentID
+		plain.Bandwidth = n.Bandwidth
+		*n = *plain
+		return
+	}
 	for _, list := range []*[]netip.Prefix{&n.RoutedPrefixes, &n.BlockedPrefixes, &n.AllowedPrefixes, &n.ClusterPrefixes} {
 		sometimes(w, list, w.prefixes())
 	}

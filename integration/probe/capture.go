@@ -23,6 +23,8 @@ import (
 type Frame struct {
 	Time time.Time
 	Data []byte
+	// Tag has the four bytes of the outer VLAN tag, which Linux removes from Data. It is nil without one.
+	Tag []byte
 }
 
 // Packet decodes the frame.
@@ -68,8 +70,9 @@ func (c *Capture) run() {
 func (c *Capture) drain(fd uintptr) (failed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	control := make([]byte, 64)
 	for {
-		n, from, err := unix.Recvfrom(int(fd), c.buffer, 0)
+		n, _, _, from, err := unix.Recvmsg(int(fd), c.buffer, control, 0)
 		if errors.Is(err, unix.EAGAIN) {
 			return false
 		}
@@ -80,10 +83,19 @@ func (c *Capture) drain(fd uintptr) (failed bool) {
 		if link, ok := from.(*unix.SockaddrLinklayer); ok && link.Pkttype == unix.PACKET_OUTGOING {
 			continue
 		}
-		c.frames = append(c.frames, Frame{time.Now(), slices.Clone(c.buffer[:n])})
+		c.frames = append(c.frames, Frame{time.Now(), slices.Clone(c.buffer[:n]), outerTag(control)})
 		close(c.more)
 		c.more = make(chan struct{})
 	}
+}
+
+// outerTag reads the auxiliary data of a frame (packet(7)).
+func outerTag(control []byte) []byte {
+	var aux unix.TpacketAuxdata
+	if _, err := binary.Decode(control[unix.CmsgLen(0):], binary.NativeEndian, &aux); err != nil || aux.Status&unix.TP_STATUS_VLAN_VALID == 0 {
+		return nil
+	}
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, aux.Vlan_tpid), aux.Vlan_tci)
 }
 
 // flush collects what the interface has received, even if the reading goroutine lags behind.
@@ -196,6 +208,10 @@ func openSocket(ns *netns.NS, iface string) (*socket, error) {
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		if err != nil {
 			return fmt.Errorf("open packet socket: %w", err)
+		}
+		if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_AUXDATA, 1); err != nil {
+			_ = unix.Close(fd)
+			return fmt.Errorf("request VLAN tags: %w", err)
 		}
 		if err := unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: i.Index}); err != nil {
 			_ = unix.Close(fd)

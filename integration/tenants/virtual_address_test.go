@@ -2,6 +2,7 @@ package tenants
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -24,6 +25,7 @@ const failoverGoal = 3 * time.Second
 // pair is two VMs on different workers that may use one virtual address, and its clients.
 type pair struct {
 	*site
+	link      string // of keepalived; empty: eth0
 	address   netip.Addr
 	a, b      *host
 	neighbour *host // in their network
@@ -115,7 +117,7 @@ func (p *pair) startKeepalived(vm *host, priority int, options ...string) (kill 
 	p.T.Helper()
 	config := p.writeFile(vm.Name+".conf", fmt.Sprintf(`vrrp_instance tenant {
 	version 3
-	interface eth0
+	interface %s
 	virtual_router_id 51
 	priority %d
 	advert_int 0.5
@@ -124,7 +126,7 @@ func (p *pair) startKeepalived(vm *host, priority int, options ...string) (kill 
 		%s
 	}
 }
-`, priority, strings.Join(options, "\n"), testsite.HostPrefix(p.address)))
+`, cmp.Or(p.link, "eth0"), priority, strings.Join(options, "\n"), testsite.HostPrefix(p.address)))
 	pid := filepath.Join(p.Lab.Dir, vm.Name)
 	return p.startDaemon(vm, "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "--use-file", config,
 		"--pid", pid+".pid", "--vrrp_pid", pid+"-vrrp.pid", "--checkers_pid", pid+"-checkers.pid", "--bfd_pid", pid+"-bfd.pid")

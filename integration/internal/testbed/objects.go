@@ -114,3 +114,13 @@ func DenyBody(name, network string, prefixes int) Object {
 	}
 	return Object{"name": name, "action": "Deny", "priority": 10, "networks": []string{network}, "rules": rules}
 }
+
+// PlainBody is the body of a plain VXLAN network with the default MTU.
+func PlainBody(id string, segment int) Object {
+	return Object{"networkId": id, "name": id, "type": model.NetworkVXLAN, "segmentId": fmt.Sprint(segment), "mtu": 1446, "plain": true}
+}
+
+// PlainPortBody is the body of a port without addresses and groups.
+func PlainPortBody(vmName, network, mac string) Object {
+	return Object{"vmName": vmName, "networkId": network, "macAddress": mac}
+}

@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/testsite"
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/model"
+)
+
+// The test follows docs/tasks/trunk.md with the real plugin.
+func TestAPhysicalTrunkSharesTheUplink(t *testing.T) {
+	harness.Long(t)
+	if !ovs.InKernel() {
+		t.Skip("only the kernel of make test-shipped is sure to filter VLANs")
+	}
+	s := newHosts(t, lab.BareConfig{Workers: 2})
+	page, err := os.ReadFile("../../docs/tasks/trunk.md")
+	s.NoError(err)
+	s.addLinuxBridge(w1, "br0", lab.IntfFlat)
+	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "br0"}, false)
+	s.StartAgentsOn(s.Nodes())
+	s.WaitHealthy(s.Ctx)
+	inTrunk := s.addPair(testbed.Network{ID: "office", CIDR: "198.51.100.0/24", Type: model.NetworkVLAN, Segment: 100})
+	s.Shell(w1, string(regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1]))
+	s.ping(inTrunk)
+	s.Shell(w1, "ip link del kvv1-br0") // A reboot does that too.
+	s.ping(inTrunk)
+
+	call := lab.CNICall{IfName: "net1"}
+	call.Binary, err = filepath.Abs("../../bin/cni-plugins/bridge")
+	s.NoError(err)
+	call.Container, err = s.AddNamespace(s.Ctx, "appliance")
+	s.NoError(err)
+	s.NoError(json.Unmarshal(regexp.MustCompile("config: '(.*)'").FindSubmatch(page)[1], &call.Config))
+	_, err = s.Node(w1).CNI(s.Ctx, "ADD", call)
+	s.NoError(err)
+	s.NoError(call.Container.Batch(s.Ctx, "link add link net1 name office up type vlan id 100\naddress add 198.51.100.9/24 dev office\n"))
+	pingVMs := func() {
+		for _, ip := range inTrunk.addresses {
+			s.NoError(probe.Ping(s.Within(timeout), call.Container, ip))
+		}
+	}
+	pingVMs()
+
+	guest := s.Watch("the guest", call.Container, "net1")
+	wire := s.WatchUplink(w1, lab.SegmentProvider)
+	for _, c := range []struct {
+		tags []uint16
+		want int
+	}{{[]uint16{109}, 1}, {[]uint16{110}, 0}, {[]uint16{1}, 0}, {nil, 0}} {
+		token := s.NewToken()
+		s.NoError(guest.FrameAs(s.NewMAC(), testsite.BroadcastMAC, c.tags...)(token))
+		pingVMs()
+		if got := len(wire.Received(token)); got != c.want {
+			t.Errorf("with the tags %v, %d frames leave the node, want %d", c.tags, got, c.want)
+		}
+	}
+
+	const remedy = "bridge vlan add dev kvv1-br0 vid 200"
+	check := func() string { return s.Request(http.MethodGet, "/kvnet/v1/check", nil).Body }
+	s.Create(s.Ctx, "network", testbed.Network{ID: "later", CIDR: "203.0.113.0/24", Type: model.NetworkVLAN, Segment: 200}.Body())
+	s.Eventually("the warning of a missing VLAN", func() error { return testsite.Contains(check(), "drops VLAN 200", remedy) })
+	s.Shell(w1, remedy)
+	s.Eventually("the end of that warning", func() error {
+		if findings := check(); strings.Contains(findings, "filters VLANs") {
+			return errors.New(findings)
+		}
+		return nil
+	})
+}
