@@ -20,6 +20,11 @@ const (
 	readCost       = 700      // of one that is expected, and may have to be sent
 	auditCost      = 300      // of one that is expected and received
 
+	// urgentBudget is apart from that of other switches. Eight gateways never wait for it, with two bridges each.
+	urgentBudget = 16 * maxTransferCost
+	// maxTransferCost is the most that one switch counts against a budget.
+	maxTransferCost = transferBudget / 4
+
 	// slowTransfer is how long an exchange counts against the budget. After that the switch is too slow to wait for.
 	slowTransfer = 5 * time.Second
 
@@ -32,16 +37,16 @@ const (
 )
 
 // Budget bounds the memory of large transfers, so that hundreds of switches that connect at once take turns.
-// One switch takes a quarter at most.
 type Budget struct {
 	transfers queue
+	urgent    queue
 	audits    *semaphore.Weighted
 	installed atomic.Int64 // rules on all switches
 }
 
 // NewBudget returns an unused budget.
 func NewBudget() *Budget {
-	return &Budget{transfers: queue{free: transferBudget}, audits: semaphore.NewWeighted(auditBudget)}
+	return &Budget{transfers: queue{free: transferBudget}, urgent: queue{free: urgentBudget}, audits: semaphore.NewWeighted(auditBudget)}
 }
 
 // Pause keeps large transfers from starting, except those of urgent switches.
@@ -70,8 +75,8 @@ func (b *Budget) admitAudit(size int64) (release func(), ok bool) {
 }
 
 // costOf returns the bytes of a transfer; 0: it is exempt.
-func (s *Syncer) costOf(rules, each int) int64 {
-	if rules < LargeTransfer || s.env.Urgent() {
+func costOf(rules, each int) int64 {
+	if rules < LargeTransfer {
 		return 0
 	}
 	return int64(rules) * int64(each)
@@ -84,11 +89,14 @@ type reservation struct {
 
 // reserve waits for room for a transfer, unless the syncer has some.
 func (s *Syncer) reserve(ctx context.Context, rules, each int) error {
-	size := min(s.costOf(rules, each), transferBudget/4)
+	size := min(costOf(rules, each), maxTransferCost)
 	if size == 0 || s.room.giveBack != nil {
 		return nil
 	}
 	q := &s.cfg.Budget.transfers
+	if s.env.Urgent() {
+		q = &s.cfg.Budget.urgent
+	}
 	t := q.join(size, s.patience())
 	s.room.giveBack = sync.OnceFunc(func() { q.leave(t) })
 	for signalled := false; ; signalled = true {

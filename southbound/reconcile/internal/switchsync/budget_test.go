@@ -39,6 +39,33 @@ func TestLargeTransfersTakeTurnsButSlowSwitchesStopNobody(t *testing.T) {
 	})
 }
 
+// urgent is the environment of a gateway.
+type urgent struct{ idle }
+
+func (urgent) Urgent() bool { return true }
+
+func TestUrgentTransfersWaitOnlyForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = urgentBudget / (LargeTransfer * readCost)
+		c := config()
+		defer c.Budget.Pause()()
+		session := &scripted{bundleResult: make(chan error)}
+		large := version(1, LargeTransfer)
+		for range room + 1 {
+			s := New(1, c, urgent{}, idle{})
+			s.Submit(large, false)
+			run(t, s, session)
+		}
+		if synctest.Wait(); session.bundles.Load() != room {
+			t.Errorf("%d switches are sent to, want %d", session.bundles.Load(), room)
+		}
+		close(session.bundleResult)
+		if synctest.Wait(); session.bundles.Load() != room+1 {
+			t.Error("the last switch did not get its turn")
+		}
+	})
+}
+
 func TestSlowAuditsStayWithinTheirBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = auditBudget / (LargeTransfer * auditCost)

@@ -151,7 +151,7 @@ func (c *Conn) audit(ctx context.Context, keys ruleset.Keys) error {
 
 // auditIfRoom does a periodic audit, or postpones it. Waiting for room would delay changes.
 func (c *Conn) auditIfRoom(ctx context.Context, timer *auditTimer) error {
-	release, ok := c.s.cfg.Budget.admitAudit(c.s.costOf(c.s.counts.Rules, auditCost))
+	release, ok := c.s.cfg.Budget.admitAudit(costOf(c.s.counts.Rules, auditCost))
 	if !ok {
 		timer.retry()
 		return nil

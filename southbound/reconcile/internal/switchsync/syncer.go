@@ -42,7 +42,7 @@ type Environment interface {
 	Ports() (ports ruleset.Ports, known bool)
 	// Assembling reports whether the other bridges of the switch's node are still to come.
 	Assembling() bool
-	// Urgent reports whether the switch must not wait for the budget.
+	// Urgent reports whether the switch must not wait for the transfers of ordinary ones.
 	Urgent() bool
 	// Blocks says why a switch with these cookies of other controllers must not be written to; empty: it may.
 	Blocks(foreignCookies []uint64) string
