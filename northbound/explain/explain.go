@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -40,6 +42,28 @@ const (
 // Trace traces the first packet of a connection, and its answer. The error is a *model.InvalidError
 // if the query names nobody.
 func Trace(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) {
+	planned := s.waitForRules(ctx)
+	out, err := traceQuery(ctx, s, q)
+	if err == nil && !planned {
+		out.Notes = append(out.Notes, "The leader is still computing the rules of a recent change, so this trace may not show its effect. Trace again in a moment.")
+	}
+	return out, err
+}
+
+// waitForRules reports whether the desired rules include all writes in DB. An edit that concerns many VMs takes a while.
+func (s Sources) waitForRules(ctx context.Context) bool {
+	const timeout, interval = 3 * time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for !s.Engine.HasPlanned(s.DB.Revision()) {
+		if !pause.For(ctx, interval) {
+			return false
+		}
+	}
+	return true
+}
+
+func traceQuery(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, error) {
 	if q.Protocol == model.ProtocolUDP {
 		q.SourcePort = cmp.Or(q.SourcePort, dhcpClientPorts[q.Port])
 	}

@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -73,4 +76,24 @@ func TestOnlyAFailingTraceSaysWhatItsObjectsWaitFor(t *testing.T) {
 			t.Errorf("port %d: works %t, error %v, notes %q", port, got.Works, err, got.Notes)
 		}
 	}
+}
+
+func TestATraceSaysThatItsRulesLackARecentChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(model.NetworkVXLAN)
+		sources := s.sources(t) // Its engine has stopped at revision 1.
+		for revision, want := range map[int64]bool{1: false, 2: true} {
+			db := state.New()
+			if err := db.Replace(revision, s.objects); err != nil {
+				t.Fatal(err)
+			}
+			sources.DB = db.Snapshot()
+			start := time.Now()
+			got, err := Trace(t.Context(), sources, api.TraceQuery{From: "a", To: "b", Protocol: model.ProtocolICMP})
+			waited := time.Since(start) > 0
+			if err != nil || waited != want || strings.Contains(textOf(got), "still computing") != want {
+				t.Errorf("revision %d: waited %t, error %v:\n%s", revision, waited, err, textOf(got))
+			}
+		}
+	})
 }
