@@ -3,6 +3,8 @@ package rest
 import (
 	"strings"
 	"testing"
+
+	"kvnet/model"
 )
 
 // Who writes something that does nothing is told so, at each write.
@@ -126,7 +128,11 @@ func TestDeletingANodeWithPluggedPortsIsSaidSo(t *testing.T) {
 	l.must(201, "POST", nodesPath, node("1"))
 	l.must(201, "POST", nodesPath, node("2"))
 	l.must(201, "POST", networkingPath+"/port", `{"vmName":"v","networkId":"n","macAddress":"02:00:00:00:00:01","deviceId":"of:00000000000000a1"}`)
-	for host, want := range map[string]string{"w1": "the node still has 1 port:", "w2": ""} {
+	l.must(201, "POST", networkingPath+"/port", `{"vmName":"bound","networkId":"n","macAddress":"02:00:00:00:00:02"}`)
+	for p := range l.db.Snapshot().Ports() {
+		l.decide(&model.PortStatus{MAC: p.MAC, Life: p.Created, NetworkID: "n", DeviceID: "of:00000000000000a1"})
+	}
+	for host, want := range map[string]string{"w1": "the node still has 2 ports:", "w2": ""} {
 		got := l.must(204, "DELETE", nodesPath+"/"+host, "").header.Get("Warning")
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("DELETE of node %s: Warning %q, want %q", host, got, want)

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -29,12 +30,27 @@ func orphaned(w Write) lint.Findings {
 				spelling.Count(len(ports), "port")).Concerning(ports...)
 		}
 	case *model.Node:
-		if ports := refs(db.PortsByDevice(old.IntegrationDPID())); w.New == nil && old.IntegrationDPID() != 0 && len(ports) > 0 {
+		if ports := portsOfDeletedNode(w, old); len(ports) > 0 {
 			return lint.Found("the node still has %s: its VMs have no traffic until the node is recreated",
 				spelling.Count(len(ports), "port")).Concerning(ports...)
 		}
 	}
 	return nil
+}
+
+// portsOfDeletedNode returns the ports that name the node's bridge, or are bound there.
+func portsOfDeletedNode(w Write, node *model.Node) []model.Ref {
+	bridge := node.IntegrationDPID()
+	if w.New != nil || bridge == 0 {
+		return nil
+	}
+	ports := refs(w.After.PortsByDevice(bridge))
+	for key := range w.Before.PortStatusesByDevice(bridge) {
+		if p := w.After.PortByKey(key); p != nil {
+			ports = append(ports, model.RefOf(p))
+		}
+	}
+	return dedup.List(ports)
 }
 
 func usersOfDeletedNetwork(db state.Snapshot, id string) lint.Findings {
