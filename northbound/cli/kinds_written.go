@@ -97,9 +97,17 @@ var routers = &Kind{
 	columns: []string{"NAME", "SNAT", "INTERNAL", "EXTERNAL", "EXTERNAL-IP", "GATEWAY", "", "MAC", "PEER-IP", "PEER-MAC", "ROUTES"},
 	list: listOf(client.Routers, func(r api.Router) row {
 		external, peer := externalOf(r), cmp.Or(r.Peer, &api.PeerRouter{})
-		return row{key: text(r.Name), cells: []string{text(r.Name), text(r.EnableSNAT), commas(r.Internal), text(external.Network), bothFamilies(external.IP, external.IP6), text(r.Gateway),
+		return row{key: text(r.Name), cells: []string{text(r.Name), text(r.EnableSNAT), commas(r.Internal), text(external.Network), bothFamilies(external.IP, external.IP6), runningGateway(r),
 			strings.ToLower(text(r.MAC)), bothFamilies(peer.IP, peer.IP6), strings.ToLower(text(peer.MAC)), routesText(r.Routes)}}
 	}, nil),
+}
+
+// runningGateway is empty while the router has none. REST then shows the written one, as ONOS does.
+func runningGateway(r api.Router) string {
+	if r.ElectedGatewayHash == nil {
+		return ""
+	}
+	return text(r.Gateway)
 }
 
 // bothFamilies writes a value, and that of IPv6 if there is one, as one cell.

@@ -9,3 +9,10 @@ func TestWideShowsTheDefaultsThatApply(t *testing.T) {
 	l.expect(l.get(networks, Wide, "a"), `8.8.8.8,8.8.4.4 +<none> +true +true +<none>\n`)
 	l.expect(l.get(networks, Wide, "b"), `<none> +<none> +false +false +<none>\n`)
 }
+
+func TestARouterShowsNoGatewayOnWhichItDoesNotRun(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	l.expect(l.apply("routers: [{name: r, gateway: deleted}]"), "created")
+	l.expect(l.get(routers, Table), `GATEWAY\nr .* <none>\n`)
+}
