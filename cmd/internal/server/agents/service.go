@@ -71,7 +71,7 @@ type Service struct {
 	refusalLog *rate.Limiter
 	// reviewing has the client addresses for which a token review is in progress.
 	reviewing sync.Map
-	shared    *tracker.Tracker[*agentapi.Settings]
+	shared    *tracker.Tracker[hashedSettings]
 	nodes     *tracker.Tracker[nodeSettings]
 	corrected bool // the settings are no longer provisional; it belongs to watchState
 	names     *dns.Feed
@@ -93,7 +93,7 @@ func New(c Config) (*Service, error) {
 			Name: "kvnet_agent_requests_total", Help: "Certificate requests of agents, by result: issued, refused or failed.",
 		}, []string{"result"}),
 	}
-	s.shared = tracker.New(func(db state.View, _ string) (*agentapi.Settings, bool) { return s.sharedOf(db), true })
+	s.shared = tracker.New(func(db state.View, _ string) (hashedSettings, bool) { return hashed(s.sharedOf(db)), true })
 	for _, result := range []string{resultIssued, resultRefused, resultFailed} {
 		s.requests.WithLabelValues(result)
 	}

@@ -24,6 +24,26 @@ const sttPort = 7471
 // allNodes is the only key of Service.shared.
 const allNodes = ""
 
+// hashedSettings are those that all nodes have in common. They list all nodes, so they are not encoded for each poll.
+type hashedSettings struct {
+	settings *agentapi.Settings
+	hash     string
+}
+
+func hashed(settings *agentapi.Settings) hashedSettings {
+	body, _ := json.Marshal(settings) // writeSettings reports that.
+	return hashedSettings{settings, fmt.Sprintf("%x", sha256.Sum256(body))}
+}
+
+// etag identifies the settings of one node. All servers compute the same.
+func (h hashedSettings) etag(n *model.Node, own nodeSettings) string {
+	var base agentapi.Settings
+	if h.settings.Egress != nil {
+		base.Egress = &agentapi.Egress{} // The hash has its contents, but not whether this node gets it.
+	}
+	return `"` + h.hash + hashed(withNode(base, n, own)).hash + `"`
+}
+
 // nodeSettings are the settings that differ between nodes.
 type nodeSettings struct {
 	conntrackUsers
@@ -81,8 +101,8 @@ func (s *Service) watchState(ctx context.Context) {
 
 // sharedSettings returns the settings that all nodes have in common, or nil until the state is loaded.
 func (s *Service) sharedSettings() *agentapi.Settings {
-	settings, _ := s.shared.Get(allNodes)
-	return settings
+	shared, _ := s.shared.Get(allNodes)
+	return shared.settings
 }
 
 func hasOwnSwitch(snap state.Snapshot) bool {
@@ -166,22 +186,9 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 			refusal.write(w)
 			return
 		}
-		settings := withNode(*shared, snap.Node(id.Node))
-		settings.Respond = own.respond
-		settings.Zones = own.zones
-		settings.Namespaces = own.namespaces
-		if settings.Egress != nil {
-			settings.EgressRouters = own.egressRouters
-		}
-		body, err := json.Marshal(settings)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		if etag := fmt.Sprintf(`"%x"`, sha256.Sum256(body)); etag != r.Header.Get("If-None-Match") {
-			w.Header().Set("ETag", etag)
-			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write(body) // the agent retries
+		n := snap.Node(id.Node)
+		if etag := shared.etag(n, own); etag != r.Header.Get("If-None-Match") {
+			writeSettings(w, withNode(*shared.settings, n, own), etag)
 			return
 		}
 		select {
@@ -197,8 +204,19 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+func writeSettings(w http.ResponseWriter, settings *agentapi.Settings, etag string) {
+	body, err := json.Marshal(settings)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("ETag", etag)
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(body) // the agent retries
+}
+
 // withNode adds the settings of one node, which may be nil.
-func withNode(settings agentapi.Settings, n *model.Node) agentapi.Settings {
+func withNode(settings agentapi.Settings, n *model.Node, own nodeSettings) *agentapi.Settings {
 	if n != nil {
 		settings.ManagementIP, settings.DataIP = n.ManagementIP, n.DataIP
 		for _, p := range n.PhysIntfs {
@@ -208,5 +226,11 @@ func withNode(settings agentapi.Settings, n *model.Node) agentapi.Settings {
 	if n == nil || !n.HasNodeEgress() {
 		settings.Egress = nil
 	}
-	return settings
+	settings.Respond = own.respond
+	settings.Zones = own.zones
+	settings.Namespaces = own.namespaces
+	if settings.Egress != nil {
+		settings.EgressRouters = own.egressRouters
+	}
+	return &settings
 }
