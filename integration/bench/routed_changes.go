@@ -35,8 +35,7 @@ func (w effort) plus(factor float64, other effort) effort {
 func (w effort) dividedBy(n float64) effort { return effort{}.plus(1/n, w) }
 
 func (w effort) String() string {
-	cpu := max(w.cpuSeconds, 0) // Idling, which is subtracted, varies by more than a small change costs.
-	return fmt.Sprintf("%.0f ms of CPU, %.1f MB allocated, %.0f owners computed, %.1f kB to agents", cpu*1e3, w.allocated/1e6, w.owners, w.toAgents/1e3)
+	return fmt.Sprintf("%.0f ms of CPU, %.1f MB allocated, %.0f owners computed, %.1f kB to agents", w.cpuSeconds*1e3, w.allocated/1e6, w.owners, w.toAgents/1e3)
 }
 
 // changes has the work of an idle second, and what a change adds to idling. What was not measured is nil.
@@ -90,7 +89,11 @@ func (s *site) measureChange(ctx context.Context, name string, idleSecond effort
 	if err != nil {
 		return nil, err
 	}
-	return new(total.plus(-total.seconds, idleSecond).dividedBy(changeRepeats)), nil
+	mean := total.plus(-total.seconds, idleSecond).dividedBy(changeRepeats)
+	// In a large fleet, idling varies by more than a small change costs.
+	mean.cpuSeconds = max(mean.cpuSeconds, 0)
+	mean.allocated = max(mean.allocated, 0)
+	return &mean, nil
 }
 
 // measureWork returns the leader's work during f, without that for reading its metrics.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/integration/bench/internal/sim"
+	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/northbound/api"
 )
@@ -103,9 +105,10 @@ func (s *site) waitGateways(ctx context.Context, began time.Time) error {
 	return s.waitFor(ctx, finePollInterval, func() (string, error) {
 		var switches []sim.Status
 		for _, name := range s.gateways {
-			for _, sw := range switchesOf(s.hosts[name]) {
-				switches = append(switches, sw.Status())
-			}
+			// On a combined node, br-int has only the VMs.
+			h := s.hosts[name]
+			routers := cmp.Or(h.Switch(lab.BrGw), h.Switch(lab.BrInt))
+			switches = append(switches, routers.Status(), h.Switch(lab.BrTun).Status())
 		}
 		return s.unserved(ctx, began, switches)
 	})
