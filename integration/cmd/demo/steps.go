@@ -93,7 +93,7 @@ func (d *demo) sendTraffic(ctx context.Context) {
 }
 
 func (d *demo) addFloatingIP(ctx context.Context) {
-	d.step("Give vm2 a floating IP, with the REST call of ONOS")
+	d.step("Give vm2 a floating IP through the REST API")
 	d.admin.run(ctx, `curl -sSu onos:rocks 127.0.0.1:8181/onos/kubevirtnetworking/floating-ip -w '%{http_code}\n' \
 -H 'Content-Type: application/json' -d '{"id": "www", "routerName": "edge", "vmName": "vm2",
 "networkName": "outside", "floatingIp": "172.16.0.150", "fixedIp": "10.10.0.12"}'`, "^201\n$")
