@@ -48,6 +48,7 @@ func (s *workloadSite) waitFirstHandshakes() {
 	for _, node := range s.Nodes() {
 		s.Eventually("the handshakes of "+node, func() error {
 			if times := s.Shell(node, "wg show kvnet-wg latest-handshakes"); slices.Contains(strings.Fields(times), "0") {
+				s.T.Logf("%s waits for a handshake:\n%s", node, s.Shell(node, "wg show kvnet-wg"))
 				time.Sleep(time.Second) // A process costs real time, and waiting does not.
 				return fmt.Errorf("a peer has had none:\n%s", times)
 			}
