@@ -14,6 +14,7 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/guest"
 	"kvnet/southbound/flow"
@@ -42,8 +43,9 @@ func (c *checker) addresses(ctx context.Context) error {
 	for r := range c.DB.Routers() {
 		site := handlers.SiteOf(c.DB.View, r.Name)
 		if uplink := c.DB.SwitchPort(site.Integration, site.Patch); uplink != nil && c.controls(site.Integration) {
-			evaluations = append(evaluations, c.addressConflicts(&x, site, uplink))
-			evaluations = append(evaluations, c.returnPaths(&x, r, uplink)...)
+			tests := []evaluation{c.addressConflicts(&x, site, uplink)}
+			tests = append(tests, c.returnPaths(&x, r, uplink)...)
+			evaluations = append(evaluations, c.unlessMoved(r, tests))
 		}
 	}
 	seen, err := c.run(ctx, x)
@@ -54,6 +56,21 @@ func (c *checker) addresses(ctx context.Context) error {
 		evaluate(seen)
 	}
 	return nil
+}
+
+// unlessMoved evaluates a router's tests only if it is still on the gateway that sent them. Its new gateway would
+// look like another host with its addresses.
+func (c *checker) unlessMoved(r *model.Router, tests []evaluation) evaluation {
+	gatewayIn := func(db state.Snapshot) string { return handlers.SiteOf(db.View, r.Name).Hostname }
+	return func(seen tap.Seen) {
+		if c.Engine.HasPlannedFor(func(latest state.Snapshot) bool { return gatewayIn(latest) != gatewayIn(c.DB) }) {
+			c.addFor(skipped, "address", model.RefOf(r), "it has moved to another gateway during the check, so its addresses are not tested", "check again")
+			return
+		}
+		for _, evaluate := range tests {
+			evaluate(seen)
+		}
+	}
 }
 
 // portsWithDrops returns the ports that have a counter of port security, which a switch learns with the first drop.
