@@ -140,6 +140,22 @@ func TestDeletingANodeWithPluggedPortsIsSaidSo(t *testing.T) {
 	}
 }
 
+func TestDeletingTheLastGatewayNamesItsRouters(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	for _, n := range []string{"1", "2"} {
+		l.must(201, "POST", nodesPath, `{"nodes":[{"hostname":"gw`+n+`","type":"GATEWAY","managementIp":"192.0.2.`+n+`"}]}`)
+	}
+	l.must(201, "POST", networkingPath+"/router", `{"name":"r","enableSnat":false,"mac":"02:00:00:00:00:01"}`)
+	for _, gateway := range []string{"gw1", "gw2"} {
+		l.decide(&model.RouterStatus{Name: "r", Life: l.router("r").Created, Gateway: gateway})
+		got := l.must(204, "DELETE", nodesPath+"/"+gateway, "").header.Get("Warning")
+		if isLast := gateway == "gw2"; strings.Contains(got, "no external traffic: r") != isLast {
+			t.Errorf("DELETE of node %s: Warning %q", gateway, got)
+		}
+	}
+}
+
 func TestTwoNodesWithOneDataAddressAreSaidSo(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

@@ -30,18 +30,17 @@ func orphaned(w Write) lint.Findings {
 				spelling.Count(len(ports), "port")).Concerning(ports...)
 		}
 	case *model.Node:
-		if ports := portsOfDeletedNode(w, old); len(ports) > 0 {
-			return lint.Found("the node still has %s: its VMs have no traffic until the node is recreated",
-				spelling.Count(len(ports), "port")).Concerning(ports...)
+		if w.New == nil {
+			return append(portsOfDeletedNode(w, old), routersOfLastGateway(w, old)...)
 		}
 	}
 	return nil
 }
 
-// portsOfDeletedNode returns the ports that name the node's bridge, or are bound there.
-func portsOfDeletedNode(w Write, node *model.Node) []model.Ref {
+// portsOfDeletedNode counts the ports that name the node's bridge, or are bound there.
+func portsOfDeletedNode(w Write, node *model.Node) lint.Findings {
 	bridge := node.IntegrationDPID()
-	if w.New != nil || bridge == 0 {
+	if bridge == 0 {
 		return nil
 	}
 	ports := refs(w.After.PortsByDevice(bridge))
@@ -50,7 +49,25 @@ func portsOfDeletedNode(w Write, node *model.Node) []model.Ref {
 			ports = append(ports, model.RefOf(p))
 		}
 	}
-	return dedup.List(ports)
+	if ports = dedup.List(ports); len(ports) == 0 {
+		return nil
+	}
+	return lint.Found("the node still has %s: its VMs have no traffic until the node is recreated",
+		spelling.Count(len(ports), "port")).Concerning(ports...)
+}
+
+// routersOfLastGateway lists the routers of a deleted node, if no gateway is left to take them.
+func routersOfLastGateway(w Write, node *model.Node) lint.Findings {
+	if exists(w.After.Gateways()) {
+		return nil
+	}
+	var routers []lint.Mention
+	for name := range w.Before.RoutersByGateway(node.Hostname) {
+		if r := w.After.Router(name); r != nil {
+			routers = append(routers, mention(r, "%s", model.Shown(name)))
+		}
+	}
+	return listObjects("the node was the last gateway, so these routers have no external traffic: ", routers)
 }
 
 func usersOfDeletedNetwork(db state.Snapshot, id string) lint.Findings {
