@@ -108,14 +108,14 @@ func (l plainLab) commands() {
 		l.expectOutput("get network -o wide "+l.network.ID, "plain"),
 		l.expectOutput("describe port "+l.a.Name, "plain network"),
 	} {
-		if strings.Contains(out, "0.0.0.0") {
-			l.T.Errorf("a placeholder shows:\n%s", out)
+		if strings.Contains(out, "0.0.0.0") || strings.Contains(out, "no route") {
+			l.T.Errorf("a placeholder or an idle counter shows:\n%s", out)
 		}
 	}
 	trace := "trace --from " + l.a.Name + " --to "
 	l.expectOutput(trace+l.far.Name, "arrives at VM "+l.far.Name, "arrives at VM "+l.a.Name)
 	l.expectOutput(trace+l.near.Name, "arrives at VM "+l.near.Name)
-	l.expectOutput(trace+l.Markers[0].From.Name, "No frame enters or leaves a plain network")
+	l.expectOutput(trace+l.Markers[0].From.Name, "No frame enters or leaves a plain network", "Result: it does not work")
 	l.expectOutput(trace+"10.10.0.13", "knows no addresses")
 	// The lab has warnings of its own, such as that of a single gateway.
 	if out := l.expectOutput("check --passive"); strings.Contains(out, l.network.ID) || strings.Contains(out, l.a.Name) {

@@ -82,6 +82,9 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		return c.unresolvedUpstream(p.Cause.Key)
 	case model.CodeNoWorker:
 		remedy := "nothing, if the VM is stopped; else give its port a deviceId, or its interface external_ids:attached-mac"
+		if port := c.DB.PortByKey(p.Cause.Key); port != nil && c.DB.Network(port.NetworkID).IsPlain() {
+			remedy = "nothing, if the VM is stopped; else attach its interface to br-int, with external_ids:attached-mac"
+		}
 		if c.originOf(p.Cause).Name != "" {
 			remedy = "read the VM's events with kubectl describe vmi, and check that kvnet get nodes shows its node as COMPLETE"
 		}
@@ -110,6 +113,7 @@ func (c *checker) awaited(p *model.Problem) *finding {
 		}
 		remedy := fmt.Sprintf("correct %s: %s", p.Field, c.edit(p.Cause))
 		if p.Field == "plain" { // That field is immutable.
+			found = "it is plain, so it has no addresses for routers, load balancers or floating IPs"
 			remedy = "remove the network from the affected objects with kvnet edit"
 		}
 		f := c.addFor(warning, "waiting", p.Cause, found, remedy)

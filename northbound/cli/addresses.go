@@ -38,7 +38,7 @@ var addresses = &Kind{
 			return nil, err
 		}
 		for _, n := range x.networks {
-			if !picks(s.Filter.Network, n.ID) {
+			if n.Plain || !picks(s.Filter.Network, n.ID) {
 				continue
 			}
 			for _, a := range addressesOf(n, x.usersIn(n)) {

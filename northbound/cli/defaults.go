@@ -155,6 +155,9 @@ func poolNetwork(refs references, path, id string) (*api.Network, error) {
 	if n == nil && err == nil {
 		err = fmt.Errorf("%s: there is no network %q to take an address from", path, model.Shown(id))
 	}
+	if n != nil && n.IsPlain() {
+		err = fmt.Errorf("%s: network %q is plain, so it has no addresses", path, model.Shown(id))
+	}
 	return n, err
 }
 

@@ -28,12 +28,17 @@ func (f *fabric) tracePlain(q api.TraceQuery) (api.Trace, error) {
 	switch err := cmp.Or(fromErr, toErr); {
 	case err != nil:
 		return api.Trace{}, err
-	case from.NetworkID != to.NetworkID:
-		return api.Trace{}, invalid("to: %s is in network %s, and %s in %s. No frame enters or leaves a plain network", vmName(to), to.NetworkID, vmName(from), from.NetworkID)
 	case from.MAC == to.MAC:
 		return api.Trace{}, invalid("to: %s is the sender's own port", to.MAC)
 	case q.Live:
-		return api.Trace{}, invalid("live: network %s is plain, so kvnet knows no address that would respond; use kvnet capture", from.NetworkID)
+		return api.Trace{}, invalid("live: in a plain network kvnet knows no address that would respond; use kvnet capture")
+	}
+	if why := f.whyUndeliverable(from, to); why != "" {
+		l := f.frameBetween(from, to)
+		l.stuck = why
+		request := f.way(l, l.packet)
+		request.End = "not delivered: " + why
+		return api.Trace{Request: request, Plain: true}, nil
 	}
 	f.assumeLearned(from, to)
 	x := exchange{f.sendFrame(from, to)}
@@ -81,15 +86,25 @@ func (f *fabric) assumeLearned(ports ...*model.Port) {
 	}
 }
 
-func (f *fabric) sendFrame(from, to *model.Port) leg {
+// frameBetween returns a leg that has not started.
+func (f *fabric) frameBetween(from, to *model.Port) leg {
 	p := trace.Packet{EthSrc: from.MAC, EthDst: to.MAC, EtherType: plainEtherType}
-	l := leg{sender: machine{port: from, network: f.DB.Network(from.NetworkID)}, packet: p, path: trace.Path{Packet: p}}
-	l.stuck = cmp.Or(f.whyCutOff(from), f.whyCutOff(to))
-	if l.stuck == "" {
-		start := f.plugOf(from)
-		l.path = f.nearest(trace.New(f).Trace(start.bridge, start.port, p))
-	}
+	return leg{sender: machine{port: from, network: f.DB.Network(from.NetworkID)}, packet: p, path: trace.Path{Packet: p}}
+}
+
+func (f *fabric) sendFrame(from, to *model.Port) leg {
+	l := f.frameBetween(from, to)
+	start := f.plugOf(from)
+	l.path = f.nearest(trace.New(f).Trace(start.bridge, start.port, l.packet))
 	return l
+}
+
+// whyUndeliverable says why no frame passes between two ports, or returns "".
+func (f *fabric) whyUndeliverable(from, to *model.Port) string {
+	if from.NetworkID != to.NetworkID {
+		return fmt.Sprintf("%s is in network %s, and %s in %s. No frame enters or leaves a plain network", vmName(to), to.NetworkID, vmName(from), from.NetworkID)
+	}
+	return cmp.Or(f.whyCutOff(from), f.whyCutOff(to))
 }
 
 // whyCutOff says why a port of a plain network neither sends nor receives, or returns "".

@@ -92,8 +92,11 @@ func (p *plan) countRules(sum *api.TrafficCounter, rules ...reconcile.OwnedRule)
 	}
 }
 
+// countDrops ignores a reason that does not apply to the object.
 func (p *plan) countDrops(reason api.Drops, sw model.DPID, c counter) {
-	p.terms[term{sw, c, &p.out.Drops[slices.Index(p.out.Drops, reason)].Packets, nil}] = struct{}{}
+	if i := slices.Index(p.out.Drops, reason); i >= 0 {
+		p.terms[term{sw, c, &p.out.Drops[i].Packets, nil}] = struct{}{}
+	}
 }
 
 // countLimits counts the drops of the bandwidth limits of a port or router.

@@ -1,8 +1,6 @@
 package traffic
 
 import (
-	"slices"
-
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/internal/counted"
@@ -22,6 +20,9 @@ var reasons = map[uint32]api.Drops{
 func (p *plan) port(port *model.Port) {
 	p.out.Name = effect.VMName(port)
 	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress, otherProtocol}
+	if p.db.Network(port.NetworkID).IsPlain() {
+		p.out.Drops = []api.Drops{bandwidthEgress, bandwidthIngress}
+	}
 	if len(p.db.FirewallPolicyNames(port)) > 0 {
 		p.out.Drops = append(p.out.Drops, firewallEgress, firewallIngress)
 	}
@@ -79,9 +80,6 @@ func (p *plan) countFloodLimit(port *model.Port) {
 // learnedDrops counts the drops of a port on one of its bridges.
 func (p *plan) learnedDrops(port *model.Port, sw model.DPID) {
 	for direction, reason := range reasons {
-		if !slices.Contains(p.out.Drops, reason) {
-			continue
-		}
 		registers := flow.Register(handlers.RegDirection, direction).And(handlers.RegMulticast, 0, ^uint32(0))
 		p.countDrops(reason, sw, counter{query: dropsOf(handlers.SubjectOf(port.MAC)), registers: registers})
 	}

@@ -75,6 +75,13 @@ func dependents(w Write) []model.Object {
 			c.add(model.KindNetwork, id)
 		}
 	}
+	if policy, ok := w.New.(*model.FirewallPolicy); ok && mayAllowEgress(policy) { // it may lift quarantines
+		for other := range c.db.FirewallPolicies() {
+			if other.DeniesAllEgress(model.IPv4) {
+				c.objects = append(c.objects, other)
+			}
+		}
+	}
 	switch old := w.Old.(type) {
 	case *model.Network:
 		c.usersOfNetwork(old.ID)

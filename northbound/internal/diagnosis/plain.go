@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"slices"
+
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
@@ -35,10 +37,10 @@ func plainReferences(db state.Snapshot, o model.Object) (out lint.Findings) {
 	return out
 }
 
-// plainPolicyTargets warns of a policy that names a plain network or a port of one, and is no quarantine.
+// plainPolicyTargets warns of a policy that names a plain network or a port of one, and does not quarantine it.
 func plainPolicyTargets(db state.Snapshot, policy *model.FirewallPolicy) (out lint.Findings) {
 	if policy.DeniesAllEgress(model.IPv4) {
-		return nil
+		return liftedQuarantine(db, policy)
 	}
 	const why = "where no policy but a quarantine applies"
 	for _, id := range policy.Networks {
@@ -52,4 +54,36 @@ func plainPolicyTargets(db state.Snapshot, policy *model.FirewallPolicy) (out li
 		}
 	}
 	return out
+}
+
+// liftedQuarantine names an earlier policy because of which a Deny of all egress does not stop a port of a plain network.
+// A default deny is meant to have such exceptions, so only a policy that lists its ports or networks is warned of.
+func liftedQuarantine(db state.Snapshot, policy *model.FirewallPolicy) lint.Findings {
+	if len(policy.Ports)+len(policy.Networks) == 0 {
+		return nil
+	}
+	for p := range db.PortsSelectedBy(policy) {
+		if !db.EscapesPolicies(p) {
+			continue
+		}
+		policies, _ := db.FirewallPoliciesOf(p)
+		if i := slices.IndexFunc(policies, mayAllowEgress); i >= 0 {
+			return lint.Found("all frames of %s pass in the plain network %s, because the earlier policy %s has an egress rule: give the quarantine a lower {priority}",
+				model.Workload(model.Shown(p.QualifiedVMName())), model.Shown(p.NetworkID), model.Shown(policies[i].Name))
+		}
+	}
+	return nil
+}
+
+func mayAllowEgress(policy *model.FirewallPolicy) bool {
+	return !policy.Denies() && slices.ContainsFunc(policy.Rules, func(r model.FirewallRule) bool { return r.IsEgress() })
+}
+
+// plainFloatingIP warns of a floating IP for a port of a plain network.
+func plainFloatingIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
+	if p := db.PortOfFloatingIP(f); p != nil && db.Network(p.NetworkID).IsPlain() {
+		found := lint.Found("{fixedIp} gets no traffic, because its port is in the plain network %s", model.Shown(p.NetworkID))
+		return found.CausedBy(model.Ref{Kind: model.KindNetwork, Key: p.NetworkID}, "plain")
+	}
+	return nil
 }

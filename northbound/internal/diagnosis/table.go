@@ -347,8 +347,8 @@ var stateChecks = lint.Table{
 	},
 	{
 		Name: "IdleInPlainNetwork", Severity: lint.Degraded, Field: "ipAddress", ForPlain: true,
-		Run:             lint.Join(lint.For(idlePortFields), plainReferences, lint.For(plainPolicyTargets)),
-		Summary:         "A port, router, load balancer or firewall policy relies on addresses or filters that a plain network does not have.",
+		Run:             lint.Join(lint.For(idlePortFields), plainReferences, lint.For(plainFloatingIP), lint.For(plainPolicyTargets)),
+		Summary:         "An object relies on addresses or filters that a plain network does not have.",
 		Example:         "network/lab {plain: true, cidr: null, dnsDomain: null, segmentId: 300}; port/web {networkId: lab, securityGroups: null}",
 		NotInKubernetes: "what has no effect is not stored, and the object that asks for it says so",
 	},

@@ -129,11 +129,11 @@ func addressesOf(db state.Snapshot, o model.Object) (out []string) {
 func detailsOf(db state.Snapshot, o model.Object) []string {
 	switch x := o.(type) {
 	case *model.Network:
-		kind := strings.TrimSpace(string(x.Type) + " " + x.SegmentID)
+		details := []string{strings.TrimSpace(string(x.Type) + " " + x.SegmentID), fmt.Sprint("MTU ", x.MTU)}
 		if x.Plain {
-			kind = "plain, " + kind
+			return append([]string{"plain"}, details...)
 		}
-		return []string{kind, fmt.Sprint("MTU ", x.MTU)}
+		return details
 	case *model.Port:
 		return []string{labeled("on", handlers.PlaceOf(db.View, x).Worker), labeled("network", x.NetworkID), x.Key()}
 	case *model.Router:

@@ -52,7 +52,7 @@ type Check struct {
 	Code model.ProblemCode
 	// FindsMissing says that the check is about absent objects, and so needs all that exist.
 	FindsMissing bool
-	// ForPlain says that the check also applies to plain networks and their ports, which have no addresses or groups.
+	// ForPlain says that the check also applies to plain networks and the objects in them, which have no addresses or groups.
 	ForPlain bool
 	// Run is nil if the stored object does not show the mistake. Then the readers of the input report it.
 	Run Func
@@ -119,13 +119,19 @@ func (t Table) Run(db state.Snapshot, o model.Object, least Severity) (out Findi
 	return out
 }
 
-// isPlain reports whether an object is a plain network, or a port of one.
+// isPlain reports whether an object is a plain network, or would take its own address from one.
 func isPlain(db state.Snapshot, o model.Object) bool {
-	if p, ok := o.(*model.Port); ok {
-		return db.Network(p.NetworkID).IsPlain()
+	switch x := o.(type) {
+	case *model.Network:
+		return x.Plain
+	case *model.Port:
+		return db.Network(x.NetworkID).IsPlain()
+	case *model.LoadBalancer:
+		return db.Network(x.NetworkID).IsPlain()
+	case *model.Router:
+		return x.External != nil && db.Network(x.External.NetworkID).IsPlain()
 	}
-	n, _ := o.(*model.Network)
-	return n.IsPlain()
+	return false
 }
 
 var noObjects = sync.OnceValue(func() state.Snapshot { return state.New().Snapshot() })
