@@ -76,6 +76,89 @@ func TestAPrefixStaysDeniedWhileItChangesItsList(t *testing.T) {
 	newOracle(t, append(back, group("team", 0, closedPort))...).edit([]int{2, 1, 0, 0, 0, 2, 0, 1}, slices.Concat(there, back, there, back)...)
 }
 
+// namedPolicy is a harmless Deny for the ports that name it.
+func namedPolicy(name string, version int) *model.FirewallPolicy {
+	p := blocklist(10 + version)
+	p.Name = name
+	p.NamedByPorts = true
+	return p
+}
+
+// relabelled returns a port with another group and other policies.
+func relabelled(p *model.Port, group string, policies ...string) *model.Port {
+	edited := *p
+	edited.SecurityGroups = []string{group}
+	edited.FirewallPolicies = policies
+	return &edited
+}
+
+// Such a port's old or new rules do not depend on the edited object.
+func TestAPortJoinsAndLeavesAGroupAndAPolicyDuringTheirEdits(t *testing.T) {
+	inside := func(p *model.Port) *model.Port { return relabelled(p, "team", "named") }
+	for name, edit := range map[string]struct {
+		version func(int) model.Object
+		outside func(*model.Port) *model.Port
+	}{
+		"group": {
+			func(i int) model.Object { return group("team", i, openPort) },
+			func(p *model.Port) *model.Port { return relabelled(p, "team-other", "named") },
+		},
+		"policy": {
+			func(i int) model.Object { return namedPolicy("named", i) },
+			func(p *model.Port) *model.Port { return relabelled(p, "team") },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// Each worker has ports of both sorts throughout, so the list of a group's workers never changes.
+			var ports []*model.Port
+			objects := []model.Object{otherGroup("team", 0), namedPolicy("named", 0)}
+			for _, object := range team("team", 1, oracleVMs, 2) {
+				if p, ok := object.(*model.Port); ok {
+					p = inside(p)
+					if slices.Contains([]int{4, 5, 13}, len(ports)) {
+						p = edit.outside(p)
+					}
+					ports = append(ports, p)
+					objects = append(objects, p)
+				}
+			}
+			o := newOracle(t, objects...)
+			o.edit([]int{0}, edit.version(1), inside(ports[13]))
+
+			for _, p := range ports[6:30] {
+				o.write(written(edit.outside(p)))
+			}
+			for o.update(0); len(o.jobs) > 0 && len(o.jobs[0].queue) > unitsPerStep; o.check() {
+				o.Step()
+			}
+			o.edit([]int{0}, edit.version(2))
+		})
+	}
+}
+
+// ofGuests gives objects to a namespace that uses another's shared network.
+func ofGuests(objects ...model.Object) []model.Object {
+	for _, object := range objects {
+		object.(interface{ WrittenBy() *model.Origin }).WrittenBy().Namespace = "guest"
+	}
+	return objects
+}
+
+// guestVMs returns the large team's ports and groups as those of guests.
+func guestVMs() []model.Object {
+	ports := slices.DeleteFunc(team("team", 1, oracleVMs, 2), func(o model.Object) bool { return o.Kind() != model.KindPort })
+	return ofGuests(append(ports, group("team", 0, openPort), otherGroup("team", 0))...)
+}
+
+func TestEditsCutOffNoVMInAnotherTeamsNetwork(t *testing.T) {
+	o := newOracle(t, guestVMs()...)
+	o.edit([]int{100, 1, 0}, ofGuests(group("team", 1, openPort), group("team", 2, openPort), group("team", 3, openPort))...)
+
+	// The other group gets its first VM on this worker, and loses it again.
+	p := o.snap.Port(vmMAC(1, 13))
+	o.edit([]int{100}, relabelled(p, "team-other"), p)
+}
+
 func TestFailoversCutOffNoRouterWhileBlockedDestinationsChange(t *testing.T) {
 	o := newOracle(t)
 	for i := range 8 {
@@ -98,7 +181,11 @@ func TestEachPublicationFollowsTheStatesSinceThePublishedPosition(t *testing.T) 
 			break
 		}
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			h := history{newOracle(t, otherGroup("team", 0), otherGroup("small", 0)), rand.New(rand.NewPCG(seed, i))}
+			objects := []model.Object{otherGroup("team", 0), otherGroup("small", 0), namedPolicy("named", 0)}
+			if i%3 == 2 {
+				objects = append(objects, guestVMs()...)
+			}
+			h := history{newOracle(t, objects...), rand.New(rand.NewPCG(seed, i))}
 			h.blocksPerStep = 16 << h.IntN(8)
 			for range 3 {
 				h.burst()
@@ -169,13 +256,16 @@ var randomChanges = map[string]func(history, *model.Port) state.Event{
 		})
 	},
 	"group": func(h history, p *model.Port) state.Event {
-		return written(group(p.NetworkID, h.IntN(9), oneOf[int32](h, openPort, openPort, closedPort)))
+		return writtenBeside(p, group(p.NetworkID, h.IntN(9), oneOf[int32](h, openPort, openPort, closedPort)))
 	},
-	"other group": func(h history, p *model.Port) state.Event { return written(otherGroup(p.NetworkID, h.IntN(9))) },
+	"other group": func(h history, p *model.Port) state.Event {
+		return writtenBeside(p, otherGroup(p.NetworkID, h.IntN(9)))
+	},
+	"named policy": func(h history, _ *model.Port) state.Event { return written(namedPolicy("named", h.IntN(9))) },
 	"membership": func(h history, p *model.Port) state.Event {
-		edited := *p
-		edited.SecurityGroups = []string{p.NetworkID + oneOf(h, "", "-other")}
-		return written(&edited)
+		// The first VMs are members of load balancers, whose units would often merge the jobs.
+		p = oneOf(h, p, h.db.Snapshot().Port(vmMAC(1, oneOf(h, 13, 20, 27, 39))))
+		return written(relabelled(p, p.NetworkID+oneOf(h, "", "-other"), oneOf(h, nil, []string{"named"})...))
 	},
 	"new port": func(h history, p *model.Port) state.Event {
 		added := *p
@@ -198,6 +288,12 @@ var randomChanges = map[string]func(history, *model.Port) state.Event{
 	"migration": func(h history, p *model.Port) state.Event {
 		return nextStepOfMigration(h.db.Snapshot(), p.MAC, device(0x10002+h.IntN(3)))
 	},
+}
+
+// writtenBeside writes a group in a port's namespace.
+func writtenBeside(p *model.Port, g *model.SecurityGroup) state.Event {
+	g.Origin.Namespace = p.Origin.Namespace
+	return written(g)
 }
 
 func nextFailover(db state.Snapshot, router string) state.Event {

@@ -27,8 +27,8 @@ type share struct {
 }
 
 // keepsForeignUnits reports whether the share's changes are published together with all their effects on teams.
-// An administrator's object may be a part of a team's setup. Teams and failovers reach other teams only by chance:
-// through equal private addresses, or as neighbours in an external network.
+// An administrator's object may be a part of a team's setup. Outside shared networks, teams and failovers reach other teams
+// only by chance: through equal private addresses, or as neighbours in an external network.
 func (s *share) keepsForeignUnits() bool { return s.namespace == "" && s.urgency != failover }
 
 // splitter divides an update into shares.
@@ -66,10 +66,14 @@ func (p *Planner) split(before state.Snapshot, changes []model.Change) []*share 
 			common = x.assignToTeams(units, p.kindOf, members[group][0].urgency == failover)
 		}
 		for _, s := range members[group] {
-			if s.keepsForeignUnits() {
+			s.units = append(s.units, p.groupsJoinedOrLeft(s.changes)...)
+			switch {
+			case s.keepsForeignUnits():
 				s.units = append(s.units, units...)
-			} else {
+			case s.urgency == failover:
 				s.units = append(s.units, common...)
+			default:
+				s.units = slices.Concat(s.units, common, x.acrossSharedNetworks(s, units, p.kindOf))
 			}
 		}
 	}
@@ -143,8 +147,13 @@ func (x *splitter) teamOf(kind model.Kind, key string) string {
 	case *model.PortStatus:
 		return x.teamOf(model.KindNetwork, o.NetworkID)
 	default:
-		return model.NamespaceOf(x.object(specKind(kind), key))
+		return x.namespaceOf(kind, key)
 	}
+}
+
+// namespaceOf returns the namespace that has written an object, or the object to which a status belongs.
+func (x *splitter) namespaceOf(kind model.Kind, key string) string {
+	return model.NamespaceOf(x.object(specKind(kind), key))
 }
 
 // object also finds one that the update has deleted.
