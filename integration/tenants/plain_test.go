@@ -113,7 +113,9 @@ func (l plainLab) commands() {
 		}
 	}
 	trace := "trace --from " + l.a.Name + " --to "
-	l.expectOutput(trace+l.far.Name, "arrives at VM "+l.far.Name, "arrives at VM "+l.a.Name)
+	if out := l.expectOutput(trace+l.far.Name, "arrives at VM "+l.far.Name, "arrives at VM "+l.a.Name); strings.Contains(out, "drops it") {
+		l.T.Errorf("a frame that arrives is also dropped:\n%s", out)
+	}
 	l.expectOutput(trace+l.near.Name, "arrives at VM "+l.near.Name)
 	l.expectOutput(trace+l.Markers[0].From.Name, "No frame enters or leaves a plain network", "Result: it does not work")
 	l.expectOutput(trace+"10.10.0.13", "knows no addresses")

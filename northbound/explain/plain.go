@@ -33,6 +33,9 @@ func (f *fabric) tracePlain(q api.TraceQuery) (api.Trace, error) {
 	case q.Live:
 		return api.Trace{}, invalid("live: in a plain network kvnet knows no address that would respond; use kvnet capture")
 	}
+	if from.NetworkID == to.NetworkID {
+		f.assumeLearned(from, to) // A bridge gets its rules when it is first used, so this comes before all else.
+	}
 	if why := f.whyUndeliverable(from, to); why != "" {
 		l := f.frameBetween(from, to)
 		l.stuck = why
@@ -40,7 +43,6 @@ func (f *fabric) tracePlain(q api.TraceQuery) (api.Trace, error) {
 		request.End = "not delivered: " + why
 		return api.Trace{Request: request, Plain: true}, nil
 	}
-	f.assumeLearned(from, to)
 	x := exchange{f.sendFrame(from, to)}
 	out := api.Trace{Request: f.way(x[0], x[0].packet), Plain: true}
 	if x.works() {
