@@ -90,6 +90,13 @@ func TestABlankNeverSelectsMore(t *testing.T) {
 		}
 	}
 
+	// The export of an invalid object lacks the blank key.
+	w.refuses("kubectl apply -f -", teamManifest("Network", "exported", "{cidr: 10.77.0.0/24, namespaceSelector: {matchLabels: {team: green}}}"), "")
+	w.refuses("kubectl apply -f -", teamManifest("Network", "exported", "{cidr: 10.77.0.0/24, namespaceSelector: {matchLabels: {team: }}}"), "")
+	w.prints(invalid, "exported=Invalid")
+	w.sh("kubectl get knet exported -o yaml | kubectl apply -f -")
+	w.prints(widened, "exported=Widened")
+
 	policy := func(name, selector string) string {
 		return teamManifest("FirewallPolicy", name, "{priority: 1, action: Deny, egress: [{}], namespaceSelector: "+selector+"}") + "\n---\n"
 	}

@@ -67,10 +67,19 @@ const reasonWidened = "Widened"
 func (j *journal) reportWidening(old, next *source.Object) {
 	before := source.TeamObject(old)
 	after := source.TeamObject(next)
-	if before == nil || after == nil || before.UID != after.UID || before.Generation == after.Generation || after.Err != nil {
+	if before == nil || after == nil || before.UID != after.UID || after.Err != nil {
 		return
 	}
-	if lost := team.LostRestrictions(before.Spec, after.Spec); len(lost) > 0 {
+	var lost []string
+	var blank *source.BlankError
+	switch {
+	case before.Generation != after.Generation:
+		lost = team.LostRestrictions(before.Spec, after.Spec)
+	case errors.As(before.Err, &blank):
+		// Only kubectl's annotation had the key, so an export of the invalid object lacks it too.
+		lost = []string{blank.Path}
+	}
+	if len(lost) > 0 {
 		text := "an edit has removed " + source.JoinFirst(lost) + ", so it may apply more widely or allow more: if that is not meant, look for a blank value in its template"
 		j.log.Warn("a Kubernetes object has lost a restriction", "object", next.String(), "warning", text)
 		j.events.Add(eventAbout(next, reasonWidened, text))

@@ -22,6 +22,13 @@ const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
 // peerKeys restrict the peers of a security rule, in the teams' kinds and in ONOS's.
 var peerKeys = []string{"cidr", "network", "securityGroup", "cluster", "remoteIpPrefix", "remoteGroupId"}
 
+// BlankError says that a key without a value makes an object invalid.
+type BlankError struct{ Path string }
+
+func (e *BlankError) Error() string {
+	return e.Path + " has no value: give it one or remove it, and apply the file again"
+}
+
 // checkBlankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
 // Some in a selector or in a FirewallPolicy make the object invalid instead.
 func (o *Object) checkBlankValues(raw []byte, lastApplied string) warning.List {
@@ -29,7 +36,7 @@ func (o *Object) checkBlankValues(raw []byte, lastApplied string) warning.List {
 	if blanks.invalid == "" || o.Spec == nil {
 		return blanks.found
 	}
-	o.Err = cmp.Or(o.Err, fmt.Errorf("%s has no value: give it one or remove it, and apply the file again", blanks.invalid))
+	o.Err = cmp.Or(o.Err, error(&BlankError{Path: blanks.invalid}))
 	o.Spec.Err = o.Err
 	o.Spec.Spec = nil // as for a selector that cannot be read
 	return nil
