@@ -22,11 +22,12 @@ RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$2}' integration/compat/releases.tx
 .NOTPARALLEL:
 
 .PHONY: go root lab-deps deps
+go root: export GOALS = $(strip $(MAKECMDGOALS) $(MAKEOVERRIDES))
 go:
-	@GO='$(GO)' GOALS='$(MAKECMDGOALS)' .ci/preflight go
+	@GO='$(GO)' .ci/preflight go
 
 root: go
-	@GOALS='$(MAKECMDGOALS)' .ci/preflight lab
+	@.ci/preflight lab
 
 # The programs that labs and demos run. Check a new target with: .ci/bare make NAME
 LAB := ovs-vswitchd ovs-ofctl ip sysctl ping nft busybox curl
