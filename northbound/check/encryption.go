@@ -48,9 +48,11 @@ func (c *checker) fragmentedNetworks() {
 	}
 	fitting := defaults.UnfragmentedMTU(plaintext)
 	needed := 0
+	anyPlain := false
 	var networks []string
 	for n := range c.DB.Networks() {
 		if n.Type.IsTunnel() && !n.HasUnencryptableTunnel() && n.TaggedMTU() > fitting {
+			anyPlain = anyPlain || n.Plain
 			networks = append(networks, nameForMTU(n))
 			needed = max(needed, defaults.EncryptedLength(int(n.TaggedMTU())+tunnelKinds[n.Type].overhead))
 		}
@@ -61,6 +63,9 @@ func (c *checker) fragmentedNetworks() {
 	remedy := fmt.Sprintf("raise the MTU between the nodes to %d, or lower the networks' mtu to %d", needed, fitting)
 	if fitting < defaults.MinIPv6MTU {
 		remedy += ", which is too small for IPv6"
+	}
+	if anyPlain {
+		remedy += fmt.Sprintf("; a plain network needs %d", fitting-model.VLANTagLength)
 	}
 	remedy += "; running VMs keep their MTU until they restart"
 	c.add(warning, "mtu", "tunnels", "full-size packets need fragments with WireGuard's headers, so congestion can stop all such packets to a node for 30 s", remedy).

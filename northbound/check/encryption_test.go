@@ -47,6 +47,16 @@ func TestLostProbesPointToTheSourceOfRoutes(t *testing.T) {
 	}
 }
 
+func TestTheMTUForAnEncryptedPlainNetworkLeavesRoomForATag(t *testing.T) {
+	report := model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1500}}}
+	report.Encryption.Step = model.EncryptionRequire
+	c := checkerAt(t, model.EncryptionRequire, report, &model.Network{ID: "lab", Type: model.NetworkVXLAN, SegmentID: "1", MTU: 1390, Plain: true})
+	c.encryption()
+	if found := c.rootCauses(); len(found) != 1 || !strings.Contains(found[0].Cure, "a plain network needs 1386") {
+		t.Errorf("found %+v", found)
+	}
+}
+
 func TestOneWarningNamesTheNetworksThatEncryptionFragments(t *testing.T) {
 	for name, want := range map[string]struct {
 		step             model.EncryptionStep

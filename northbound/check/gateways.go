@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kvnet/internal/quote"
+	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/model/decide"
 )
@@ -21,7 +22,7 @@ func (c *checker) gateways() {
 			c.egressFinding(n.Hostname, fault)
 		}
 		if n.Drained {
-			c.addFor(warning, "gateway", model.RefOf(n), "the gateway is drained", "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
+			c.addFor(warning, "gateway", model.RefOf(n), c.drainedText(n), "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
 		} else if c.DB.NodeState(n.Hostname) == model.NodeComplete {
 			serving++
 		}
@@ -32,6 +33,15 @@ func (c *checker) gateways() {
 			c.addGateway("another")).
 			causedBy(c.gatewayOutages()...).affects("gateway redundancy")
 	}
+}
+
+// drainedText warns of routers that have not left a drained gateway, or have returned to it in a failover.
+func (c *checker) drainedText(n *model.Node) string {
+	routers := len(slices.Collect(c.DB.RoutersByGateway(n.Hostname)))
+	if routers == 0 {
+		return "the gateway is drained"
+	}
+	return "the gateway is drained, but runs " + spelling.Count(routers, "router") + ", so do not stop it yet"
 }
 
 // manyGateways is the number above which docs/reference/sizing.md advises to choose a few.

@@ -45,3 +45,14 @@ func TestASiteWithManyGatewaysIsToldToChooseAFew(t *testing.T) {
 		})
 	}
 }
+
+func TestADrainedGatewayThatRunsARouterMustNotBeStopped(t *testing.T) {
+	db := state.New()
+	must(t, db.Replace(1, []model.Object{&model.RouterStatus{Name: "r", Gateway: "gw1"}}))
+	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	for gateway, runsRouter := range map[string]bool{"gw1": true, "gw2": false} {
+		if text := c.drainedText(&model.Node{Hostname: gateway}); strings.Contains(text, "but runs 1 router") != runsRouter {
+			t.Errorf("%s: %s", gateway, text)
+		}
+	}
+}

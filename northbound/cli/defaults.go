@@ -101,7 +101,7 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	cidr, err := netip.ParsePrefix(text(n.CIDR))
 	switch {
 	case n.CIDR == nil:
-		return errors.New("cidr is required: write the network's prefix, such as 10.1.0.0/24")
+		return errors.New("cidr is required: write the network's prefix, such as 10.1.0.0/24, or plain: true for a plain network")
 	case err != nil:
 		return fmt.Errorf("cidr %q is not an IP prefix: write an address and a length, such as 10.1.0.0/24", model.Shown(*n.CIDR))
 	case cidr.Addr().Is6():

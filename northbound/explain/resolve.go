@@ -148,7 +148,7 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 	case isLinkLocal6(ip):
 		return machine{}, ip, invalid("from: %s is not the link-local address that follows from the MAC of a port", ip)
 	case !ip.IsGlobalUnicast():
-		return machine{}, ip, invalid("from: %q is not a VM, the MAC of a port, a unicast IP address or the word %s", model.Shown(name), outside)
+		return machine{}, ip, invalid("from: %q is not a VM or pod with a port, the MAC of a port, a unicast IP address or the word %s", model.Shown(name), outside)
 	}
 	for n := range db.In(family).Networks() {
 		if n.Type.IsTunnel() && n.Prefix().Contains(ip) {

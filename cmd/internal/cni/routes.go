@@ -75,7 +75,7 @@ func (s *sandbox) avoidOverlaps(c *externalids.IPConfig) error {
 	}
 	for i, subnet := range c.Subnets {
 		if at := slices.IndexFunc(inUse, subnet.Prefix.Overlaps); at >= 0 {
-			return errorf(types.ErrInvalidNetworkConfig, "network %s (%s) overlaps %s of another interface of the pod: give the pod only networks with different prefixes",
+			return errorf(types.ErrInvalidNetworkConfig, "network %s (%s) overlaps %s of another interface of the pod: use a prefix that overlaps neither the pod network nor the pod's other networks",
 				c.Network, subnet.Prefix, inUse[at])
 		}
 		c.Subnets[i].Routes = slices.DeleteFunc(subnet.Routes, func(p netip.Prefix) bool { return slices.ContainsFunc(inUse, p.Overlaps) })

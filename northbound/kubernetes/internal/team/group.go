@@ -66,7 +66,7 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 				peer = Ref{KindNetwork, o.Namespace, w.Network}
 				n := stored[*model.Network](t.DB, peer.ID())
 				if n.IsPlain() {
-					r.Warnings.Add(diagnosis.UnmatchedPeer, "%s allows nothing: %s is plain, so it has no prefix; use cidr", path, peer)
+					r.Warnings.Add(diagnosis.UnmatchedPeer, "%s allows nothing: %s is plain, so it has no prefix, and no group applies inside it", path, peer)
 					continue
 				}
 				if found = n != nil; found {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"net/netip"
+	"strings"
 
 	"go4.org/netipx"
 
@@ -110,6 +111,18 @@ func parseEntry(text string) netip.Prefix {
 
 func isExactPrefix(p netip.Prefix) bool { return p.IsValid() && !p.Addr().Is4In6() && p == p.Masked() }
 
+// whyInvalid explains an entry of cidrs that is no exact prefix.
+func whyInvalid(entry string) string {
+	address, _, _ := strings.Cut(entry, "/")
+	switch ip, err := netip.ParseAddr(address); {
+	case err != nil:
+		return "is no IP address or prefix"
+	case ip.Is4In6():
+		return "is IPv4-mapped: write it as IPv4, or remove it"
+	}
+	return "must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32, or an address whose last byte is not 0"
+}
+
 // validateCIDRs does what would exceed the API server's budget for CEL. An error begins with its field.
 func (r PolicyRule) validateCIDRs() error {
 	switch {
@@ -122,7 +135,7 @@ func (r PolicyRule) validateCIDRs() error {
 	}
 	for i, text := range r.CIDRs {
 		if !isExactPrefix(parseEntry(text)) {
-			return fmt.Errorf("cidrs[%d] %q must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32, or an address whose last byte is not 0", i, model.Shown(text))
+			return fmt.Errorf("cidrs[%d] %q %s", i, model.Shown(text), whyInvalid(text))
 		}
 	}
 	// An exception that concerns no entry is in no stored rule, so nothing else checks it.

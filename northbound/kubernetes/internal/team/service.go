@@ -243,7 +243,7 @@ func (s *ServiceSpec) rules(r *Result) (out []model.LoadBalancerRule) {
 			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: no ready pod has a %s port named %q", p.Port, rule.Protocol, p.TargetPort.StrVal)
 			continue
 		case p.TargetPort.Type == intstr.String:
-			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: targetPort %q must be a number, because only pods in a Network have named ports", p.Port, p.TargetPort.StrVal)
+			r.Warnings.Add(diagnosis.NotServed, "port %d is not served: targetPort %q must be a number, because only pods that kvnet has attached to a Network have named ports", p.Port, p.TargetPort.StrVal)
 			continue
 		case p.TargetPort.IntVal != 0 && p.TargetPort.IntVal != p.Port:
 			rule.TargetPort = &p.TargetPort.IntVal

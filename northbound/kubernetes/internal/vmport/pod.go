@@ -107,7 +107,7 @@ func (p *planner) matchPod(pod *source.Object) (requests []*request, kept []*mod
 func (r *request) askForEntry() error {
 	entry, ok := r.vm.VM.Pod.Entries[r.Name]
 	if !ok {
-		return fmt.Errorf("none of the first %d entries of the annotation is for it", source.MaxInterfaces)
+		return fmt.Errorf("none of the first %d entries of the annotation is for it, or a value has the wrong type, such as ips that is no list", source.MaxInterfaces)
 	}
 	if err := r.attachPod(entry.Namespace, entry.Network, entry.MAC, entry.IP); err != nil {
 		return err

@@ -60,7 +60,7 @@ func (r *request) podRemedy(err error) string {
 	case errors.Is(err, errHidesClusterIP):
 		return "Use a network with another prefix"
 	case r.vm.Finding(err).IsTransient():
-		return "This should pass by itself"
+		return "The kubelet retries. If this lasts, read the status of the network"
 	case r.pod.isConfigured():
 		return "A running pod cannot take other addresses, so recreate the pod"
 	}
