@@ -92,6 +92,7 @@ func (s *Session) handleFeatures(msg []byte) error {
 	}
 	s.log = s.log.With("switch", s.dpid.String())
 	if old != nil {
+		s.predecessorGone = old.gone
 		old.close(errors.New("the switch has reconnected"))
 		if err := s.waitFor(old); err != nil {
 			return err

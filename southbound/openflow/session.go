@@ -33,6 +33,8 @@ type Session struct {
 	out      outbox
 	calls    calls
 	lastRead atomic.Int64 // Unix nanoseconds
+	// listening is when the reader began to wait for the next message, in Unix nanoseconds; 0: it is handling one.
+	listening atomic.Int64
 
 	done    chan struct{} // closed when the session ends
 	gone    chan struct{} // closed after the last callback
@@ -44,6 +46,8 @@ type Session struct {
 	refusal error  // in stageRefused
 	xid     uint32 // of the request of the present stage
 	ports   map[uint32]model.SwitchPort
+	// predecessorGone is the channel gone of the session that this one replaces, or nil.
+	predecessorGone <-chan struct{}
 
 	roles  roles
 	leases leases
@@ -71,6 +75,15 @@ func (s *Session) RemoteAddr() string { return s.conn.RemoteAddr().String() }
 
 // LastHeard is when the switch last sent something.
 func (s *Session) LastHeard() time.Time { return time.Unix(0, s.lastRead.Load()) }
+
+// silentSince returns when the switch's silence began. While the reader handles a message, which can take seconds on an
+// overloaded server, the switch's responses wait unread. So that time does not count.
+func (s *Session) silentSince(now time.Time) time.Time {
+	if since := s.listening.Load(); since != 0 {
+		return time.Unix(0, since)
+	}
+	return now
+}
 
 // Authorized reports whether the session came through ServeAuthorized.
 func (s *Session) Authorized() bool { return s.authorize != nil }
@@ -130,6 +143,10 @@ func (s *Session) run() {
 	err := s.readLoop()
 	s.close(err)
 	writer.Wait()
+	if s.predecessorGone != nil {
+		// Even a session that has given up waiting stays registered, or the next one would not wait for the predecessor.
+		<-s.predecessorGone
+	}
 	s.finish()
 }
 
@@ -141,10 +158,12 @@ func (s *Session) readLoop() error {
 	r := wire.NewReader(s.conn)
 	r.Check = s.check
 	for {
+		s.listening.Store(time.Now().UnixNano())
 		h, msg, err := r.Next()
 		if err != nil {
 			return fmt.Errorf("read from the switch: %w", err)
 		}
+		s.listening.Store(0)
 		s.lastRead.Store(time.Now().UnixNano())
 		if err := s.handle(h, msg); err != nil {
 			return err

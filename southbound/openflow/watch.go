@@ -55,7 +55,7 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 	if at := w.s.roles.waitingSince(); !at.IsZero() && now.Sub(at) > w.s.cfg.HandshakeTimeout {
 		return nil, fmt.Errorf("the switch didn't answer a role request for %s", w.s.cfg.HandshakeTimeout)
 	}
-	read := time.Unix(0, w.s.lastRead.Load())
+	read := w.s.silentSince(now)
 	if w.s.ready() {
 		w.attended = w.s.cfg.Attend(w.s.dpid)
 		w.urgent = w.attended && w.s.cfg.Urgent != nil && w.s.cfg.Urgent(w.s.dpid)
