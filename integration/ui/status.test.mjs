@@ -327,6 +327,28 @@ test('a gateway dies, and the page shows it without a reload', async () => {
   assert.equal(status.loads, 1);
 });
 
+test('a plain network shows its learned MACs, and no addresses', async () => {
+  const macs = ['fa:16:3e:00:08:01', 'fa:16:3e:00:08:02'];
+  await create('network', { networkId: 'lab/switch', name: 'lab/switch', type: 'VXLAN', segmentId: '800', mtu: 1400, plain: true });
+  for (const [i, mac] of macs.entries()) {
+    await create('port', { vmName: `hv-${i + 1}`, networkId: 'lab/switch', macAddress: mac });
+    await act(`w${i + 1}/vms`, { interface: `hv-${i + 1}`, mac, address: `10.8.0.${i + 1}/24`, listen: 80 });
+  }
+  await eventually(() => act('connect', { from: 'hv-1', to: '10.8.0.2:80' }));
+
+  await status.go('#/network/lab/switch');
+  await status.sees('untagged at hv-1');
+  await status.sees(macs[1]);
+  await status.picture('plain-network');
+  await status.go(`#/port/${macs[0]}`);
+  await status.sees('any MAC, address and VLAN tag passes');
+  await status.picture('plain-port');
+  await status.go('#/topology?namespace=lab');
+  await status.sees('plain', vertex('lab/switch'));
+  await status.picture('plain-topology');
+  assert.doesNotMatch(await page.locator('main').innerText(), /0\.0\.0\.0|invalid/);
+});
+
 test('a name with HTML in it stays text in every view', async () => {
   const name = `<img src=x onerror=alert(1)>"'&amp; <b>%41?#`;
   const [id, mac] = [encodeURIComponent(name), 'fa:16:3e:00:09:01'];
