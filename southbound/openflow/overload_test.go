@@ -24,27 +24,28 @@ func (o slowObserver) SwitchPortChanged(p model.SwitchPort) {
 }
 
 // blockReader connects a gateway's switch, whose session reads nothing until release is called.
-func blockReader(t *testing.T) (c *controller, s *openflow.Session, release func()) {
+func blockReader(t *testing.T) (c *controller, r *raw, release func()) {
 	observer := slowObserver{release: make(chan struct{})}
 	c = asMaster(startOn(t, simtest.Listen(), func(cfg *openflow.Config) {
 		observer.Observer = cfg.Observer
 		cfg.Observer = observer
 		cfg.Attend = func(model.DPID) bool { return true }
 	}))
-	r := dial(t, c)
+	r = dial(t, c)
 	r.master()
-	s = c.master(t, 8)
+	c.master(t, 8)
 	port := make([]byte, 64)
 	port[3] = 9
 	port[16] = 'p'
 	r.send(message(wire.TypePortStatus, 0, append(make([]byte, 8), port...)...))
 	synctest.Wait()
-	return c, s, func() { close(observer.release) }
+	return c, r, func() { close(observer.release) }
 }
 
 func TestABusyReaderIsNoSilenceOfTheSwitch(t *testing.T) {
 	simtest.Run(t, func(t *testing.T) {
-		c, s, release := blockReader(t)
+		c, _, release := blockReader(t)
+		s := c.Session(8)
 		time.Sleep(time.Minute)
 		silent := c.db.Snapshot().Switch(8).Silent
 		release()
@@ -55,6 +56,22 @@ func TestABusyReaderIsNoSilenceOfTheSwitch(t *testing.T) {
 		time.Sleep(time.Minute)
 		if c.Session(8) != nil {
 			t.Error("the switch has responded to nothing since, and keeps its session")
+		}
+	})
+}
+
+func TestARoleRequestDoesNotTimeOutWhileItsResponseWaitsUnread(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		c, r, release := blockReader(t)
+		s := c.Session(8)
+		c.SetRole(openflow.Role{Master: true, Generation: 2})
+		h, body := r.expect(wire.TypeRoleRequest)
+		r.send(message(wire.TypeRoleReply, h.XID, body...))
+		time.Sleep(time.Minute)
+		release()
+		time.Sleep(time.Second)
+		if _, generation := s.Role(); generation != 2 || c.Session(8) != s {
+			t.Errorf("the session has generation %d, and still exists: %t", generation, c.Session(8) == s)
 		}
 	})
 }

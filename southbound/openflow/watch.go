@@ -18,6 +18,7 @@ type watch struct {
 	echo     time.Time // when a sign of life was asked for; zero: it isn't
 	last     time.Time // the last check
 	awake    time.Time // the beginning of the silence, without this server's stalls
+	busy     time.Time // the last check that found the reader handling a message
 	silent   bool      // Observer was told so
 	cutOff   bool      // only because its host acknowledges nothing
 	ack      ackTimer
@@ -50,9 +51,19 @@ func (w *watch) quiet() time.Duration {
 	return w.s.cfg.EchoInterval
 }
 
+// roleOverdue reports whether a role request has timed out. Its response may wait unread while the reader is busy,
+// so that restarts the timeout.
+func (w *watch) roleOverdue(now time.Time) bool {
+	if w.s.listening.Load() == 0 {
+		w.busy = now
+	}
+	requested := w.s.roles.waitingSince()
+	return !requested.IsZero() && min(now.Sub(requested), now.Sub(w.busy)) > w.s.cfg.HandshakeTimeout
+}
+
 // check returns what is to be written now, which may be nothing.
 func (w *watch) check(now time.Time) ([]byte, error) {
-	if at := w.s.roles.waitingSince(); !at.IsZero() && now.Sub(at) > w.s.cfg.HandshakeTimeout {
+	if w.roleOverdue(now) {
 		return nil, fmt.Errorf("the switch didn't answer a role request for %s", w.s.cfg.HandshakeTimeout)
 	}
 	read := w.s.silentSince(now)
