@@ -19,6 +19,16 @@ func (s *Service) Reset(client netip.AddrPort) error {
 	return errors.Join(conn.SetLinger(0), conn.Close())
 }
 
+// Linger keeps the connection with a client open, for HasConnection, until the client has acknowledged the service's FIN.
+func (s *Service) Linger(client netip.AddrPort) error {
+	const seconds = 60
+	conn := s.connectionWith(client)
+	if conn == nil {
+		return fmt.Errorf("service %s has no connection with %s", s.Address, client)
+	}
+	return conn.SetLinger(seconds)
+}
+
 func (s *Service) connectionWith(client netip.AddrPort) *net.TCPConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -31,6 +31,10 @@ func resetByClient(ctx context.Context, c *probe.Connection, server *probe.Servi
 	if err := c.Reset(); err != nil {
 		return err
 	}
+	return waitUntilClosed(ctx, c, server)
+}
+
+func waitUntilClosed(ctx context.Context, c *probe.Connection, server *probe.Service) error {
 	for server.HasConnection(c.Seen) {
 		if !pause.For(ctx, 2*time.Millisecond) {
 			return errors.New("the server keeps the connection")
@@ -50,8 +54,16 @@ func resetByServer(_ context.Context, c *probe.Connection, server *probe.Service
 	return c.Close()
 }
 
-func closeByClient(ctx context.Context, c *probe.Connection, _ *probe.Service) error {
-	return c.Shutdown(ctx)
+// closeByClient waits until the server has the last ACK. After a migration that may still pass the gateway, and the SYN
+// of the next connection would overtake it on the direct path.
+func closeByClient(ctx context.Context, c *probe.Connection, server *probe.Service) error {
+	if err := server.Linger(c.Seen); err != nil {
+		return err
+	}
+	if err := c.Shutdown(ctx); err != nil {
+		return err
+	}
+	return waitUntilClosed(ctx, c, server)
 }
 
 // reconnect opens a connection from a port that has had one to the same address. By the virtual clock, where the
