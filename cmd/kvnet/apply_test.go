@@ -191,6 +191,8 @@ func TestWhatGetPrintsAppliesWithoutAChange(t *testing.T) {
 		{"/onos/kubevirtnode/node", `{"nodes":[{"hostname":@,"type":"OTHER","managementIp":"127.0.0.1","gatewayBridgeName":$,"phyIntfs":[{"network":$,"intf":$}]}]}`},
 	}
 	marks := regexp.MustCompile(`[$@]`)
+	// A stored restriction that is empty deserves its warning.
+	unchanged := regexp.MustCompile(`^(Warning: .* is empty, which restricts nothing .*\n)*.* unchanged\n$`)
 	rapid.Check(t, func(r *rapid.T) {
 		b := rapid.SampledFrom(bodies).Draw(r, "kind")
 		body := marks.ReplaceAllStringFunc(b[1], func(mark string) string {
@@ -208,7 +210,7 @@ func TestWhatGetPrintsAppliesWithoutAChange(t *testing.T) {
 		defer u.expect(0, stored, "delete -f -", "deleted")
 		for _, format := range []string{"yaml", "json"} {
 			printed, _ := u.run("", "get", "all", "-o", format)
-			if out, code := u.run(printed, "apply", "-f", "-"); code != 0 || !strings.HasSuffix(out, " unchanged\n") || strings.Count(out, "\n") != 1 {
+			if out, code := u.run(printed, "apply", "-f", "-"); code != 0 || !unchanged.MatchString(out) {
 				r.Fatalf("%s\ngives %s", printed, fmt.Sprint(code, " ", out))
 			}
 		}
