@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -200,7 +202,14 @@ func waitRoutersOn(s *testsite.Site, tenants []*balancedTenant, gateway string) 
 func moveRouters(gateway string) func(*testsite.Site, []*balancedTenant) {
 	return func(s *testsite.Site, tenants []*balancedTenant) {
 		for _, t := range tenants {
-			s.UpdateRouter(t.Tenant, testbed.Object{"gateway": gateway})
+			// A gateway that has just returned takes no router until its links have been probed.
+			s.Eventually(gateway+" is fit for "+t.Name, func() error {
+				warnings := strings.Join(s.UpdateRouter(t.Tenant, testbed.Object{"gateway": gateway}), "\n")
+				if strings.Contains(warnings, gateway+" has no effect") {
+					return errors.New(warnings)
+				}
+				return nil
+			})
 		}
 		waitRoutersOn(s, tenants, gateway)
 		s.Settle()
