@@ -23,6 +23,8 @@ type Announcer struct {
 	responders map[address]map[*responder]struct{}
 	// unresponsive switches are connected, but cannot confirm a removal. Nobody waits for them.
 	unresponsive map[model.DPID]bool
+	// postponed has the addresses of unresponsive switches that another switch has lost meanwhile.
+	postponed map[model.DPID]map[address]struct{}
 }
 
 type address struct {
@@ -44,7 +46,12 @@ type responder struct {
 
 // New returns an announcer without switches.
 func New(log *slog.Logger) *Announcer {
-	return &Announcer{log: log, responders: map[address]map[*responder]struct{}{}, unresponsive: map[model.DPID]bool{}}
+	return &Announcer{
+		log:          log,
+		responders:   map[address]map[*responder]struct{}{},
+		unresponsive: map[model.DPID]bool{},
+		postponed:    map[model.DPID]map[address]struct{}{},
+	}
 }
 
 // SetUnresponsive records whether a connected switch has stopped responding.
@@ -53,6 +60,10 @@ func (a *Announcer) SetUnresponsive(d model.DPID, unresponsive bool) {
 	defer a.mu.Unlock()
 	if !unresponsive {
 		delete(a.unresponsive, d)
+		for addr := range a.postponed[d] {
+			a.announceRemaining(addr, nil)
+		}
+		delete(a.postponed, d)
 		return
 	}
 	a.unresponsive[d] = true
@@ -109,8 +120,9 @@ func (a *Announcer) install(r *responder, next *flow.Announcement) {
 	}
 }
 
-// announceRemaining announces an address that has left a switch, if exactly one other still has it.
+// announceRemaining announces an address that has left a switch, if exactly one other still has it. left may be nil.
 func (a *Announcer) announceRemaining(addr address, left *Switch) {
+	a.postpone(addr, left)
 	var remaining []*responder
 	for r := range a.responders[addr] {
 		switch {
@@ -124,6 +136,20 @@ func (a *Announcer) announceRemaining(addr address, left *Switch) {
 	for _, r := range remaining {
 		r.repeat()
 		r.plan(gratuitous, 0)
+	}
+}
+
+// postpone has the unresponsive switches with an address consider its announcement when they respond again.
+func (a *Announcer) postpone(addr address, left *Switch) {
+	for r := range a.responders[addr] {
+		d := r.on.dpid
+		if r.on == left || !a.unresponsive[d] {
+			continue
+		}
+		if a.postponed[d] == nil {
+			a.postponed[d] = map[address]struct{}{}
+		}
+		a.postponed[d][addr] = struct{}{}
 	}
 }
 

@@ -47,3 +47,35 @@ func TestAnAddressIsAnnouncedWhenItsFormerSwitchHasLostIt(t *testing.T) {
 		}
 	}
 }
+
+// A gateway that has returned confirms bundles before its silence is known to have ended.
+func TestAnAddressThatMovesToAnUnresponsiveSwitchIsAnnouncedWhenThatResponds(t *testing.T) {
+	f := flowOf(flow.Rule{Announce: &flow.Announcement{Ports: []flow.Port{flow.Local}, Frame: "frame"}})
+	a := New(slog.New(slog.DiscardHandler))
+	add := func(d model.DPID) *Switch {
+		s := a.NewSwitch(d, func() {})
+		s.Read(nil, false)
+		s.Wanted(f, true)
+		s.Sending(f, nil)
+		s.Installed(f, true)
+		return s
+	}
+	announcesOnReturn := func(s *Switch) bool {
+		a.SetUnresponsive(s.dpid, false)
+		due, _ := s.Due(nil)
+		return len(due) > 0
+	}
+	former := add(1)
+	a.SetUnresponsive(2, true)
+	next := add(2)
+	former.Wanted(f, false)
+	former.Installed(f, false)
+	if !announcesOnReturn(next) {
+		t.Error("the address is not announced")
+	}
+
+	a.SetUnresponsive(next.dpid, true)
+	if announcesOnReturn(next) {
+		t.Error("an address that has not moved is announced")
+	}
+}
