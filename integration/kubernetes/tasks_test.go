@@ -101,7 +101,9 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 	case "ipv6":
 		nextHop := r.must(t, ctx, "kubectl get krouter edge -o 'jsonpath={.status.upstreamRoutes[0].nextHop}'")
 		r.run(ctx, t, "ip netns exec $external sysctl -w net.ipv6.conf.all.disable_ipv6=0")
-		err = r.Host(lab.External).NS.Batch(ctx, "address replace 2001:db8::1/64 dev eth0 nodad\nroute replace 2001:db8:100::/64 via "+nextHop+"\n")
+		// Without a link-local address, Linux solicits no neighbour for a packet whose source is on another interface.
+		const addresses = "address replace fe80::1/64 dev eth0 nodad\naddress replace 2001:db8::1/64 dev eth0 nodad\n"
+		err = r.Host(lab.External).NS.Batch(ctx, addresses+"route replace 2001:db8:100::/64 via "+nextHop+"\n")
 	}
 	if err != nil {
 		t.Fatal(err)
