@@ -139,7 +139,7 @@ func (a *Announcer) announceRemaining(addr address, left *Switch) {
 	}
 }
 
-// postpone has the unresponsive switches with an address consider its announcement when they respond again.
+// postpone records an address for each unresponsive switch that has it, so that SetUnresponsive can announce it later.
 func (a *Announcer) postpone(addr address, left *Switch) {
 	for r := range a.responders[addr] {
 		d := r.on.dpid
