@@ -58,8 +58,19 @@ func NewCloud(t *testing.T, hs ...handlers.Handler) *Lab {
 // Put writes objects at one revision. An object that was there keeps its life.
 func (l *Lab) Put(objects ...model.Object) {
 	l.T.Helper()
+	l.write(nil, objects)
+}
+
+// Delete deletes an object, and writes others at the same revision.
+func (l *Lab) Delete(kind model.Kind, key string, written ...model.Object) {
+	l.T.Helper()
+	l.write([]state.Event{{Kind: kind, Key: key}}, written)
+}
+
+// write applies a revision in one step, as the store does. A reader that sees its number has all of it.
+func (l *Lab) write(events []state.Event, objects []model.Object) {
+	l.T.Helper()
 	l.revision++
-	var events []state.Event
 	for _, o := range objects {
 		m := o.Revisions()
 		*m = model.Meta{Created: l.revision, Modified: l.revision}
@@ -68,18 +79,6 @@ func (l *Lab) Put(objects ...model.Object) {
 		}
 		events = append(events, state.Event{Kind: o.Kind(), Key: o.Key(), Object: o})
 	}
-	l.apply(events)
-}
-
-// Delete deletes an object.
-func (l *Lab) Delete(kind model.Kind, key string) {
-	l.T.Helper()
-	l.revision++
-	l.apply([]state.Event{{Kind: kind, Key: key}})
-}
-
-func (l *Lab) apply(events []state.Event) {
-	l.T.Helper()
 	if err := l.DB.Apply(l.revision, events); err != nil {
 		l.T.Fatal(err)
 	}

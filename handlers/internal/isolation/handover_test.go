@@ -204,19 +204,11 @@ func update[T any, P interface {
 
 // remove deletes an object as the store does.
 func (h *handover) remove(o model.Object) {
-	h.Put() // takes a revision
-	db := h.DB.Snapshot()
-	events := []state.Event{{Kind: o.Kind(), Key: o.Key()}}
-	for _, x := range db.HoldDownsFor(o, nil) {
-		x.Meta = model.Meta{Created: db.Revision(), Modified: db.Revision()}
-		if earlier := db.Get(x.Kind(), x.Key()); earlier != nil {
-			x.Created = earlier.Revisions().Created
-		}
-		events = append(events, state.Event{Kind: x.Kind(), Key: x.Key(), Object: x})
+	var holds []model.Object
+	for _, x := range h.DB.Snapshot().HoldDownsFor(o, nil) {
+		holds = append(holds, x)
 	}
-	if err := h.DB.Apply(db.Revision(), events); err != nil {
-		h.t.Fatal(err)
-	}
+	h.Delete(o.Kind(), o.Key(), holds...)
 }
 
 // route decides the routed prefixes as the leader does.

@@ -276,6 +276,8 @@ func TestADisconnectedGatewayKeepsItsAddressesAndPrefixes(t *testing.T) {
 		h.expectIsolation()
 		h.expectHeld("address 172.16.0.12", "address 172.16.0.20", "address 172.16.0.22", "address "+in6(ip("172.16.0.20")).String(), "prefix 198.18.1.0/24")
 		h.heal()
+		h.mu.Lock()
+		defer h.mu.Unlock()
 		x := h.exchange(model.IPv4)
 		x.delivers(x.tcp(external, poolAddress(1)), "blue/remote")
 		x.delivers(x.tcp(external, "198.18.1.1"), "blue/appliance")
