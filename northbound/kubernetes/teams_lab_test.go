@@ -328,6 +328,10 @@ func (c definitionClient) Patch(_ context.Context, name string, _ types.PatchTyp
 		o.Spec = new(*o.Spec)
 		o.Spec.Allocated = o.Allocated
 	}
+	if o.VM != nil { // Put writes to it, while a timer may read the old one
+		o.VM = new(*o.VM)
+		o.VM.Interfaces = slices.Clone(o.VM.Interfaces)
+	}
 	c.lab.annotations[o.String()] = patch.Annotations[team.AllocatedAnnotation]
 	c.lab.inputs.Cache.Put(&o)
 	return nil, nil
