@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -49,4 +50,27 @@ func TestAPortKeepsAndShowsItsPolicies(t *testing.T) {
 
 	l.must(204, "DELETE", networkingPath+"/port/"+mac, "")
 	l.must(204, "DELETE", policiesPath+"/team", "")
+}
+
+func TestAPolicyNamesItsVMsByTenantAndThoseWithOtherPorts(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, func(c *Config) { c.Diagnoser = withoutRules{} })
+	l.must(201, "POST", networkingPath+"/security-group", `{"id":"open","name":"open","rules":[
+		{"id":"in","securityGroupId":"open","direction":"ingress"},
+		{"id":"out","securityGroupId":"open","direction":"egress"}]}`)
+	for i, network := range []string{"blue/app", "red/app", "blue/backend", "green/app"} {
+		port := fmt.Sprintf(`{"vmName":"vm1","networkId":%q,"macAddress":"02:00:00:00:00:0%d","securityGroups":["open"]}`, network, i+1)
+		l.must(201, "POST", networkingPath+"/port", port)
+	}
+	created := l.must(201, "POST", policiesPath, `{"name":"p","priority":0,"action":"Deny","networks":["blue/app","red/app"],"rules":[{"direction":"egress"}]}`)
+	if warnings := strings.Join(created.header.Values("Warning"), "; "); !strings.Contains(warnings, "would pass them: blue/vm1, red/vm1") {
+		t.Errorf("got the warnings %q, want one that names both tenants' VMs", warnings)
+	}
+
+	got := string(l.must(200, "GET", ownPath+"/describe/firewall-policy/p", "").body)
+	for _, want := range []string{`"VMs","value":"blue/vm1, red/vm1"`, `"VMs with ports that it does not select","value":"blue/vm1"`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
 }

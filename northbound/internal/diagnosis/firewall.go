@@ -88,7 +88,7 @@ func asymmetricPathsEnd(db state.Snapshot, p *model.FirewallPolicy) lint.Finding
 	var vms []lint.Mention
 	for port := range db.PortsSelectedBy(p) {
 		if !db.Network(port.NetworkID).IsPlain() && isOpen(db, port, model.AccessList{}) && isOpen(db, port, model.AccessList{Egress: true}) {
-			vms = append(vms, mention(port, "%s", model.Shown(port.QualifiedVMName())))
+			vms = append(vms, mention(port, "%s", model.Shown(VMName(port))))
 		}
 	}
 	return listObjects("any Deny also drops the connections of which a port sees only one direction; the groups of these VMs would pass them: ", vms)
