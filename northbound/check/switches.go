@@ -32,7 +32,8 @@ func (c *checker) switches() {
 	for sw := range c.DB.Switches() {
 		if _, ok := c.bridges[sw.DPID]; !ok && sw.Connected && !reserved[sw.DPID] && c.DB.NodeByBridge(sw.DPID) == nil {
 			c.add(warning, "switch", c.name(sw.DPID), "it is connected, but belongs to no node",
-				"create its node with kvnet apply, or set a node's integrationBridge or tunnelBridge to "+sw.DPID.String())
+				"create its node with kvnet apply, or set a node's integrationBridge or tunnelBridge to "+sw.DPID.String()+
+					"; if you have deleted its node, run kvnet agent cleanup on that host, which disconnects its VMs")
 		}
 	}
 	for _, v := range c.Engine.Switches() {

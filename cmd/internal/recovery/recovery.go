@@ -56,7 +56,10 @@ func RestoreCommand() *cobra.Command {
 
 The cluster gets a new id, so that servers of the old cluster cannot join it, and a higher
 epoch, so that switches accept it. Then start a server with this --data-dir, and add the
-others with --join and empty data directories.`,
+others with --join and empty data directories.
+
+If this is not the first restore since the backup was made, the switches may know a still
+higher epoch. So also run "kvnet adopt --yes".`,
 		Args: usage.Arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
