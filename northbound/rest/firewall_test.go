@@ -74,3 +74,24 @@ func TestAPolicyNamesItsVMsByTenantAndThoseWithOtherPorts(t *testing.T) {
 		}
 	}
 }
+
+func TestAPolicyNamesOtherPortsWithoutANamespaceAndThoseOfPods(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, func(c *Config) { c.Diagnoser = withoutRules{} })
+	for i, port := range [][2]string{
+		{"web", "red/app"}, {"web", "storage"}, {"web", "blue/backend"},
+		{"db", "shared"}, {"db", "red/backend"},
+		{"pod:cache", "red/app"}, {"pod:cache", "red/backend"},
+	} {
+		body := fmt.Sprintf(`{"vmName":%q,"networkId":%q,"macAddress":"02:00:00:00:00:0%d"}`, port[0], port[1], i+1)
+		l.must(201, "POST", networkingPath+"/port", body)
+	}
+	l.must(201, "POST", policiesPath, `{"name":"p","priority":0,"action":"Deny","networks":["red/app","shared"],"rules":[{"direction":"egress"}]}`)
+
+	got := string(l.must(200, "GET", ownPath+"/describe/firewall-policy/p", "").body)
+	for _, want := range []string{`"VMs with ports that it does not select","value":"red/db, web"`, `"pods with ports that it does not select","value":"red/cache"`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

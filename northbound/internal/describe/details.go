@@ -37,7 +37,14 @@ func (d *details) add(name string, values ...string) {
 
 // addWorkloads lists the VMs among the shownNames of ports, and the pods if there are any.
 func (d *details) addWorkloads(names []string) {
-	var vms, pods []string
+	vms, pods := splitWorkloads(names)
+	d.add("VMs", vms...)
+	if len(pods) > 0 {
+		d.add("pods", pods...)
+	}
+}
+
+func splitWorkloads(names []string) (vms, pods []string) {
 	for _, name := range names {
 		if pod, isPod := model.CutPodPrefix(name); isPod {
 			pods = append(pods, pod)
@@ -45,10 +52,7 @@ func (d *details) addWorkloads(names []string) {
 			vms = append(vms, name)
 		}
 	}
-	d.add("VMs", vms...)
-	if len(pods) > 0 {
-		d.add("pods", pods...)
-	}
+	return vms, pods
 }
 
 func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {

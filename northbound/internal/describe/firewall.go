@@ -14,25 +14,41 @@ func (d *details) firewallPolicy(db state.Snapshot, p *model.FirewallPolicy) {
 		d.add("selects", "all ports")
 	}
 	ports := slices.Collect(db.PortsSelectedBy(p))
-	vms := vmNames(ports)
-	d.addWorkloads(vms)
+	d.addWorkloads(vmNames(ports))
 	plain := slices.DeleteFunc(slices.Clone(ports), func(port *model.Port) bool { return !db.EscapesPolicies(port) })
-	if len(plain) > 0 {
-		d.add("VMs with unfiltered interfaces in plain networks", vmNames(plain)...)
-	}
-	if others := unselectedPorts(db, p, vms); len(others) > 0 {
-		d.add("VMs with ports that it does not select", vmNames(others)...)
-	}
+	d.addWorkloadsWith("unfiltered interfaces in plain networks", plain)
+	d.addWorkloadsWith("ports that it does not select", unselectedPorts(db, p, ports))
 	unfiltered := slices.DeleteFunc(ports, func(port *model.Port) bool { return len(port.ForeignInterfaces) == 0 })
-	if len(unfiltered) > 0 {
-		d.add("VMs with interfaces outside kvnet", vmNames(unfiltered)...)
+	d.addWorkloadsWith("interfaces outside kvnet", unfiltered)
+}
+
+// addWorkloadsWith lists the VMs and the pods of ports that have a property, if there are any.
+func (d *details) addWorkloadsWith(property string, ports []*model.Port) {
+	vms, pods := splitWorkloads(vmNames(ports))
+	if len(vms) > 0 {
+		d.add("VMs with "+property, vms...)
+	}
+	if len(pods) > 0 {
+		d.add("pods with "+property, pods...)
 	}
 }
 
-// unselectedPorts returns the ports of some VMs that a policy does not select. vms must be sorted.
-func unselectedPorts(db state.Snapshot, policy *model.FirewallPolicy, vms []string) (ports []*model.Port) {
+// unselectedPorts returns the other ports of the VMs that a policy selects. A port from REST or a file may have
+// no namespace, and can then belong to any VM of its name.
+func unselectedPorts(db state.Snapshot, policy *model.FirewallPolicy, selected []*model.Port) (ports []*model.Port) {
+	names := map[string]bool{}
+	paths := map[string]bool{}
+	for _, port := range selected {
+		names[port.VMName] = true
+		paths[diagnosis.VMName(port)] = true
+	}
 	for port := range db.Ports() {
-		if _, found := slices.BinarySearch(vms, diagnosis.VMName(port)); found && !policy.Selects(port) {
+		if port.VMName == "" || !names[port.VMName] || policy.Selects(port) {
+			continue
+		}
+		path := diagnosis.VMName(port)
+		eitherLacksNamespace := path == port.VMName || paths[port.VMName]
+		if paths[path] || eitherLacksNamespace {
 			ports = append(ports, port)
 		}
 	}
