@@ -6,6 +6,7 @@ package defaults
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -105,6 +106,8 @@ var reserved = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/8"), netip.MustPars
 
 func (s Subnet) network(id string, mtu int32) (*model.Network, error) {
 	switch p := s.CIDR; {
+	case !p.IsValid():
+		return nil, errors.New("cidr is missing")
 	case !p.Addr().Is4() || p.Bits() < 8 || p.Bits() > 30:
 		return nil, fmt.Errorf("cidr %s is not an IPv4 prefix of 8 to 30 bits", p)
 	case p != p.Masked():

@@ -20,6 +20,7 @@ func TestASubnetIsCompletedOrRefused(t *testing.T) {
 		{"10.0.0.0/8", "10.255.255.254", "", "", "10.255.255.254 {10.0.0.1 10.255.255.253} 1450"},
 		{"10.0.0.4/30", "", "", "", "10.0.0.5 {10.0.0.6 10.0.0.6} 1450"},
 		{"10.0.0.0/24", "10.0.0.9", "10.0.0.20", "10.0.0.30", "10.0.0.9 {10.0.0.20 10.0.0.30} 1450"},
+		{"", "", "", "", "cidr is missing"},
 		{"10.0.0.1/24", "", "", "", "cidr 10.0.0.1/24 has host bits: write 10.0.0.0/24"},
 		{"10.0.0.0/31", "", "", "", "cidr 10.0.0.0/31 is not an IPv4 prefix of 8 to 30 bits"},
 		{"fd00::/16", "", "", "", "cidr fd00::/16 is not an IPv4 prefix of 8 to 30 bits"},
@@ -28,8 +29,9 @@ func TestASubnetIsCompletedOrRefused(t *testing.T) {
 		{"10.0.0.0/24", "", "10.0.0.9", "10.0.1.9", "pool 10.0.0.9 to 10.0.1.9 is not within the host addresses of 10.0.0.0/24"},
 		{"10.0.0.0/24", "", "10.0.0.9", "10.0.0.8", "pool starts at 10.0.0.9, after its end 10.0.0.8"},
 	} {
+		cidr, _ := netip.ParsePrefix(c.cidr) // empty: not given
 		n, err := defaults.TunnelNetwork("a/b", defaults.Subnet{
-			CIDR: netip.MustParsePrefix(c.cidr), Gateway: ip(c.gateway), Pool: model.IPPool{Start: ip(c.start), End: ip(c.end)},
+			CIDR: cidr, Gateway: ip(c.gateway), Pool: model.IPPool{Start: ip(c.start), End: ip(c.end)},
 		})
 		got := fmt.Sprint(err)
 		if err == nil {

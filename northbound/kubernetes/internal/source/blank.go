@@ -22,11 +22,14 @@ const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"
 // peerKeys restrict the peers of a security rule, in the teams' kinds and in ONOS's.
 var peerKeys = []string{"cidr", "network", "securityGroup", "cluster", "remoteIpPrefix", "remoteGroupId"}
 
+// blankAdvice names the file, because kubectl edit does not show a key that is only in lastAppliedAnnotation.
+const blankAdvice = "give it one or remove it, and apply the file again"
+
 // BlankError says that a key without a value makes an object invalid.
 type BlankError struct{ Path string }
 
 func (e *BlankError) Error() string {
-	return e.Path + " has no value: give it one or remove it, and apply the file again"
+	return e.Path + " has no value: " + blankAdvice
 }
 
 // checkBlankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
@@ -113,9 +116,9 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 		case isPeer:
 			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "empty")))
 		case isRule && (key == "port" || key == "protocol"):
-			b.found.Add(diagnosis.EmptyValue, "%s has no value, so the rule admits every %s: give it one, or remove it", at, key)
+			b.found.Add(diagnosis.EmptyValue, "%s has no value, so the rule admits every %s: %s", at, key, blankAdvice)
 		default:
-			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: give it one, or remove it", at)
+			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: %s", at, blankAdvice)
 		}
 	}
 }

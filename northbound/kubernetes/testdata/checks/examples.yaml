@@ -48,7 +48,7 @@ examples:
   says: 'egress[1].cidr is empty'
   objects: [{<<: *group, spec: {vmSelector: {}, egress: [{protocol: ICMP}, {protocol: TCP, cidr: null}]}}]
 - check: EmptyValue
-  says: 'ingress[0].port has no value'
+  says: 'ingress[0].port has no value, so the rule admits every port: give it one or remove it, and apply the file again'
   objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: null}]}}]
 - check: UnusableAddress
   says: 'ipAddress 10.10.0.255 is the broadcast address'
