@@ -42,14 +42,14 @@ func unselectedPorts(db state.Snapshot, policy *model.FirewallPolicy, selected [
 		names[port.VMName] = true
 		paths[diagnosis.VMName(port)] = true
 	}
-	for port := range db.Ports() {
-		if port.VMName == "" || !names[port.VMName] || policy.Selects(port) {
-			continue
-		}
-		path := diagnosis.VMName(port)
-		eitherLacksNamespace := path == port.VMName || paths[port.VMName]
-		if paths[path] || eitherLacksNamespace {
-			ports = append(ports, port)
+	delete(names, "") // ports without a VM have nothing in common
+	for name := range names {
+		for port := range db.PortsByVM(name) {
+			path := diagnosis.VMName(port)
+			sameVM := paths[path] || paths[name] || path == name
+			if sameVM && !policy.Selects(port) {
+				ports = append(ports, port)
+			}
 		}
 	}
 	return ports
