@@ -44,3 +44,19 @@ func TestReleasedStatusesRestoreTheConntrackZones(t *testing.T) {
 	router := db.RouterStatus("blue/edge")
 	wantEqual(t, "the router's zones and gateway", []any{router.Zone, router.CombinedZone, router.Gateway}, "[12000 4100 gw1]")
 }
+
+func TestAReleasedPlainNetworkKeepsItsSegmentInAnEmptyStore(t *testing.T) {
+	l := newRestoreLab(t)
+	l.inputs.PlainNetworks = true
+	kind := source.TeamKinds[team.KindNetwork]
+	released, err := kind.Read(testsample.Read(t, "testdata/format-1/plain-network.json"))
+	l.must(err)
+	l.inputs.Cache.Put(released) // with its own UID, from which another segment would follow
+	l.replaceStore(nil)
+
+	n := l.db.Snapshot().Network("blue/lab")
+	if !n.IsPlain() {
+		t.Fatalf("the stored network is %+v: %s", n, l.events())
+	}
+	wantEqual(t, "its segment and MTU", []any{n.SegmentID, n.MTU}, "[12849915 1446]")
+}

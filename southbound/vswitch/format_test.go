@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/internal/testsample"
+	"kvnet/internal/uplinks"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
@@ -90,6 +91,25 @@ func TestTheLeaderReadsAReleasedEncryptionReport(t *testing.T) {
 	testsample.RequireAllFields(t, want)
 	if got := openSample(t, sampleV080).view().agent().Encryption; !reflect.DeepEqual(got, want) {
 		t.Errorf("the report is %+v, want %+v", got, want)
+	}
+}
+
+func TestTheLeaderReadsAReleasedReportOfUplinks(t *testing.T) {
+	vlans := uplinks.VLANs{{First: 100, Last: 101}, {First: 200, Last: 200}}
+	want := uplinks.Reports{
+		"br0":  {Kind: uplinks.LinuxBridge, NoCarrier: true, VLANs: vlans},
+		"eth1": {Kind: uplinks.Device, Shared: true, Refusal: "eth1 has the host's address"},
+	}
+	testsample.RequireAllFields(t, want["br0"], want["eth1"])
+	text := string(testsample.Read(t, "testdata/format-1-uplinks.json"))
+	if got := uplinks.Decode(text); !reflect.DeepEqual(got, want) {
+		t.Errorf("the report is %+v, want %+v", got, want)
+	}
+
+	s := openSample(t, sampleV080)
+	s.transact(ovsdb.Mutate(tableRoot, []ovsdb.Mutation{insertIDs(map[string]string{"kvnet-agent-uplinks": text})}))
+	if got := s.view().agent().UplinkVLANs; !reflect.DeepEqual(got, map[string]uplinks.VLANs{"br0": vlans}) {
+		t.Errorf("the uplinks have the VLANs %v, want %v on br0", got, vlans)
 	}
 }
 

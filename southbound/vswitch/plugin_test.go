@@ -32,6 +32,7 @@ func TestTheLeaderReadsTheAddressesOfPodsInFormat1(t *testing.T) {
 		"{}":                               {State: model.IPIgnored},
 		"[":                                {State: model.IPRefused},
 		sample("format-1-ip-refusal.json"): {State: model.IPRefused},
+		sample("format-1-ip-plain.json"):   {State: model.IPGranted, NetworkID: "blue/lab", MAC: model.MAC{2, 0, 0, 0, 0, 6}},
 		sample("format-1-ip.json"): {
 			State: model.IPGranted, NetworkID: "blue/app", MAC: model.MAC{2, 0, 0, 0, 0, 5},
 			IP: netip.MustParseAddr("10.10.0.5"), IP6: netip.MustParseAddr("fd00:10::a0a:5"),

@@ -42,17 +42,34 @@ func dump(ovs *ovstest.Switch) string {
 	return strings.Join(append(flows, ovs.Groups("br0")...), "\n") + "\n" + ovs.Ofctl("dump-meters", "br0")
 }
 
+// addLearnedMACs adds the rule of a plain network that learns, and the two rules that it has learned for one MAC.
+func addLearnedMACs(ovs *ovstest.Switch) {
+	const learn = "priority=1,delete_learned,cookie=0xffff5d91b,limit=4096,NXM_NX_REG4[],NXM_NX_REG1[],NXM_NX_REG2[],load:NXM_NX_REG6[]->NXM_NX_REG3[]"
+	const learned = "cookie=0xffff5d91b,priority=1,reg1=0x901,reg2=0x640200,reg4=0x40000fff,actions=load:0x7->NXM_NX_REG3[]"
+	ovs.Ofctl("add-flow", "br0", "cookie=0x6b00000000000003,table=103,priority=200,reg3=0,reg4=0x40000fff,"+
+		"actions=learn(table=101,hard_timeout=1,"+learn+"),learn(table=100,hard_timeout=300,"+learn+")")
+	ovs.Ofctl("add-flow", "br0", "table=100,hard_timeout=300,"+learned)
+	// A real hold lasts one second, which the test could not observe.
+	ovs.Ofctl("add-flow", "br0", "table=101,hard_timeout=300,"+learned)
+}
+
 func TestSavedRulesOfFormat1AreRestored(t *testing.T) {
+	t.Run("groups and meters", func(t *testing.T) { restoreSample(t, "testdata/format-1", addRulesOfFormat1) })
+	t.Run("learned MACs", func(t *testing.T) { restoreSample(t, "testdata/format-1-v0.9.0", addLearnedMACs) })
+}
+
+// restoreSample requires that the saved rules in a directory give a bridge what add gives it.
+func restoreSample(t *testing.T, dir string, add func(*ovstest.Switch)) {
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br0", 1, "a", "b")
-	addRulesOfFormat1(ovs)
+	add(ovs)
 	want := dump(ovs)
 	for _, command := range []string{"del-flows", "del-groups", "del-meters"} {
 		ovs.Ofctl(command, "br0")
 	}
 
 	d := daemonsOf(t, ovs)
-	check(t, os.CopyFS(d.RunDir, os.DirFS("testdata/format-1")))
+	check(t, os.CopyFS(d.RunDir, os.DirFS(dir)))
 	check(t, d.restore(t.Context()))
 	if got := dump(ovs); got != want {
 		t.Errorf("the bridge has\n%s\nwant\n%s", got, want)
