@@ -147,6 +147,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		if err := s.node.Enter(ctx, api.Addr()); err != nil {
 			return err
 		}
+		s.logWelcome(api.Addr())
 		return s.serve(ctx, switches)
 	})
 	if err = g.Wait(); errors.Is(err, context.Canceled) {
