@@ -48,6 +48,10 @@ help: ## List the targets
 build: go ## Build the static binaries bin/kvnet and bin/kvnet-cni
 	$(GOBUILD) -o bin/ $(COMMANDS)
 
+.PHONY: run
+run: build ## Serve REST and Swagger UI on loopback, with the data in bin/data (PORT=8181)
+	@exec .ci/serve bin/kvnet bin/data '$(or $(PORT),8181)'
+
 # A pushed tag serves both architectures, unless ARCH names one.
 PUSHED_ARCHES := $(or $(ARCH),amd64 arm64)
 IMAGE_ARCHES  := $(if $(filter-out 0 false,$(PUSH)),$(PUSHED_ARCHES),$(or $(ARCH),$(shell $(GO) env GOARCH 2>/dev/null || true)))
@@ -110,7 +114,7 @@ generate: go ## Regenerate API descriptions, CRDs and the manual's reference
 	$(GO) test -vet=off ./internal/doctest ./internal/rulefields ./cmd/kvnet ./northbound/internal/diagnosis -run '^TestGenerated' -update
 
 .PHONY: clean
-clean: ## Remove what the targets built
+clean: ## Remove what the targets built, and the data of make run
 	rm -rf bin integration/api/.venv integration/ui/node_modules
 
 ##@ Test (PACKAGES=./handlers/... and TESTFLAGS='-run NAME' choose a part; see docs/develop/testing.md)
@@ -206,7 +210,7 @@ fuzz: deps ## Run property tests with a new seed, then each fuzzer (FUZZTIME=1m)
 ##@ Demos and benchmarks
 
 .PHONY: demo
-demo: root lab-deps build ## Show real traffic in a lab (VERBOSE=1: every step; KEEP=1: wait, and serve the status page)
+demo: root lab-deps build ## Show real traffic in a lab (VERBOSE=1: every step; KEEP=1: wait, and serve REST and the status page)
 	@$(GO) build -o bin/demo ./integration/cmd/demo # go run would turn Ctrl-C into an error
 	@bin/demo -binary bin/kvnet $(if $(filter-out 0,$(VERBOSE)),-verbose) $(if $(filter-out 0,$(KEEP)),-keep -port $(or $(PORT),8181))
 

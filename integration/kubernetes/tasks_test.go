@@ -37,6 +37,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	followed = append(followed, "without-helm", "alerts")
 	followed = append(followed, "downgrade")         // by downgrade_test.go
 	followed = append(followed, "keep-log", "trunk") // by integration/agent
+	followed = append(followed, "rest")              // by integration/commands
 	pages, err := os.ReadDir("../../docs/tasks")
 	if err != nil {
 		t.Fatal(err)

@@ -8,11 +8,14 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvnet/integration/lab"
 )
 
 // listenerVariable tells the program, once it has restarted in its own network namespace, which file
@@ -44,17 +47,42 @@ func listenOnMachine(port uint) (net.Listener, error) {
 	return listener, errors.Join(err, inheritErr)
 }
 
+// addSpareVMs repairs w2, and attaches the VMs of docs/tasks/rest.md. They pass nothing until the user creates their ports.
+func (d *demo) addSpareVMs(ctx context.Context) {
+	d.step("Start Open vSwitch on w2 again, and attach two VMs that have no port yet")
+	d.do(func() error { return d.lab.Node("w2").StartSwitch(ctx) })
+	d.admin.run(ctx, "kvnet wait nodes --all --timeout 1m")
+	for n := 1; n <= 2; n++ {
+		vm := d.newVM(ctx, fmt.Sprint("web", n))
+		d.plug(ctx, vm, lab.Worker(n), fmt.Sprint("02:00:00:00:01:0", n))
+		vm.run(ctx, fmt.Sprintf("ip address add 10.10.0.1%d/24 dev eth0; ip route add default via 10.10.0.1", n))
+	}
+}
+
 // keepRunning forwards the listener to the server until the user interrupts. The demo's time limit
-// does not apply.
-func (d *demo) keepRunning(ctx context.Context, listener net.Listener) error {
+// does not apply. Meanwhile the link machines leads to a directory with the network namespaces.
+func (d *demo) keepRunning(ctx context.Context, listener net.Listener, machines string) error {
+	d.details(func() { d.addSpareVMs(ctx) })
+	d.do(func() error { return d.linkNamespace(d.ext) })
+	if d.err != nil {
+		return d.err
+	}
+	_ = os.Remove(machines) // a killed demo leaves it behind
+	if err := os.Symlink(filepath.Join(d.lab.Dir, "netns"), machines); err != nil {
+		return fmt.Errorf("link to the lab's machines: %w", err)
+	}
+	defer os.Remove(machines)
+
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	d.Say("The lab keeps running until you press Ctrl-C", fmt.Sprintf(`
-   Status page:  http://%[1]s/ui/   (user guest, password guest)
+   Swagger UI:   http://%[1]s/      (user onos, password rocks)
+   Status page:  http://%[1]s/ui/
    Commands:     KVNET_URL=http://%[1]s KVNET_PASSWORD=rocks bin/kvnet get ports
+   In a VM:      sudo nsenter --net=%[2]s/vm1 curl --noproxy '*' 10.10.0.12
 
-w2's switch is still dead, so the overview has problems to show.
-`, listener.Addr()))
+w2 runs again. The VMs web1 and web2 wait for the objects of docs/tasks/rest.md.
+`, listener.Addr(), machines))
 	proxy := &http.Server{Handler: d.server.Proxy(), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = proxy.Close() })()
 	if err := proxy.Serve(listener); !errors.Is(err, http.ErrServerClosed) {

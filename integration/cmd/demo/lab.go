@@ -50,17 +50,22 @@ func (d *demo) build(ctx context.Context, binary string) (err error) {
 
 func (d *demo) node(name string) shell { return shell{d, name, d.lab.Node(name).NS} }
 
-// newVM creates a VM without an interface. The link netns/NAME leads to its namespace, whose own name is long.
+// newVM creates a VM without an interface.
 func (d *demo) newVM(ctx context.Context, name string) shell {
 	vm := shell{demo: d, name: name}
 	d.do(func() (err error) {
 		if vm.ns, err = d.lab.AddNamespace(ctx, name); err != nil {
 			return err
 		}
-		links := filepath.Join(d.lab.Dir, "netns")
-		return errors.Join(os.MkdirAll(links, 0o755), os.Symlink("/run/netns/"+vm.ns.Name, filepath.Join(links, name)), d.serveHTTP(vm))
+		return errors.Join(d.linkNamespace(vm), d.serveHTTP(vm))
 	})
 	return vm
+}
+
+// linkNamespace makes the link netns/NAME to a machine's namespace, whose own name is long.
+func (d *demo) linkNamespace(s shell) error {
+	links := filepath.Join(d.lab.Dir, "netns")
+	return errors.Join(os.MkdirAll(links, 0o755), os.Symlink("/run/netns/"+s.ns.Name, filepath.Join(links, s.name)))
 }
 
 // serveHTTP starts a web server that says who it is and whom it sees. It also listens on port 22, so that only

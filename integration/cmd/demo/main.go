@@ -1,6 +1,6 @@
 // Command demo shows kvnet at work on one machine: it builds a lab of namespaces and real switches, types what a user
-// would type, checks every answer, and removes the lab. With -keep it waits for an interrupt first, so that one can open
-// the status page.
+// would type, checks every answer, and removes the lab. With -keep it waits for an interrupt first, so that one can use
+// REST and the status page.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 
 	"kvnet/integration/cmd/internal/stage"
 	"kvnet/integration/lab"
@@ -46,7 +47,9 @@ func main() {
 	d.Main(func(binary string) []func(context.Context) error {
 		steps := []func(context.Context) error{func(ctx context.Context) error { return d.build(ctx, binary) }, d.play}
 		if *keep {
-			steps = append(steps, func(ctx context.Context) error { return d.keepRunning(ctx, listener) })
+			steps = append(steps, func(ctx context.Context) error {
+				return d.keepRunning(ctx, listener, filepath.Join(filepath.Dir(binary), "lab"))
+			})
 		}
 		return steps
 	}, d.close)

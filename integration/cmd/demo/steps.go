@@ -64,14 +64,19 @@ func (d *demo) attach(ctx context.Context) {
 	d.details(func() { d.vm2 = d.startVM(ctx, 2) })
 }
 
+// plug gives a VM an interface on a worker.
+func (d *demo) plug(ctx context.Context, vm shell, worker, mac string) {
+	config := fmt.Sprintf(`{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450,"ovsdb":"unix:%s/db.sock"}`, d.lab.Node(worker).Dir)
+	d.do(func() error { return os.WriteFile(filepath.Join(d.lab.Dir, "cni.json"), []byte(config), 0o644) })
+	d.details(func() { d.node(worker).run(ctx, "cat cni.json") })
+	d.node(worker).run(ctx, fmt.Sprintf(`CNI_COMMAND=ADD CNI_CONTAINERID=%[1]s CNI_NETNS=netns/%[1]s CNI_IFNAME=eth0 CNI_PATH=bin \
+CNI_ARGS=MAC=%[2]s kvnet < cni.json > /dev/null`, vm.name, mac))
+}
+
 // startVM attaches VM n to w1 or w2 in turn, and lets it ask for its address.
 func (d *demo) startVM(ctx context.Context, n int) shell {
-	vm, worker := d.newVM(ctx, fmt.Sprint("vm", n)), d.lab.Node(lab.Worker(2-n%2))
-	config := fmt.Sprintf(`{"cniVersion":"1.0.0","name":"app","type":"kvnet","mtu":1450,"ovsdb":"unix:%s/db.sock"}`, worker.Dir)
-	d.do(func() error { return os.WriteFile(filepath.Join(d.lab.Dir, "cni.json"), []byte(config), 0o644) })
-	d.details(func() { d.node(worker.Name).run(ctx, "cat cni.json") })
-	d.node(worker.Name).run(ctx, fmt.Sprintf(`CNI_COMMAND=ADD CNI_CONTAINERID=vm%[1]d CNI_NETNS=netns/vm%[1]d CNI_IFNAME=eth0 CNI_PATH=bin \
-CNI_ARGS=MAC=02:00:00:00:00:0%[1]d kvnet < cni.json > /dev/null`, n))
+	vm := d.newVM(ctx, fmt.Sprint("vm", n))
+	d.plug(ctx, vm, lab.Worker(2-n%2), fmt.Sprint("02:00:00:00:00:0", n))
 	d.details(func() { d.admin.run(ctx, "kvnet wait port "+vm.name+" --timeout 1m") })
 	d.do(func() error {
 		return cluster.Await(ctx, patience, "a DHCP lease for "+vm.name, func() error {
