@@ -54,7 +54,7 @@ func (d *demo) addSpareVMs(ctx context.Context) {
 	d.admin.run(ctx, "kvnet wait nodes --all --timeout 1m")
 	for n := 1; n <= 2; n++ {
 		vm := d.newVM(ctx, fmt.Sprint("web", n))
-		d.plug(ctx, vm, lab.Worker(n), fmt.Sprint("02:00:00:00:01:0", n))
+		d.plug(ctx, vm, lab.Worker(n), fmt.Sprint("02:00:00:00:02:0", n))
 		vm.run(ctx, fmt.Sprintf("ip address add 10.10.0.1%d/24 dev eth0; ip route add default via 10.10.0.1", n))
 	}
 }
