@@ -192,6 +192,35 @@ func openWhileServerMigrates(s *site, b *balancer) {
 	s.expectCleanEnds(paths, func() { s.finishMigration(member, w2) })
 }
 
+// The pod of an aborted migration can outlast the start of the next one. Either target may then get the VM.
+func TestConnectionsOpenWhileAMemberHasTwoTargets(t *testing.T) {
+	t.Parallel()
+	const w3 = "w3"
+	s := newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: 3})
+	migrate := func(s *site, l layoutPair, aborted, target string) {
+		b := s.newBalancer("red", l)
+		if l.first == vxlanOnBrInt {
+			b.body["preserveClientAddress"] = true
+		}
+		group := s.onlyTCPPort()
+		member := s.addMobile(b.members, w1, 21, group)
+		paths := s.pathsToMember(b, member.host, group)
+		s.beginMigration(member, aborted)
+		s.beginMigration(member, target)
+		s.expectCleanEnds(paths, func() {
+			s.NoError(member.mobile.Unplug(s.Ctx, s.Node(aborted)))
+			s.finishMigration(member, target)
+		})
+	}
+	for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlan}} {
+		s.run(l.String(), i == 0, func(s *site) {
+			s.run("to w3", true, func(s *site) { migrate(s, l, w2, w3) })
+			s.run("to w2", false, func(s *site) { migrate(s, l, w3, w2) })
+		})
+	}
+	s.run("IPv6", false, func(s *site) { migrate(s.overIPv6(), layoutPair{vxlan, geneveBrInt}, w2, w3) })
+}
+
 func openWhileClientMigrates(s *site, b *balancer) {
 	if !ovs.InKernel() {
 		s.T.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker (docs/develop/rare-cases.md)")
