@@ -33,7 +33,7 @@ type addressJSON struct {
 // @Summary List a network's allocated addresses, and count the free ones
 // @Tags    network
 // @Produce json
-// @Param   id path string true "networkId of the network" extensions(x-example=net-1)
+// @Param   id path string true "networkId of the network" extensions(x-example=net1)
 // @Success 200 {object} addressesJSON "the addresses"
 // @Failure 400,404
 // @x-added true

@@ -45,7 +45,7 @@ func (s *Server) captureRoutes() []route {
 // @Description Streams what the VM's interface sends and receives as a pcap file, until a limit is reached, the VM migrates or its interface goes. The trailers X-Kvnet-Capture-Packets, -Lost, -End and -Reason then have the fields of a CaptureChunk. With format=jsonl each line is a CaptureChunk instead. The node's agent needs --capture. Use curl -N or kvnet capture instead of this page.
 // @Tags        diagnosis
 // @Produce     application/vnd.tcpdump.pcap,application/jsonl,application/json
-// @Param       vm        query string  true  "the name of a VM, or the MAC or address of a port" extensions(x-example=vm1)
+// @Param       vm        query string  true  "the name of a VM, or the MAC or address of a port. Not prefilled, because the examples have no running VM"
 // @Param       tcp       query integer false "only TCP from or to this port" minimum(1) maximum(65535)
 // @Param       udp       query integer false "only UDP from or to this port" minimum(1) maximum(65535)
 // @Param       icmp      query boolean false "only ICMP and ICMPv6"

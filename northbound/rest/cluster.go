@@ -50,7 +50,7 @@ func (s *Server) clusterRoutes() []route {
 // @Summary     Remove a server from the cluster
 // @Description The server can rejoin only with an empty data directory. A removal that would lose the quorum is refused.
 // @Tags        cluster
-// @Param       name path string true "name of the server" extensions(x-example=server-3)
+// @Param       name path string true "name of the server. Not prefilled, because the examples have only one server"
 // @Success     204 "the server is removed"
 // @Failure     400,404
 // @Failure     409 "the server is the only member or the one that received the request, or the store is an external etcd cluster"

@@ -28,7 +28,7 @@ package rest
 // @Summary Get a router
 // @Tags    router
 // @Produce json
-// @Param   key path string true "name of the router" extensions(x-example=edge)
+// @Param   key path string true "name of the router" extensions(x-example=r1)
 // @Success 200 {object} api.Router "the router"
 // @Failure 400,404
 // @x-added true
@@ -40,7 +40,7 @@ package rest
 // @Tags        router
 // @Accept      json
 // @Produce     json
-// @Param       key path string true "name of the router" extensions(x-example=edge)
+// @Param       key path string true "name of the router" extensions(x-example=r1)
 // @Param       router body api.Router true "the router"
 // @Param       allocate query bool false "with true, the server allocates mac or external.ip if the body leaves it out"
 // @Success     200 "the router is replaced"
@@ -51,7 +51,7 @@ package rest
 // @ID      deleteRouter
 // @Summary Delete a router
 // @Tags    router
-// @Param   key path string true "name of the router" extensions(x-example=edge)
+// @Param   key path string true "name of the router" extensions(x-example=r1)
 // @Success 204 "the router is deleted"
 // @Failure 400,404,507
 // @Failure 409 "a floating IP still uses the router, or concurrent changes kept conflicting"
@@ -137,7 +137,7 @@ package rest
 // @Summary Get a load balancer
 // @Tags    loadbalancer
 // @Produce json
-// @Param   key path string true "name of the load balancer" extensions(x-example=web)
+// @Param   key path string true "name of the load balancer" extensions(x-example=lb1)
 // @Success 200 {object} api.LoadBalancer "the load balancer"
 // @Failure 400,404
 // @x-added true
@@ -149,7 +149,7 @@ package rest
 // @Tags        loadbalancer
 // @Accept      json
 // @Produce     json
-// @Param       key path string true "name of the load balancer" extensions(x-example=web)
+// @Param       key path string true "name of the load balancer" extensions(x-example=lb1)
 // @Param       loadbalancer body api.LoadBalancer true "the load balancer"
 // @Param       allocate query bool false "with true, the server allocates vip if the body leaves it out"
 // @Success     200 "the load balancer is replaced"
@@ -160,7 +160,7 @@ package rest
 // @ID      deleteLoadBalancer
 // @Summary Delete a load balancer
 // @Tags    loadbalancer
-// @Param   key path string true "name of the load balancer" extensions(x-example=web)
+// @Param   key path string true "name of the load balancer" extensions(x-example=lb1)
 // @Success 204 "the load balancer is deleted"
 // @Failure 400,404,409,507
 // @x-added true

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,10 +15,9 @@ import (
 
 // described is what these tests read of a description.
 type described struct {
-	Swagger     string
-	BasePath    string
-	Paths       map[string]map[string]*operation
-	Definitions map[string]*schema
+	Swagger  string
+	BasePath string
+	Paths    map[string]map[string]*operation
 }
 
 type operation struct {
@@ -27,22 +25,9 @@ type operation struct {
 	Tags        []string
 	Summary     string
 	Security    *[]any
-	Parameters  []struct {
-		Name, In string
-		Schema   *schema
-	}
-	Responses map[string]any
-}
-
-type schema struct {
-	Ref        string `json:"$ref"`
-	Type       string
-	Format     string
-	ReadOnly   bool
-	Example    any
-	Items      *schema
-	AllOf      []*schema
-	Properties map[string]*schema
+	Repeats     string `json:"x-repeats"`
+	Parameters  []struct{ In string }
+	Responses   map[string]any
 }
 
 // descriptions are those that the server serves.
@@ -75,7 +60,7 @@ var (
 )
 
 // Each call of the server is described once, with the refusals that it gives, and
-// nothing else is described.
+// nothing else is described. A repeat for the examples names its original.
 func TestEachCallIsDescribedOnce(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, withAllCalls)
@@ -85,7 +70,7 @@ func TestEachCallIsDescribedOnce(t *testing.T) {
 		for path, methods := range d.Paths {
 			for method, op := range methods {
 				call := strings.ToUpper(method) + " " + withoutName(strings.TrimSuffix(d.BasePath, "/")+path)
-				if found[call] != nil {
+				if first := found[call]; first != nil && op.Repeats != first.OperationID {
 					t.Errorf("%s is described twice", call)
 				}
 				found[call] = op
@@ -107,18 +92,12 @@ func TestEachCallIsDescribedOnce(t *testing.T) {
 			continue
 		}
 		delete(found, call)
-		body := slices.ContainsFunc(op.Parameters, func(p struct {
-			Name, In string
-			Schema   *schema
-		}) bool {
-			return p.In == "body"
-		})
 		for _, x := range []struct {
 			what      string
 			got, want bool
 		}{
 			{"public", op.Security != nil && len(*op.Security) == 0, r.public},
-			{"has a body", body, r.input},
+			{"has a body", count(op, "body") > 0, r.input},
 			{"401", op.Responses["401"] != nil, !r.public},
 			{"403", op.Responses["403"] != nil, r.writes()},
 			{"406", op.Responses["406"] != nil, r.output || r.path == ownPath+"/events"},
@@ -146,60 +125,6 @@ func count(op *operation, in string) (n int) {
 		}
 	}
 	return n
-}
-
-// The bodies that the page fills in for a newcomer are accepted.
-func TestDescribedExamplesAreAccepted(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	for _, d := range descriptions(l) {
-		for path, methods := range d.Paths {
-			op := methods["post"]
-			if op == nil || op.Responses["201"] == nil {
-				continue
-			}
-			for _, p := range op.Parameters {
-				if p.In != "body" {
-					continue
-				}
-				body, err := json.Marshal(d.example(p.Schema))
-				if err != nil {
-					t.Fatal(err)
-				}
-				r := newLab(t).must(http.StatusCreated, "POST", strings.TrimSuffix(d.BasePath, "/")+path, string(body))
-				w := slices.DeleteFunc(r.header.Values("Warning"), func(w string) bool {
-					// Whatever the body is, or because its neighbours aren't stored.
-					return strings.Contains(w, "no effect") || strings.HasSuffix(w, ` yet"`)
-				})
-				if len(w) > 0 {
-					t.Errorf("POST %s of the example %s: %v", path, body, w)
-				}
-			}
-		}
-	}
-}
-
-// example is the body that Swagger UI shows for a model.
-func (d *described) example(s *schema) any {
-	switch {
-	case s.Ref != "":
-		return d.example(d.Definitions[strings.TrimPrefix(s.Ref, "#/definitions/")])
-	case s.Example != nil:
-		return s.Example
-	case len(s.AllOf) == 1:
-		return d.example(s.AllOf[0])
-	case s.Type == "array":
-		return []any{d.example(s.Items)}
-	case s.Type == "object":
-		out := map[string]any{}
-		for name, p := range s.Properties {
-			if !p.ReadOnly {
-				out[name] = d.example(p)
-			}
-		}
-		return out
-	}
-	return fmt.Sprintf("no example for a %s", s.Type)
 }
 
 // What a tag of an edge type checks, its description says.

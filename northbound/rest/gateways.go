@@ -50,7 +50,7 @@ func (s *Server) listGateways(c *gin.Context) error {
 // @Description The routers move to other gateways one at a time, after the response. The gateway stays drained until undrain. The request is refused if no other gateway is available.
 // @Tags        gateways
 // @Produce     json
-// @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
+// @Param       hostname path string true "hostname of the gateway. Not prefilled, because the examples have no gateway"
 // @Param       force query bool false "drain even if no other gateway is available; the routers move as soon as one is"
 // @Success     200 {object} api.GatewayView "the gateway, and the routers that are still there"
 // @Failure     400,404,507
@@ -72,7 +72,7 @@ func (s *Server) drain(c *gin.Context) error {
 // @Description Allows routers on the gateway again. They do not move back automatically.
 // @Tags        gateways
 // @Produce     json
-// @Param       hostname path string true "hostname of the gateway" extensions(x-example=gateway-1)
+// @Param       hostname path string true "hostname of the gateway. Not prefilled, because the examples have no gateway"
 // @Success     200 {object} api.GatewayView "the gateway"
 // @Failure     400,404,507
 // @Failure     409 "the node is not a gateway"

@@ -78,7 +78,7 @@ func (s *Server) search(c *gin.Context) (err error) {
 // @Description Give exactly one parameter. The graph has external networks, routers, networks, load balancers and ports. Its size is bounded: omitted objects are counted, and objects with problems are omitted last.
 // @Tags        inspection
 // @Produce     json
-// @Param       router    query string false "the name of a router" extensions(x-example=edge)
+// @Param       router    query string false "the name of a router" extensions(x-example=r1)
 // @Param       network   query string false "the id of a network"
 // @Param       namespace query string false "a namespace"
 // @Success     200 {object} api.Topology "the graph"

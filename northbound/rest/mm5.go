@@ -66,7 +66,7 @@ func (s *Server) acknowledge(c *gin.Context) error {
 // @Summary Get the gateway of a router
 // @Tags    api/mm5/v1
 // @Produce json
-// @Param   vrName path string true "name of the router" extensions(x-example=edge)
+// @Param   vrName path string true "name of the router, such as r1. Not prefilled, because routers are created later, in the kvnet API"
 // @Success 200 {object} rest.routerStatus.status "the gateway"
 // @Failure 400,404
 // @Router  /onos/kubevirtnetworking/api/mm5/v1/status/vr/{vrName} [get]

@@ -46,7 +46,7 @@ func (s *Server) listNetworks(c *gin.Context) error {
 // @Summary Get a network
 // @Tags    network
 // @Produce json
-// @Param   id path string true "networkId of the network" extensions(x-example=net-1)
+// @Param   id path string true "networkId of the network" extensions(x-example=net1)
 // @Success 200 {object} api.Network "the network"
 // @Failure 400,404
 // @Router  /onos/kubevirtnetworking/network/{id} [get]
@@ -78,7 +78,7 @@ func (s *Server) networkOf(c *gin.Context) (state.Snapshot, *model.Network, erro
 // @Summary     Check whether a network exists
 // @Description The status is 200 in both cases.
 // @Tags        network
-// @Param       id path string true "networkId of the network" extensions(x-example=net-1)
+// @Param       id path string true "networkId of the network" extensions(x-example=net1)
 // @Success     200 {object} object{result=bool} "whether it exists"
 // @Failure     400
 // @Router      /onos/kubevirtnetworking/network/exist/{id} [get]
@@ -133,7 +133,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 // @Tags        network
 // @Accept      json
 // @Produce     json
-// @Param       id      path string      true "networkId of the network" extensions(x-example=net-1)
+// @Param       id      path string      true "networkId of the network" extensions(x-example=net1)
 // @Param       network body api.Network true "the network"
 // @Param       allocate query bool false "with true, the server allocates segmentId of a tunnel network if the body leaves it out"
 // @Success     200 "the network is replaced"
@@ -176,7 +176,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 // @Summary     Delete a network
 // @Description As in ONOS, a network that does not exist is refused with 400, and a network in use is deleted; a Warning header names the objects that use it. The bridge of a tunnel network stays on nodes where VMs are still attached to it, and a Warning header says so.
 // @Tags        network
-// @Param       id path string true "networkId of the network" extensions(x-example=net-1)
+// @Param       id path string true "networkId of the network" extensions(x-example=net1)
 // @Success     204 "the network is deleted"
 // @Failure     400,409,507
 // @Router      /onos/kubevirtnetworking/network/{id} [delete]

@@ -22,8 +22,8 @@ const storyEvents = 10
 // @Description Its spec and status, what it waits for, its OpenFlow rules and its latest events.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy)
-// @Param       key  path string true "the name or id; for a port, its MAC" extensions(x-example=edge)
+// @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy) extensions(x-example=router)
+// @Param       key  path string true "the name or id; for a port, its MAC" extensions(x-example=r1)
 // @Success     200 {object} api.Story "the description"
 // @Failure     400,404
 // @x-added     true

@@ -34,7 +34,7 @@ func (s *Server) trafficRoutes() []route {
 // @Description The leader reads the counters from the switches for each request. For rates, subtract two responses.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer)
+// @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer) extensions(x-example=router)
 // @Success     200 {object} api.TrafficList "the counters"
 // @Failure     400,404
 // @x-added     true
@@ -59,8 +59,8 @@ func (s *Server) listTraffic(c *gin.Context) error {
 // @Description The leader reads the counters from the switches for each request. For rates, subtract two responses.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer)
-// @Param       key  path string true "the name or id, or a port's MAC" extensions(x-example=edge)
+// @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer) extensions(x-example=router)
+// @Param       key  path string true "the name or id, or a port's MAC" extensions(x-example=r1)
 // @Success     200 {object} api.Traffic "the counters"
 // @Failure     400,404
 // @x-added     true

@@ -29,17 +29,26 @@ func Build(directories ...string) (map[string][]byte, error) {
 	for _, d := range documents {
 		built[d.file] = d.empty()
 	}
+	add := func(method, path string, added bool, op *spec.Operation) {
+		d, under := documentOf(path, added)
+		target := built[d.file].Paths.Paths
+		into := target[under]
+		*slot(&into, method) = op
+		target[under] = into
+	}
 	for path, item := range read.Paths.Paths {
 		for method, op := range operations(&item) {
 			if err := complete(method, op); err != nil {
 				return nil, fmt.Errorf("%s %s: %w", method, path, err)
 			}
-			d, under := documentOf(path, take(op, "x-added"))
-			target := built[d.file].Paths.Paths
-			into := target[under]
-			*slot(&into, method) = op
-			target[under] = into
+			add(method, path, take(op, "x-added"), op)
+			if r, ok := repeats[op.ID]; ok {
+				add(method, path, true, r.of(op))
+			}
 		}
+	}
+	if err := addExamples(built); err != nil {
+		return nil, err
 	}
 	files := map[string][]byte{}
 	for name, doc := range built {

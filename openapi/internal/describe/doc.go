@@ -12,4 +12,7 @@
 //     resources do; a client that takes none gets 406.
 //   - @Accept json: likewise for the body, with 415.
 //   - @Failure 404 without more: the usual sentence for that status.
+//
+// The example of each request body is in examples.json, and that of a parameter in its
+// annotation. Together they must succeed in the order of the page, which integration/api tests.
 package describe

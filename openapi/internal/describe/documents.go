@@ -35,6 +35,7 @@ var documents = []document{
 // signIn is what every reader has to know first.
 const signIn = "- **Authorize** takes a name and a password for *Try it out*; they are forgotten when the page is left. " +
 	"Reading needs the role viewer, POST, PUT and DELETE need the role admin.\n" +
+	"- The examples build on each other. On a new server, try them from top to bottom, one definition after the other.\n" +
 	"- An error response has a body of the form `{\"code\":404,\"message\":\"what is wrong\"}`. A status of 500 is a bug in kvnet.\n" +
 	"- Each path also supports OPTIONS, and HEAD if it supports GET."
 
@@ -71,22 +72,23 @@ const (
 )
 
 // tags says what the groups of calls are, in the order in which they are shown.
+// The examples of a group may need the objects of those before it.
 var tags = []spec.Tag{
 	spec.NewTag("network", "Networks for VMs", nil),
 	spec.NewTag("router", "Routers between networks, and to the outside", nil),
-	spec.NewTag("floating-ip", "External addresses that forward to a VM or a load balancer", nil),
-	spec.NewTag("loadbalancer", "Virtual IP addresses backed by several VMs", nil),
 	spec.NewTag("security-group", "Firewall rules for VMs", nil),
-	spec.NewTag("firewall-policy", "The administrator's rules, which decide before security groups", nil),
 	spec.NewTag("port", "Network interfaces of VMs", nil),
+	spec.NewTag("loadbalancer", "Virtual IP addresses backed by several VMs", nil),
+	spec.NewTag("floating-ip", "External addresses that forward to a VM or a load balancer", nil),
+	spec.NewTag("firewall-policy", "The administrator's rules, which decide before security groups", nil),
 	spec.NewTag("api/mm5/v1", "The interface for MEC orchestrators", nil),
 	spec.NewTag("node", "Hosts with their bridges", nil),
 	spec.NewTag("api-config", "How to reach the Kubernetes API", nil),
 	spec.NewTag("diagnosis", "Traces and checks", nil),
 	spec.NewTag("inspection", "Switches, rules and status", nil),
 	spec.NewTag("gateways", "Nodes that run routers, and draining them", nil),
-	spec.NewTag("cluster", "Members of the cluster", nil),
 	spec.NewTag("adoption", "Moving from another controller", nil),
+	spec.NewTag("cluster", "Members of the cluster", nil), // after all that needs a leader: raising the epoch starts an election
 	spec.NewTag("health", "Liveness and readiness probes", nil),
 	spec.NewTag("docs", "These pages", nil),
 }

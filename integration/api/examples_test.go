@@ -1,0 +1,173 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvnet/integration/server"
+	"kvnet/internal/testenv"
+	"kvnet/internal/testns"
+	"kvnet/northbound/api"
+)
+
+func TestMain(m *testing.M) { testns.Main(m) }
+
+// maxExampleLines is what the page's editor shows without scrolling.
+const maxExampleLines = 20
+
+// notPrefilled are the operations for which a user must enter a parameter, whose description says why.
+var notPrefilled = []string{
+	"deleteNetwork", "deleteNode", "deleteAPIConfig", // they are repeated at the end of the page
+	"mm5RouterStatus",                                           // only a later description creates routers
+	"capture", "drainGateway", "undrainGateway", "removeMember", // they need more than one server
+}
+
+// startServer starts an empty server with the settings of a plain `kvnet server`.
+func startServer(t *testing.T) *server.Server {
+	t.Helper()
+	binary, err := server.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv, err := server.New(server.Config{Binary: binary, Dir: t.TempDir(), Name: "first", ManageBridges: true, SecurityGroups: server.Default})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := srv.Start(t.Context()); err != nil {
+		t.Fatal(errors.Join(err, srv.Kill()))
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(srv.Stop(), srv.CheckLog()); err != nil {
+			t.Error(err)
+		}
+	})
+	testenv.Eventually(t, "the server leads", func() error { return srv.Read(t.Context(), "/kvnet/v1/kubernetes", &struct{}{}) })
+	return srv
+}
+
+func TestSwaggerExamplesSucceedInThePagesOrder(t *testing.T) {
+	t.Parallel()
+	srv := startServer(t)
+	var blanks []string
+	for _, op := range pageOperations(t, srv) {
+		if op.ID == "streamEvents" {
+			continue // it never ends, so the page does not offer to try it
+		}
+		if p := op.blank(); p != nil {
+			blanks = append(blanks, op.ID)
+			if !strings.Contains(p.Description, "Not prefilled, because") {
+				t.Errorf("%s: %s has no example, and its description does not say why", op.ID, p.Name)
+			}
+			continue
+		}
+		target, body := op.request()
+		if slices.ContainsFunc(op.Parameters, func(p parameter) bool { return p.In == "body" }) {
+			checkExample(t, op.ID, body)
+		}
+		warnings := send(t, srv, op.method, target, body)
+		// Mm5's writes have no body, and do nothing in ONOS either.
+		warnings = slices.DeleteFunc(warnings, func(w string) bool { return strings.Contains(w, "writes by Mm5 are only acknowledged") })
+		if len(warnings) > 0 {
+			t.Errorf("%s %s warns: %q", op.method, target, warnings)
+		}
+	}
+	if !slices.Equal(slices.Sorted(slices.Values(blanks)), slices.Sorted(slices.Values(notPrefilled))) {
+		t.Errorf("these operations are not prefilled: %v, want %v", blanks, notPrefilled)
+	}
+	wantNoFindings(t, srv)
+}
+
+func TestReferenceExamplesLeaveNothingToFix(t *testing.T) {
+	t.Parallel()
+	testenv.NeedPrograms(t, "curl")
+	page, err := os.ReadFile(filepath.Join(testenv.Repository(t), "docs/reference/rest.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv := startServer(t)
+	script := "set -eu\ncurl() { command curl --include --fail-with-body \"$@\"; }\n"
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		script += strings.ReplaceAll(block[1], "127.0.0.1:8181", srv.REST)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "bash", "-c", script).CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte("201 Created")) || bytes.Contains(out, []byte("Warning:")) {
+		t.Fatalf("want successes without a warning, got error %v and\n%s", err, out)
+	}
+	wantNoFindings(t, srv)
+}
+
+var (
+	dialedAddress      = regexp.MustCompile(`"managementIp": "([^"]*)"|"scheme": .*\s*"ipAddress": "([^"]*)"`)
+	documentationRange = netip.MustParsePrefix("192.0.2.0/24")
+)
+
+// checkExample wants a short body that makes the server dial no real host.
+func checkExample(t *testing.T, id string, body json.RawMessage) {
+	t.Helper()
+	var shown bytes.Buffer
+	if err := json.Indent(&shown, body, "", "  "); err != nil {
+		t.Errorf("%s has no example for its body", id)
+		return
+	}
+	if lines := strings.Count(shown.String(), "\n") + 1; lines > maxExampleLines {
+		t.Errorf("the example of %s has %d lines, want at most %d", id, lines, maxExampleLines)
+	}
+	for _, m := range dialedAddress.FindAllStringSubmatch(shown.String(), -1) {
+		if address, err := netip.ParseAddr(m[1] + m[2]); err != nil || !documentationRange.Contains(address) {
+			t.Errorf("the example of %s makes the server dial %s, which is outside %s", id, m[1]+m[2], documentationRange)
+		}
+	}
+}
+
+// send sends a request that must succeed, and returns its warnings.
+func send(t *testing.T, srv *server.Server, method, target string, body []byte) []string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+srv.REST+target, bytes.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.SetBasicAuth("onos", "rocks")
+	request.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode >= http.StatusMultipleChoices {
+		t.Errorf("%s %s: %s %s (error %v)", method, target, response.Status, text, err)
+	}
+	return response.Header.Values("Warning")
+}
+
+// wantNoFindings waits until `kvnet check` finds no problem and no warning.
+func wantNoFindings(t *testing.T, srv *server.Server) {
+	t.Helper()
+	testenv.Eventually(t, "a check without findings", func() error {
+		var report api.Checkup
+		err := srv.Read(t.Context(), "/kvnet/v1/check?consistent=true", &report)
+		for _, f := range report.Findings {
+			if f.Severity != api.SeveritySkipped {
+				err = errors.Join(err, errors.New(f.Found))
+			}
+		}
+		return err
+	})
+}
