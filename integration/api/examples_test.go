@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { testns.Main(m) }
 
-// maxExampleLines is what the page's editor shows without scrolling.
+// maxExampleLines is about the height of the page's editor.
 const maxExampleLines = 20
 
 // notPrefilled are the operations for which a user must enter a parameter, whose description says why.
@@ -34,6 +34,10 @@ var notPrefilled = []string{
 	"mm5RouterStatus",                                           // only a later description creates routers
 	"capture", "drainGateway", "undrainGateway", "removeMember", // they need more than one server
 }
+
+// unavoidableWarning matches those that no example can prevent. Mm5's writes do nothing, as in ONOS.
+// And the examples' node does not exist, which its deletion says from 3 s after a request to init it.
+var unavoidableWarning = regexp.MustCompile(`writes by Mm5 are only acknowledged|the node is not connected, so it keeps its rules`)
 
 // startServer starts an empty server with the settings of a plain `kvnet server`.
 func startServer(t *testing.T) *server.Server {
@@ -77,9 +81,7 @@ func TestSwaggerExamplesSucceedInThePagesOrder(t *testing.T) {
 		if slices.ContainsFunc(op.Parameters, func(p parameter) bool { return p.In == "body" }) {
 			checkExample(t, op.ID, body)
 		}
-		warnings := send(t, srv, op.method, target, body)
-		// Mm5's writes have no body, and do nothing in ONOS either.
-		warnings = slices.DeleteFunc(warnings, func(w string) bool { return strings.Contains(w, "writes by Mm5 are only acknowledged") })
+		warnings := slices.DeleteFunc(send(t, srv, op.method, target, body), unavoidableWarning.MatchString)
 		if len(warnings) > 0 {
 			t.Errorf("%s %s warns: %q", op.method, target, warnings)
 		}

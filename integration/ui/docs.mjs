@@ -89,14 +89,49 @@ export class Docs {
     await dialog.waitFor({ state: 'detached' });
   }
 
-  // tryOut makes a call with "Try it out". Members of body replace those of the
-  // example.
-  async tryOut(id, { parameters = {}, body } = {}) {
-    const call = this.page.locator(`.opblock[id$="-${id}"]`);
+  // operations yields the ids of the operations, from the top of the page to its bottom. Only one
+  // group and one operation are open at a time, because each click redraws all that is open.
+  async *operations() {
+    const groups = this.page.locator('.opblock-tag-section');
+    const ids = await groups.evaluateAll((all) => all.map(
+      (group) => [...group.querySelectorAll('.opblock')].map((block) => block.id.split('-').at(-1))));
+    await groups.locator('.expand-operation').evaluateAll((all) => all.forEach((button) => button.click()));
+    for (const [i, inGroup] of ids.entries()) {
+      const toggle = groups.nth(i).locator('.expand-operation');
+      await toggle.dispatchEvent('click');
+      for (const id of inGroup) {
+        await this.operation(id).locator('.opblock-summary-control').dispatchEvent('click');
+        await this.operation(id).locator('.responses-inner').waitFor({ state: 'attached' });
+        yield id;
+        await this.operation(id).locator('.opblock-summary-control').dispatchEvent('click');
+      }
+      await toggle.dispatchEvent('click');
+    }
+    await groups.locator('.expand-operation').evaluateAll((all) => all.forEach((button) => button.click()));
+  }
+
+  operation(id) { return this.page.locator(`.opblock[id$="-${id}"]`); }
+
+  // prepare opens an operation and presses "Try it out". It returns the prefilled body, if there is
+  // one, and whether a required parameter is blank.
+  async prepare(id) {
+    const call = this.operation(id);
     if (!(await call.locator('.opblock-body').count())) await call.locator('.opblock-summary-control').click();
     await call.locator('.try-out__btn').first().waitFor(); // the operation loads after it opens
     const start = call.locator('.try-out__btn:not(.cancel)');
-    if (await start.count()) await start.click();
+    if (await start.count()) await start.dispatchEvent('click');
+    await call.locator('.btn.execute').waitFor();
+    return call.evaluate((block) => ({
+      body: block.querySelector('.body-param__text')?.value,
+      blank: [...block.querySelectorAll('tr:has(.required) input')].some((input) => !input.value),
+    }));
+  }
+
+  // tryOut makes a call with "Try it out". Members of body replace those of the
+  // example.
+  async tryOut(id, { parameters = {}, body } = {}) {
+    const call = this.operation(id);
+    await this.prepare(id);
     for (const [name, value] of Object.entries(parameters)) {
       await call.locator(`tr[data-param-name="${name}"] input`).fill(value);
     }
@@ -104,20 +139,29 @@ export class Docs {
       const text = call.locator('.body-param__text');
       await text.fill(JSON.stringify({ ...JSON.parse(await text.inputValue()), ...body }, null, 2));
     }
+    return this.execute(id);
+  }
+
+  // execute sends the request of a prepared operation, and returns the response that the page shows.
+  async execute(id) {
+    const call = this.operation(id);
     const answer = this.page.waitForResponse((r) => r.request().resourceType() === 'fetch');
     await call.locator('.btn.execute').click();
-    await answer;
+    const warnings = await (await answer).headerValues('warning');
     const row = call.locator('.live-responses-table .response').first();
     await row.waitFor();
     const content = row.locator('.highlight-code code');
     return {
       status: parseInt(await row.locator('.response-col_status').innerText(), 10),
+      warnings,
       url: (await call.locator('.request-url pre').innerText()).trim(),
       body: (await content.count()) ? await content.first().innerText() : '',
     };
   }
 
   async picture(name) { await this.page.screenshot({ path: this.place(name), fullPage: true }); }
+
+  async pictureOf(id, name) { await this.operation(id).screenshot({ path: this.place(name) }); }
 
   async close() { await this.context.close(); }
 }

@@ -2,7 +2,7 @@
 // would: at the server's own address, and behind a proxy that serves it below a path.
 //
 // KVNET_URL and KVNET_PROXY_URL say where these are (see integration/api/live),
-// CHROMIUM which browser is used.
+// CHROMIUM which browser is used, and PICTURES where the screenshots go.
 import assert from 'node:assert/strict';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { after, before, test } from 'node:test';
 import { chromium } from 'playwright-core';
 import { Docs } from './docs.mjs';
 
-const pictures = mkdtempSync(join(tmpdir(), 'kvnet-ui-'));
+const pictures = process.env.PICTURES || mkdtempSync(join(tmpdir(), 'kvnet-ui-'));
 let browser;
 
 before(async () => {
@@ -24,6 +24,47 @@ before(async () => {
 after(async () => {
   await browser?.close();
   console.log(`Pictures of the page are in ${pictures}`);
+});
+
+// integration/api/examples_test.go says why no example can prevent these.
+const unavoidableWarning = /writes by Mm5 are only acknowledged|the node is not connected, so it keeps its rules/;
+
+// This test is the first, because the examples need an empty server.
+test('every example succeeds, from the top of the page to its bottom', { timeout: 900_000 }, async () => {
+  assert.ok(process.env.KVNET_URL, 'KVNET_URL must be set');
+  const docs = await Docs.open(browser, process.env.KVNET_URL, (picture) => join(pictures, `example-${picture}.png`));
+  await docs.authorize('onos', 'rocks');
+  const pictured = ['createNetwork', 'createRouter', 'createLoadBalancer'];
+  const blanks = [];
+  for (const [i, description] of (await docs.descriptions()).entries()) {
+    await docs.choose(description);
+    await docs.picture(`description-${i + 1}`);
+    const { paths } = await docs.page.evaluate(() => JSON.parse(window.ui.specSelectors.specStr()));
+    const described = Object.values(paths).flatMap(Object.values);
+    let shown = 0;
+    for await (const id of docs.operations()) {
+      shown++;
+      if (id === 'streamEvents') continue;
+      const { body, blank } = await docs.prepare(id);
+      const example = described.find((o) => o.operationId === id).parameters?.find((p) => p.in === 'body')?.schema.example;
+      assert.equal(body, JSON.stringify(example, null, 2), `the body of ${id}, in the order of its example`);
+      if (blank) {
+        blanks.push(id);
+        continue;
+      }
+      if (pictured.includes(id)) await docs.pictureOf(id, `${id}-before`);
+      const response = await docs.execute(id);
+      assert.ok(response.status >= 200 && response.status < 300, `${id}: ${response.status} ${response.body}`);
+      assert.deepEqual(response.warnings.filter((w) => !unavoidableWarning.test(w)), [], id);
+      if (pictured.includes(id)) await docs.pictureOf(id, `${id}-after`);
+    }
+    assert.equal(shown, described.length);
+  }
+  assert.deepEqual(blanks, [
+    'deleteNetwork', 'mm5RouterStatus', 'deleteNode', 'deleteAPIConfig', 'capture', 'drainGateway', 'undrainGateway', 'removeMember',
+  ]);
+  assert.deepEqual(docs.faults, [], 'errors in the browser, or requests to other hosts');
+  await docs.close();
 });
 
 const places = [
@@ -72,7 +113,7 @@ for (const { name, base, id, balancer } of places) {
       assert.equal((await docs.tryOut('createLoadBalancer', { body: { name: balancer } })).status, 201);
       const read = await docs.tryOut('getLoadBalancer', { parameters: { key: balancer } });
       assert.equal(read.status, 200);
-      assert.match(read.body, /"vip": "192\.0\.2\.100"/);
+      assert.match(read.body, /"vip": "10\.10\.0\.200"/);
       await docs.picture('balancer-read');
       await docs.choose((await docs.descriptions())[1]);
       assert.equal((await docs.tryOut('nodeState', { parameters: { hostname: 'worker-1' } })).status, 200);

@@ -23,7 +23,8 @@ function prefillBodies(description) {
   const operations = Object.values(description.paths).flatMap(Object.values);
   for (const parameter of operations.flatMap((operation) => operation.parameters ?? [])) {
     if (parameter.in !== 'body') continue;
-    parameter.schema = { allOf: [parameter.schema], example: parameter['x-example'] };
+    const title = parameter.schema.$ref?.split('/').at(-1);
+    parameter.schema = { title, allOf: [parameter.schema], example: parameter['x-example'] };
     delete parameter['x-example'];
   }
 }

@@ -1,5 +1,5 @@
 // Command live runs a command against a kvnet server that it starts for it, with
-// empty data, on addresses of its own on loopback. The command finds the server at
+// empty data and default settings, on loopback. The command finds the server at
 // KVNET_URL, and the same server behind a reverse proxy that serves it below a path
 // at KVNET_PROXY_URL. Its status is that of the command; it is an error, too, if
 // the server's log shows that it panicked.
@@ -57,7 +57,7 @@ func run(ctx context.Context, binary string, command []string) (err error) {
 		return fmt.Errorf("make the server's folder: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	s, err := server.New(server.Config{Binary: binary, Dir: dir, Name: "live"})
+	s, err := server.New(server.Config{Binary: binary, Dir: dir, Name: "live", ManageBridges: true, SecurityGroups: server.Default})
 	if err != nil {
 		return err
 	}
