@@ -132,6 +132,10 @@ func (e *edit) readBody() (string, error) {
 
 // apply writes the edited objects, unless somebody else has changed one since it was opened.
 func (e *edit) apply(ctx context.Context, m Manifest) error {
+	m, err := e.withIDs(ctx, m)
+	if err != nil {
+		return err
+	}
 	if i := slices.IndexFunc(m.objects, func(o object) bool { return o.kind != e.kind || e.opened[o.key] == nil }); i >= 0 {
 		o := m.objects[i]
 		return nothingChanged(document.Errorf(o.node.Line, "%s was not opened: edit cannot rename or create objects, use kvnet apply", o))

@@ -21,7 +21,7 @@ import (
 // Manifest holds the objects of some files. What others refer to comes first.
 type Manifest struct {
 	objects []object
-	byID    map[objectID]object
+	defined map[definition]object
 	skipped []string // subdirectories
 }
 
@@ -44,6 +44,13 @@ func (id objectID) String() string {
 
 // name is the object's name in results.
 func (id objectID) name() string { return id.kind.Singular + "/" + printable(id.key) }
+
+// definition is what no two objects of a manifest share. Floating IPs of different routers may have the same default
+// id until the routers' tenants are known.
+type definition struct {
+	objectID
+	router string
+}
 
 // object is an object of a file.
 type object struct {
@@ -260,13 +267,18 @@ func (m *Manifest) addObject(file string, n *document.Node, kind *Kind) error {
 	if o.key, o.warnings, err = kind.store.read(n); err != nil {
 		return locate(n, kind.Singular, err)
 	}
-	if first, twice := m.byID[o.objectID]; twice {
+	d := definition{objectID: o.objectID}
+	if router := n.Get("routerName"); o.hasDefaultID() && router != nil {
+		d.router = router.Text
+	}
+	if first, twice := m.defined[d]; twice {
 		return document.Errorf(n.Line, "%s is defined twice: the first is at line %d of %s", o, first.node.Line, printable(model.Shown(first.file)))
 	}
-	if m.byID == nil {
-		m.byID = map[objectID]object{}
+	if m.defined == nil {
+		m.defined = map[definition]object{}
 	}
-	m.objects, m.byID[o.objectID] = append(m.objects, o), o
+	m.objects = append(m.objects, o)
+	m.defined[d] = o
 	return nil
 }
 

@@ -81,6 +81,15 @@ type planner struct {
 	byVM    map[string][]*api.Port // nil until a floating IP needs it
 }
 
+func (s Session) planner(ctx context.Context, m Manifest) *planner {
+	return &planner{objects: map[*Kind]map[string]any{}, list: func(k *Kind) (map[string]any, error) { return s.stored(ctx, m, k) }}
+}
+
+// emptyPlanner stands for a server without objects.
+func emptyPlanner() *planner {
+	return &planner{objects: map[*Kind]map[string]any{}, list: func(*Kind) (map[string]any, error) { return map[string]any{}, nil }}
+}
+
 func (p *planner) of(k *Kind) (map[string]any, error) {
 	if p.objects[k] == nil {
 		objects, err := p.list(k)
@@ -145,17 +154,21 @@ func (s Session) stored(ctx context.Context, m Manifest, k *Kind) (map[string]an
 
 // plan compares a manifest with the server, and returns the changes in the order of writing.
 func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
-	p := &planner{objects: map[*Kind]map[string]any{}, list: func(k *Kind) (map[string]any, error) { return s.stored(ctx, m, k) }}
-	changes := make([]change, len(m.objects))
-	for i, o := range m.objects {
-		objects, err := p.of(o.kind)
-		if err != nil {
-			return nil, err
-		}
-		if changes[i], err = o.kind.store.plan(o, objects[o.key], p); err != nil {
-			return nil, nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
-		}
-		objects[o.key] = changes[i].after
+	p := s.planner(ctx, m)
+	// Floating IPs come last, and their default ids depend on the planned routers.
+	others, floating := m.objects, []object(nil)
+	if i := slices.IndexFunc(m.objects, func(o object) bool { return o.kind == floatingIPs }); i >= 0 {
+		others, floating = m.objects[:i], m.objects[i:]
+	}
+	changes, err := p.plan(nil, others)
+	if err != nil {
+		return nil, err
+	}
+	if floating, err = p.withIDs(floating); err != nil {
+		return nil, err
+	}
+	if changes, err = p.plan(changes, floating); err != nil {
+		return nil, err
 	}
 	if s.DryRun != "" {
 		if err := p.expectWarnings(changes); err != nil {
@@ -166,6 +179,24 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 		return nil, err
 	}
 	return inWriteOrder(changes), nil
+}
+
+// plan appends the changes of some objects.
+func (p *planner) plan(changes []change, objects []object) ([]change, error) {
+	changes = slices.Grow(changes, len(objects))
+	for _, o := range objects {
+		planned, err := p.of(o.kind)
+		if err != nil {
+			return nil, err
+		}
+		c, err := o.kind.store.plan(o, planned[o.key], p)
+		if err != nil {
+			return nil, nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+		}
+		planned[o.key] = c.after
+		changes = append(changes, c)
+	}
+	return changes, nil
 }
 
 // joinWires gives the changes in all physical networks of one VLAN the same addressUse.network, because these

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kvnet/internal/document"
 	"kvnet/internal/pause"
 	"kvnet/internal/quote"
 	"kvnet/model"
@@ -44,12 +45,14 @@ const waitInterval = 250 * time.Millisecond
 type target struct {
 	kind  *Kind
 	names []string
+	// objects are those of a manifest that the names stand for.
+	objects []object
 }
 
 // Wait waits until the objects that some names mean, or all of the kind, meet a condition. It also waits
 // for a named object to appear, and for a server that is away.
 func (s Session) Wait(ctx context.Context, k *Kind, names []string, c Condition) error {
-	return s.wait(ctx, []target{{k, names}}, c)
+	return s.wait(ctx, []target{{kind: k, names: names}}, c)
 }
 
 // WaitAll is Wait for the objects of a manifest.
@@ -61,6 +64,7 @@ func (s Session) WaitAll(ctx context.Context, m Manifest, c Condition) error {
 		}
 		last := &targets[len(targets)-1]
 		last.names = append(last.names, o.key)
+		last.objects = append(last.objects, o)
 	}
 	return s.wait(ctx, targets, c)
 }
@@ -85,6 +89,9 @@ func (s Session) wait(ctx context.Context, targets []target, c Condition) error 
 			if r, ok := errors.AsType[*client.Refusal](err); ok && r.Status < http.StatusInternalServerError && r.Status != http.StatusNotFound {
 				return err
 			}
+			if _, inFile := errors.AsType[*document.Error](err); inFile {
+				return err
+			}
 			if ctx.Err() == nil || last == nil {
 				last = errors.Join(unmet, err)
 			}
@@ -98,6 +105,9 @@ func (s Session) wait(ctx context.Context, targets []target, c Condition) error 
 
 // look prints the objects that meet the condition and takes them out of t, up to the first that does not.
 func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err error) {
+	if err := s.updateIDs(ctx, t); err != nil {
+		return nil, err
+	}
 	rows, err := s.rows(ctx, t.kind)
 	if err != nil {
 		return nil, err
@@ -137,6 +147,21 @@ func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err e
 		}
 	}
 	return nil, nil
+}
+
+// updateIDs renames the floating IPs that a target still waits for. Another tenant may take a default id during the wait.
+func (s Session) updateIDs(ctx context.Context, t *target) error {
+	if len(t.objects) == 0 {
+		return nil
+	}
+	m, err := s.withIDs(ctx, Manifest{objects: t.objects})
+	if err != nil {
+		return err
+	}
+	for i, o := range m.objects[len(m.objects)-len(t.names):] {
+		t.names[i] = o.key
+	}
+	return nil
 }
 
 // unmet says why an object that exists does not meet a condition, or returns "".

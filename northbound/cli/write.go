@@ -32,7 +32,11 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 		fmt.Fprintln(s.Err, "The manifest lists no objects.")
 	}
 	if s.DryRun == DryRunClient {
-		for _, o := range m.objects {
+		objects, err := emptyPlanner().withIDs(m.objects)
+		if err != nil {
+			return err
+		}
+		for _, o := range objects {
 			alone, err := o.kind.store.model(o.node)
 			if err != nil {
 				return fmt.Errorf("check %s: %w", o.objectID, err)
@@ -159,6 +163,9 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	if err := s.checkPortOwners(ctx, m); err != nil {
 		return err
 	}
+	if m, err = s.withIDs(ctx, m); err != nil {
+		return err
+	}
 	var present []objectID
 	var absent []error
 	var listed *Kind
@@ -203,8 +210,8 @@ func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
 	return s.carryOut(ctx, changes, "Deleted")
 }
 
-// takesOver says so if the stored floating IP or load balancer with an object's key is on another router or network. It is
-// probably another tenant's then: the id of a floating IP defaults to the name of its VM. stored may be nil.
+// takesOver says so if the stored floating IP or load balancer with an object's key is on another router or network. It may
+// be another tenant's then, because names are global. stored may be nil.
 func (o object) takesOver(stored any) string {
 	var field, noun, present string
 	switch x := stored.(type) {

@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"kvnet/internal/document"
+	"kvnet/model"
+	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
+)
+
+// This file chooses the id of a floating IP whose file gives none. The short id is the VM's name or the address, and
+// tenants use the same VM names. So a tenant that finds the short id taken by another one gets a qualified id.
+
+// hasDefaultID reports whether the object is a floating IP without an id.
+func (o object) hasDefaultID() bool {
+	return o.kind.Singular == "floating-ip" && o.node.Get("id").Absent()
+}
+
+// withID returns the object as if its file had an id.
+func (o object) withID(id string) object {
+	n := *o.node
+	n.Fields = slices.DeleteFunc(slices.Clone(n.Fields), func(f document.Field) bool { return f.Name == "id" })
+	n.Fields = append(n.Fields, document.Field{Name: "id", Line: n.Line, Value: &document.Node{Kind: document.Scalar, Line: n.Line, Text: id}})
+	o.node = &n
+	o.key = id
+	return o
+}
+
+// floatingIP returns a floating IP as it is written, without the defaults that need a server.
+func (o object) floatingIP() (*model.FloatingIP, error) {
+	written, err := o.kind.store.model(o.node)
+	if err != nil {
+		return nil, err
+	}
+	return written.(*model.FloatingIP), nil
+}
+
+func qualifiedID(namespace, id string) string {
+	if namespace == "" {
+		return id + "@global"
+	}
+	return defaults.ID(namespace, id)
+}
+
+// withIDs returns a manifest in which each floating IP has the id that it means on the server.
+func (s Session) withIDs(ctx context.Context, m Manifest) (_ Manifest, err error) {
+	m.objects, err = s.planner(ctx, m).withIDs(m.objects)
+	return m, err
+}
+
+// withIDs returns objects of which each floating IP has an id. Their networks and routers must be planned.
+func (p *planner) withIDs(objects []object) ([]object, error) {
+	if !slices.ContainsFunc(objects, object.hasDefaultID) {
+		return objects, nil
+	}
+	stored, err := p.of(floatingIPs)
+	if err != nil {
+		return nil, err
+	}
+	chooser := idChooser{planner: p, stored: stored, written: map[string]object{}}
+	for _, o := range objects {
+		if o.kind == floatingIPs && !o.hasDefaultID() {
+			chooser.written[o.key] = o
+		}
+	}
+	objects = slices.Clone(objects)
+	for i, o := range objects {
+		if !o.hasDefaultID() {
+			continue
+		}
+		if objects[i], err = chooser.choose(o); err != nil {
+			return nil, nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+		}
+		chooser.written[objects[i].key] = objects[i]
+	}
+	return objects, nil
+}
+
+// idChooser knows which ids of floating IPs are taken.
+type idChooser struct {
+	*planner
+	stored  map[string]any
+	written map[string]object // the manifest's floating IPs whose id is known
+}
+
+// holder returns the floating IP with an id, or nil. That of the manifest goes before the stored one.
+func (c idChooser) holder(id string) (*model.FloatingIP, error) {
+	if o, ok := c.written[id]; ok {
+		return o.floatingIP()
+	}
+	if f, ok := c.stored[id].(*api.FloatingIP); ok {
+		return modelOf(f).(*model.FloatingIP), nil
+	}
+	return nil, nil
+}
+
+func (c idChooser) choose(o object) (object, error) {
+	f, err := o.floatingIP()
+	if err != nil {
+		return o, err
+	}
+	namespace, err := c.namespaceOf(f)
+	if err != nil {
+		return o, err
+	}
+	short, qualified := o.key, qualifiedID(namespace, o.key)
+	holder, err := c.holder(short)
+	if err != nil {
+		return o, err
+	}
+	foreign, err := c.isForeign(holder, f)
+	if err != nil {
+		return o, err
+	}
+	if holder != nil && !foreign {
+		if first, twice := c.written[short]; twice {
+			return o, fmt.Errorf("it is defined twice: the other is at line %d of %s", first.node.Line, printable(model.Shown(first.file)))
+		}
+		return o.withID(short), nil
+	}
+	own, taken, err := c.madeEarlier(qualified, f)
+	switch {
+	case err != nil:
+		return o, err
+	case own != nil && (foreign || own.RouterName == f.RouterName): // it keeps its id when the short one becomes free
+		return o.withID(qualified), nil
+	case own != nil: // another file may have written that id for a second interface
+		o.warnings = append(slices.Clip(o.warnings), fmt.Sprintf("%s of router %q stays; to move that one, write its id",
+			objectID{floatingIPs, qualified}, model.Shown(own.RouterName)))
+		return o.withID(short), nil
+	case !foreign:
+		return o.withID(short), nil
+	case f.FloatingIP.IsValid() && f.FloatingIP == holder.FloatingIP && !f.SharesWith(holder):
+		return o, fmt.Errorf("floatingIp %s belongs to another tenant's floating IP, on router %q: choose another address, or write the id %q if that one is meant",
+			f.FloatingIP, model.Shown(holder.RouterName), model.Shown(short))
+	case taken:
+		return o, fmt.Errorf("id has no default, because %q belongs to router %q, and %q is taken too: write one",
+			model.Shown(short), model.Shown(holder.RouterName), model.Shown(qualified))
+	}
+	return o.withID(qualified), nil
+}
+
+// madeEarlier returns the stored floating IP with a qualified id if the file of f may have made it. Otherwise taken
+// says whether something else has that id.
+func (c idChooser) madeEarlier(id string, f *model.FloatingIP) (own *model.FloatingIP, taken bool, err error) {
+	if _, ok := c.written[id]; ok {
+		return nil, true, nil
+	}
+	stored, err := c.holder(id)
+	if stored == nil {
+		return nil, false, err
+	}
+	if foreign, err := c.isForeign(stored, f); foreign || err != nil || text(stored.VMName) != text(f.VMName) {
+		return nil, true, err
+	}
+	return stored, false, nil
+}
+
+// isForeign reports whether other, which may be nil, belongs to another tenant than f.
+func (p *planner) isForeign(other, f *model.FloatingIP) (bool, error) {
+	if other == nil {
+		return false, nil
+	}
+	theirs, err := p.namespaceOf(other)
+	if err != nil {
+		return false, err
+	}
+	ours, err := p.namespaceOf(f)
+	// Behind routers without a namespace, a floating IP has none only as long as its network is not known.
+	known := theirs != "" && ours != "" || cmp.Or(defaults.Namespace(other.RouterName), defaults.Namespace(f.RouterName)) != ""
+	return known && theirs != ours, err
+}
+
+// namespaceOf returns the namespace of a floating IP's router, or else that of the networks to which it may forward.
+func (p *planner) namespaceOf(f *model.FloatingIP) (string, error) {
+	if namespace := defaults.Namespace(f.RouterName); namespace != "" {
+		return namespace, nil
+	}
+	r, err := p.router(f.RouterName)
+	if r == nil {
+		return "", err
+	}
+	var namespaces []string
+	for _, id := range r.Internal {
+		n, err := p.network(id)
+		if err != nil {
+			return "", err
+		}
+		cidr, _ := netip.ParsePrefix(text(cmp.Or(n, &api.Network{}).CIDR)) // a missing network contains no address
+		if !f.FixedIP.IsValid() || cidr.Contains(f.FixedIP) {
+			namespaces = append(namespaces, defaults.Namespace(id))
+		}
+	}
+	if namespaces = slices.Compact(namespaces); len(namespaces) == 1 {
+		return namespaces[0], nil
+	}
+	return "", nil
+}
