@@ -104,7 +104,7 @@ func (c idChooser) choose(o object) (object, error) {
 	if err != nil {
 		return o, err
 	}
-	namespace, err := c.namespaceOf(f)
+	namespace, _, err := c.namespaceOf(f)
 	if err != nil {
 		return o, err
 	}
@@ -166,30 +166,36 @@ func (p *planner) isForeign(other, f *model.FloatingIP) (bool, error) {
 	if other == nil {
 		return false, nil
 	}
-	theirs, err := p.namespaceOf(other)
+	theirs, theirsKnown, err := p.namespaceOf(other)
 	if err != nil {
 		return false, err
 	}
-	ours, err := p.namespaceOf(f)
-	// Behind routers without a namespace, a floating IP has none only as long as its network is not known.
-	known := theirs != "" && ours != "" || cmp.Or(defaults.Namespace(other.RouterName), defaults.Namespace(f.RouterName)) != ""
-	return known && theirs != ours, err
+	ours, oursKnown, err := p.namespaceOf(f)
+	if theirs == ours || err != nil {
+		return false, err
+	}
+	if defaults.Namespace(other.RouterName) != "" || defaults.Namespace(f.RouterName) != "" {
+		return true, nil
+	}
+	// A written address is in none of the router's networks when its tenant's network has been deleted.
+	return theirsKnown && (oursKnown || f.FixedIP.IsValid()), nil
 }
 
 // namespaceOf returns the namespace of a floating IP's router, or else that of the networks to which it may forward.
-func (p *planner) namespaceOf(f *model.FloatingIP) (string, error) {
+// It is not known if there is no such network, or if they are in several namespaces.
+func (p *planner) namespaceOf(f *model.FloatingIP) (namespace string, known bool, err error) {
 	if namespace := defaults.Namespace(f.RouterName); namespace != "" {
-		return namespace, nil
+		return namespace, true, nil
 	}
 	r, err := p.router(f.RouterName)
 	if r == nil {
-		return "", err
+		return "", false, err
 	}
 	var namespaces []string
 	for _, id := range r.Internal {
 		n, err := p.network(id)
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
 		cidr, _ := netip.ParsePrefix(text(cmp.Or(n, &api.Network{}).CIDR)) // a missing network contains no address
 		if !f.FixedIP.IsValid() || cidr.Contains(f.FixedIP) {
@@ -197,7 +203,7 @@ func (p *planner) namespaceOf(f *model.FloatingIP) (string, error) {
 		}
 	}
 	if namespaces = slices.Compact(namespaces); len(namespaces) == 1 {
-		return namespaces[0], nil
+		return namespaces[0], true, nil
 	}
-	return "", nil
+	return "", false, nil
 }

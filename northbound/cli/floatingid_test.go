@@ -150,6 +150,7 @@ func TestTenantsBehindRoutersWithoutANamespaceKeepTheirFloatingIPs(t *testing.T)
 	l.expect(l.apply(fmt.Sprintf(file, "shared", "10.1.0.5")), "floating-ip/web created")
 	l.expect(l.apply(fmt.Sprintf(file, "shared", "10.2.0.5")), "floating-ip/red/web created")
 	l.expect(l.apply(webBehind("shared")), "^floating-ip/web unchanged")
+	l.expect(l.withFile(fmt.Sprintf(file, "shared", "10.3.0.5"), Session.DeleteAll), "^$") // of a tenant whose network is gone
 
 	// The router is new, and the network leaves the former one in the same file.
 	l.expect(l.apply("routers: [{name: shared, internal: [red/app], external: out}, {name: new, internal: [blue/app], external: out}]\n"+webBehind("new")),
