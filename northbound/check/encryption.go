@@ -90,7 +90,8 @@ func (c *checker) lateNode(n *model.Node, cluster model.Encryption, names map[ne
 	h := c.DB.Host(n.Hostname)
 	switch {
 	case h == nil || !h.Managed:
-		return add("the leader cannot use its OVSDB", "start the node and its agent, or delete the node")
+		return add("the leader cannot use its OVSDB", "start the node and its agent, or delete the node").causedBy(faultControl.on(n.Hostname)).
+			withEvidence(fmt.Sprintf("it has not reached the step %s of tunnel encryption", cluster.Step))
 	case h.Agent.Version == "":
 		return add("it has no agent", "run kvnet agent there: docs/reference/agent.md#setup")
 	case h.Agent.Encryption.PublicKey == "":
@@ -107,7 +108,7 @@ func (c *checker) lateNode(n *model.Node, cluster model.Encryption, names map[ne
 			continue
 		}
 		peers = append(peers, name)
-		causes = append(causes, faultEncryption.on(name))
+		causes = append(causes, faultEncryption.on(name), faultControl.on(name))
 		if isWorseOff(c.DB.Host(name), h) {
 			causes = append(causes, faultEncryptionStep.on(name))
 		}

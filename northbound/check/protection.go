@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"kvnet/handlers"
@@ -51,6 +52,7 @@ func vmOf(p *model.Port) string {
 // their own, if anything is wrong with it.
 func (c *checker) bindings() {
 	var anywhere, unbound, unreachable, plain []string
+	unread := map[string][]string{} // by node
 	for p := range c.DB.Ports() {
 		attachments, missing := handlers.AllAttachments(c.DB.View, p)
 		switch {
@@ -58,6 +60,12 @@ func (c *checker) bindings() {
 		case len(attachments) > 0 && attachments[0].Interface != "":
 		case handlers.MayBeAnywhere(c.DB.View, p) && slices.ContainsFunc(attachments, c.hasInterface):
 			anywhere = append(anywhere, vmOf(p))
+		case slices.ContainsFunc(attachments, c.isOnUnreadNode):
+			for _, a := range attachments {
+				if c.isOnUnreadNode(a) {
+					unread[a.Worker] = append(unread[a.Worker], vmName(p))
+				}
+			}
 		case handlers.MayBeAnywhere(c.DB.View, p):
 			unreachable = append(unreachable, vmOf(p)+" on any worker")
 		case c.DB.Network(p.NetworkID).IsPlain() && p.Origin == (model.Origin{}) && p.DeviceID != "":
@@ -80,12 +88,30 @@ func (c *checker) bindings() {
 	report(anywhere, "recognised only by MAC on all workers, which a VM on any unbound interface can forge", "give the port a deviceId, or "+bind)
 	report(unreachable, "unreachable, because no interface names the port and no unbound one has its network's VLAN tag",
 		"nothing, if the VM is stopped or on no worker; else correct the port's deviceId, or plug the VM in with its network's tag and external_ids:attached-mac")
+	for _, node := range slices.Sorted(maps.Keys(unread)) {
+		c.unreadNode("binding", node, "ports that may be there are recognised only by MAC").affects(unread[node]...)
+	}
 }
 
-// hasInterface reports whether a bridge may have the interface of an unbound port.
+// hasInterface reports whether a bridge may have the interface of an unbound port. That of an unread node does not count.
 func (c *checker) hasInterface(a handlers.Attachment) bool {
-	return !handlers.InterfacesKnown(c.DB.View, a.Worker) ||
-		slices.ContainsFunc(handlers.UnboundInterfacesOf(c.DB.View, a.Switch), func(i model.UnboundInterface) bool { return effect.Fits(a, i) })
+	if !handlers.InterfacesKnown(c.DB.View, a.Worker) {
+		return !c.isUnread(a.Worker)
+	}
+	return slices.ContainsFunc(handlers.UnboundInterfacesOf(c.DB.View, a.Switch), func(i model.UnboundInterface) bool { return effect.Fits(a, i) })
+}
+
+// isUnread reports whether kvnet manages the bridges, and has yet to read a node's interfaces. With --manage-bridges=false there are no hosts.
+func (c *checker) isUnread(node string) bool {
+	return c.DB.Host(node) != nil && !handlers.InterfacesKnown(c.DB.View, node)
+}
+
+func (c *checker) isOnUnreadNode(a handlers.Attachment) bool { return c.isUnread(a.Worker) }
+
+// unreadNode adds what follows from an unread node. Usually the node has a finding that says why it is unread.
+func (c *checker) unreadNode(check, node, result string) *finding {
+	return c.addFor(warning, check, nodeRef(node), "kvnet has not read its interfaces, so "+result, c.reachOVSDB(c.DB.Node(node))).
+		causedBy(faultControl.on(node), faultOVSDB.on(node), faultSetup.on(node), faultNotReady.on(node))
 }
 
 // learningBridges reports the bridges on which NORMAL delivers frames, by the reason.
@@ -95,6 +121,8 @@ func (c *checker) learningBridges() {
 		for _, s := range handlers.SwitchesOn(c.DB.View, n.Hostname) {
 			switch name := (handlers.Bridge{Node: s.Worker, Name: s.Name}).String(); {
 			case !s.Learning, c.unsupported(n.Hostname):
+			case c.isUnread(s.Worker):
+				c.unreadNode("learning", s.Worker, "its bridges deliver by learned MACs and flood, which isolates VMs less than explicit output")
 			case !handlers.InterfacesKnown(c.DB.View, s.Worker):
 				unknown = append(unknown, name)
 			case !c.DB.Policy().Guarded():
