@@ -25,6 +25,12 @@ func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
 		}
 		p, cause := w.Problem, *w.Problem
 		cause.Object, cause.Part = model.Ref{}, ""
+		if full := c.fullNetwork(p); full != nil { // its ports share a finding
+			cause = model.Problem{Code: p.Code, Cause: model.RefOf(full)}
+			if byCause[cause] == nil {
+				byCause[cause] = c.addFor(warning, "plain", cause.Cause, diagnosis.TooManyPorts(c.DB, full), "delete ports, or move them to another network")
+			}
+		}
 		if byCause[cause] == nil {
 			byCause[cause] = c.awaited(p)
 		}
@@ -39,6 +45,15 @@ func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
 			f.affects(p.Object.String()).establishes(fault{kind: faultNotReady, object: p.Object}).Severity = problem
 		}
 	}
+}
+
+// fullNetwork returns the plain network in which a problem's port waits for room, or nil.
+func (c *checker) fullNetwork(p *model.Problem) *model.Network {
+	port, ok := c.DB.Get(p.Cause.Kind, p.Cause.Key).(*model.Port)
+	if !ok || p.Code != model.CodeTaken || p.Field != "networkId" || !c.DB.Network(port.NetworkID).IsPlain() {
+		return nil
+	}
+	return c.DB.Network(port.NetworkID)
 }
 
 // awaitsVM reports whether a problem only says that a VM is stopped or starting.

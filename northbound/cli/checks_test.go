@@ -134,6 +134,10 @@ func (l exampleLab) observe(check string) {
 		l.decide(onW1)
 		l.db.SwitchConnected(model.Switch{DPID: 1}, nil)
 		l.db.SwitchDisconnected(1, "closed")
+	case "PlainNetworkFull":
+		for i := range model.MaxPlainPorts {
+			l.decide(&model.Port{Meta: model.Meta{Created: 1, Modified: 1}, VMName: "old", NetworkID: "lab", MAC: model.MAC{2, 1, 0, 0, byte(i >> 8), byte(i)}})
+		}
 	case "SharedPortInUse":
 		l.decide(onW1)
 	case "SCTPPortsInUserspace":

@@ -3,6 +3,7 @@ package rest
 import (
 	"context"
 	"net/http"
+	"net/netip"
 
 	"github.com/gin-gonic/gin"
 
@@ -72,10 +73,24 @@ func (s *Server) create(ctx context.Context, body api.Object, obj model.Object) 
 	return obj, revision, err
 }
 
+// dropChosenAddress takes from a port in a plain network the address that kvnet has chosen, unless the body asks for one.
+// In other networks, a body without ipAddress keeps it or gets another.
+func (s *Server) dropChosenAddress(body api.Object, next model.Object) {
+	written, ok := body.(*api.Port)
+	if !ok || written.IP != nil {
+		return
+	}
+	if p := next.(*model.Port); s.db.Snapshot().Network(p.NetworkID).IsPlain() {
+		p.IP = netip.Addr{}
+		p.IPGiven = false
+	}
+}
+
 // update replaces a stored object by body, and returns the new version. check may refuse that.
 func (s *Server) update(ctx context.Context, kind model.Kind, body api.Object, check func(next, old model.Object) error) (next model.Object, revision int64, err error) {
 	apply := func(old model.Object) (model.Object, error) {
 		next = body.Apply(old)
+		s.dropChosenAddress(body, next)
 		return next, check(next, old)
 	}
 	if api.Unallocated(body) == nil {

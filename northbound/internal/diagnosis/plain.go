@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
 
 	"kvnet/model"
@@ -24,6 +25,54 @@ func idlePortFields(db state.Snapshot, p *model.Port) (out lint.Findings) {
 	warnIf(len(p.AllowedAddresses) > 0, "allowedAddresses")
 	warnIf(len(p.AllowedMACs) > 0, "allowedMacs")
 	return out
+}
+
+// portBeyondLimit warns of a port that waits for room. Unlike handlers.CheckPlainLimit, it takes one that is not stored.
+func portBeyondLimit(db state.Snapshot, p *model.Port) lint.Findings {
+	if !db.Network(p.NetworkID).IsPlain() {
+		return nil
+	}
+	older := 0
+	for other := range db.PortsByNetwork(p.NetworkID) {
+		if model.Older(other, p) {
+			older++
+		}
+		if older == model.MaxPlainPorts {
+			return lint.Found("the port passes no traffic, because the plain network %s has reached its limit of %d ports: delete one there, or change {networkId}",
+				model.Shown(p.NetworkID), model.MaxPlainPorts)
+		}
+	}
+	return nil
+}
+
+// overfullNetwork warns of a plain network whose ports were stored before it.
+func overfullNetwork(db state.Snapshot, n *model.Network) lint.Findings {
+	if why := TooManyPorts(db, n); why != "" {
+		return lint.Found("%s", why).At("plain")
+	}
+	return nil
+}
+
+// TooManyPorts says that a network, which may be nil, is plain and has ports that wait for room. Otherwise it returns "".
+func TooManyPorts(db state.Snapshot, n *model.Network) string {
+	if !n.IsPlain() {
+		return ""
+	}
+	count := len(slices.Collect(db.PortsByNetwork(n.ID)))
+	if count <= model.MaxPlainPorts {
+		return ""
+	}
+	return fmt.Sprintf("the plain network %s has %d ports, but only the oldest %d pass traffic", model.Shown(n.ID), count, model.MaxPlainPorts)
+}
+
+// crowdedOut warns if an old port moves into a full plain network, where a younger one then waits in its place.
+func crowdedOut(w Write) lint.Findings {
+	old, _ := w.Old.(*model.Port)
+	p, _ := w.New.(*model.Port)
+	if old == nil || p == nil || old.NetworkID == p.NetworkID || portBeyondLimit(w.After, withAge(w.After, p)) != nil {
+		return nil
+	}
+	return overfullNetwork(w.After, w.After.Network(p.NetworkID))
 }
 
 // plainReferences warns of a router or load balancer that names a plain network.

@@ -353,6 +353,13 @@ var stateChecks = lint.Table{
 		NotInKubernetes: "what has no effect is not stored, and the object that asks for it says so",
 	},
 	{
+		Name: "PlainNetworkFull", Severity: lint.OnWrite, Field: "networkId", ForPlain: true,
+		Run:             lint.Join(lint.For(portBeyondLimit), lint.For(overfullNetwork)),
+		Summary:         fmt.Sprintf("A plain network has more than %d ports.", model.MaxPlainPorts),
+		Example:         "network/lab {plain: true, cidr: null, dnsDomain: null, segmentId: 300}; port/late {networkId: lab, macAddress: '02:00:00:00:00:02', ipAddress: null, securityGroups: null}",
+		NotInKubernetes: "the VM gets the warning LimitExceeded",
+	},
+	{
 		Name: "SharedDNSName", Severity: lint.Advisory, Field: "vmName", Run: lint.Join(lint.For(sharedNameOfVM), lint.For(sharedNameOfLoadBalancer)),
 		Summary: "Two VMs, or a VM and a load balancer, have one DNS name.",
 		Example: "port/web.test {macAddress: '02:00:00:00:00:02', ipAddress: 10.1.0.11}",

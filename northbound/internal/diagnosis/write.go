@@ -31,7 +31,7 @@ func (w Write) asWritten() model.Object {
 
 // Written returns the warnings for a write: the object's findings, and what it does to others.
 func Written(w Write) lint.Findings {
-	out := append(orphaned(w), droppedFields(w)...)
+	out := slices.Concat(orphaned(w), droppedFields(w), crowdedOut(w))
 	if w.New != nil {
 		out = slices.Concat(out, Findings(w.After, w.asWritten(), lint.OnWrite).Bounded(), reservedFromVMs(w.After, w.New))
 	}

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"kvnet/model"
+)
+
+func TestAPortLosesItsChosenAddressInAPlainNetwork(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	const networks = "networks: [{name: app, cidr: 10.0.0.0/24}, {name: db, cidr: 10.1.0.0/24}, {name: lab, plain: true}]"
+	port := func(fields string) command {
+		return l.apply(`ports: [{vmName: vm, macAddress: "02:00:00:00:00:01", ` + fields + "}]")
+	}
+	hasAddress := func(want bool) {
+		t.Helper()
+		if p := l.db.Snapshot().Port(model.MAC{2, 0, 0, 0, 0, 1}); p.IP.IsValid() != want || p.IPGiven != want {
+			t.Errorf("the port is %+v", p)
+		}
+	}
+	l.expect(l.apply(networks), "created")
+	l.expect(port("networkId: app, ipAddress: auto"), "created")
+	l.expect(port("networkId: db"), "configured")
+	hasAddress(true)
+	l.expect(port("networkId: lab, ipAddress: auto"), "^error: .*ipAddress: .*it is plain")
+	l.expect(dryRun(DryRunServer, port("networkId: lab")), `configured \(dry run\)\n$`)
+	l.expect(port("networkId: lab"), "configured\n$")
+	hasAddress(false)
+	l.expect(port("networkId: lab"), "unchanged\n$")
+
+	l.expect(port("networkId: app, ipAddress: auto"), "configured")
+	l.expect(l.withFile(networks, Session.DeleteAll), "deleted")
+	l.expect(l.apply("networks: [{name: app, plain: true}]"), "created")
+	l.expect(port("networkId: app"), "configured\n$")
+	hasAddress(false)
+}
+
+func TestWritesBeyondThePortsOfAPlainNetworkNameTheLimit(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	ports := func(network string, from, to int) command {
+		var file strings.Builder
+		for i := from; i <= to; i++ {
+			fmt.Fprintf(&file, "- {vmName: vm%d, networkId: %s, macAddress: '02:00:00:00:%02x:%02x'}\n", i, network, i>>8, i&0xff)
+		}
+		return l.apply(file.String())
+	}
+	const lab = "networks: [{name: lab, plain: true}]"
+	l.expect(l.apply(lab), "created")
+	l.expect(ports("other", 0, 0), "created")
+	onlyTheLast := `^(port/.*\n){256}Warning: port/02:00:00:00:01:01: .*limit of 256 ports.*\nport/.*\n$`
+	l.expect(dryRun(DryRunServer, ports("lab", 1, model.MaxPlainPorts+1)), onlyTheLast)
+	l.expect(ports("lab", 1, model.MaxPlainPorts+1), onlyTheLast)
+	l.expect(ports("lab", 0, 0), "lab has 258 ports, but only the oldest 256 pass traffic")
+	l.expect(l.withFile(lab, Session.DeleteAll), "deleted")
+	l.expect(l.apply(lab), "lab has 258 ports, but only the oldest 256 pass traffic")
+}
