@@ -116,7 +116,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
-                          or 2001:db8::/64
+                          or 2001:db8::/64; write one address with /32 or /128
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     nextHop:
                       description: An address of the same family in one of the router's

@@ -94,7 +94,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
-                          or 2001:db8::/64
+                          or 2001:db8::/64; write one address with /32 or /128
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cidrs:
                       description: Several prefixes in place of cidr, at most 10,000
@@ -123,7 +123,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: must be a prefix without host bits, such as 10.10.0.0/24
-                            or 2001:db8::/64
+                            or 2001:db8::/64; write one address with /32 or /128
                           rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                       maxItems: 64
                       nullable: true
@@ -191,7 +191,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
-                          or 2001:db8::/64
+                          or 2001:db8::/64; write one address with /32 or /128
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cidrs:
                       description: Several prefixes in place of cidr, at most 10,000
@@ -220,7 +220,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: must be a prefix without host bits, such as 10.10.0.0/24
-                            or 2001:db8::/64
+                            or 2001:db8::/64; write one address with /32 or /128
                           rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                       maxItems: 64
                       nullable: true

@@ -83,7 +83,8 @@ spec:
                   maxLength: 49
                   type: string
                   x-kubernetes-validations:
-                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24;
+                      write one address with /32 or /128
                     rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 256
                 type: array
@@ -116,7 +117,8 @@ spec:
                   maxLength: 49
                   type: string
                   x-kubernetes-validations:
-                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24;
+                      write one address with /32 or /128
                     rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 256
                 nullable: true
@@ -266,7 +268,8 @@ spec:
                   maxLength: 49
                   type: string
                   x-kubernetes-validations:
-                  - message: must be a prefix without host bits, such as 198.51.100.16/28
+                  - message: must be a prefix without host bits, such as 198.51.100.16/28;
+                      write one address with /32 or /128
                     rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 64
                 type: array
@@ -428,7 +431,8 @@ spec:
                   maxLength: 49
                   type: string
                   x-kubernetes-validations:
-                  - message: must be a prefix without host bits, such as 198.51.100.0/24
+                  - message: must be a prefix without host bits, such as 198.51.100.0/24;
+                      write one address with /32 or /128
                     rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                 maxItems: 256
                 type: array

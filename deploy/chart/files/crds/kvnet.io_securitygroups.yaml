@@ -82,7 +82,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
-                          or 2001:db8::/64
+                          or 2001:db8::/64; write one address with /32 or /128
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cluster:
                       description: 'For ingress: the peers are all pods and nodes,
@@ -170,7 +170,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: must be a prefix without host bits, such as 10.10.0.0/24
-                          or 2001:db8::/64
+                          or 2001:db8::/64; write one address with /32 or /128
                         rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
                     cluster:
                       description: 'For ingress: the peers are all pods and nodes,

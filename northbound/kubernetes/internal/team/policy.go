@@ -113,41 +113,48 @@ func isExactPrefix(p netip.Prefix) bool { return p.IsValid() && !p.Addr().Is4In6
 
 // whyInvalid explains an entry of cidrs that is no exact prefix.
 func whyInvalid(entry string) string {
-	address, _, _ := strings.Cut(entry, "/")
-	switch ip, err := netip.ParseAddr(address); {
-	case err != nil:
+	address, _, hasLength := strings.Cut(entry, "/")
+	ip, err := netip.ParseAddr(address)
+	switch p := parseEntry(entry); {
+	case err != nil, ip.Zone() != "", hasLength && !p.IsValid():
 		return "is no IP address or prefix"
 	case ip.Is4In6():
 		return "is IPv4-mapped: write it as IPv4, or remove it"
+	case hasLength:
+		return fmt.Sprintf("has host bits: write %s/%d for the address or %s for the prefix", ip, ip.BitLen(), p.Masked())
 	}
-	return "must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32, or an address whose last byte is not 0"
+	return fmt.Sprintf("ends in 0, so it needs a length: write %s/%d for the address, or the length of the prefix", ip, ip.BitLen())
 }
 
-// validateCIDRs does what would exceed the API server's budget for CEL. An error begins with its field.
-func (r PolicyRule) validateCIDRs() error {
+// validateCIDRs does what would exceed the API server's budget for CEL.
+func (r PolicyRule) validateCIDRs(faults *model.Faults, path rulePath) {
+	before := len(*faults)
 	switch {
 	case r.CIDRs == nil:
-		return nil
+		return
 	case len(r.CIDRs) == 0:
-		return errors.New("cidrs is empty: list a prefix, or remove the rule")
+		faults.Add("%s.cidrs is empty: list a prefix, or remove the rule", path)
 	case r.CIDR.IsValid():
-		return errors.New("cidrs excludes cidr")
+		faults.Add("%s.cidrs excludes cidr", path)
 	}
 	for i, text := range r.CIDRs {
 		if !isExactPrefix(parseEntry(text)) {
-			return fmt.Errorf("cidrs[%d] %q %s", i, model.Shown(text), whyInvalid(text))
+			faults.Add("%s.cidrs[%d] %q %s", path, i, model.Shown(text), whyInvalid(text))
 		}
 	}
 	// An exception that concerns no entry is in no stored rule, so nothing else checks it.
 	for i, p := range r.Except {
 		if !isExactPrefix(p) {
-			return fmt.Errorf("except[%d] must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32", i)
+			faults.Add("%s.except[%d] must be a prefix without host bits, such as 192.0.2.0/24 or 192.0.2.7/32", path, i)
 		}
 	}
-	for range r.entries() {
-		return nil
+	if len(*faults) > before {
+		return
 	}
-	return errors.New("except leaves no address, so the rule would match nothing")
+	for range r.entries() {
+		return
+	}
+	faults.Add("%s.except leaves no address, so the rule would match nothing", path)
 }
 
 func (s *FirewallPolicySpec) translate(name string) *model.FirewallPolicy {
@@ -172,18 +179,22 @@ func (s *FirewallPolicySpec) validate() error {
 	}
 	var faults model.Faults
 	for path, r := range s.rules() {
+		before := len(faults)
 		if err := (Rule{Protocol: r.Protocol, Port: r.Port, EndPort: r.EndPort, CIDR: r.CIDR}).validate(); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
+			faults.Add("%s: %v", path, err)
 		}
-		if err := r.validateCIDRs(); err != nil {
-			return fmt.Errorf("%s.%w", path, err)
+		if r.validateCIDRs(&faults, path); len(faults) > before {
+			continue // its translation would repeat them
 		}
 		for _, rule := range r.translate(path.direction) {
 			rule.Validate(&faults, path.String())
 		}
 	}
+	if len(faults) > 0 {
+		return faults.Err()
+	}
 	p := s.translate("-")
-	return cmp.Or(faults.Err(), faultsOf(p), inSpecTerms(model.CheckLimits(nil, p)))
+	return cmp.Or(faultsOf(p), inSpecTerms(model.CheckLimits(nil, p)))
 }
 
 // selectorFault names the selector of a spec that cannot be read, which encoding/json does not.

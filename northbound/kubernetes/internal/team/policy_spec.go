@@ -63,7 +63,7 @@ type PolicyRule struct {
 	// The peers' prefix. Defaults to all addresses of both families.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=49
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64; write one address with /32 or /128"
 	CIDR netip.Prefix `json:"cidr"`
 	// Several prefixes in place of cidr, at most 10,000 in a policy. A plain address stands for itself, unless its last byte is 0. The status reports an invalid entry.
 	// +kubebuilder:validation:MinItems=1
@@ -75,7 +75,7 @@ type PolicyRule struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
-	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) in [cidr(self).masked()]",message="must be a prefix without host bits, such as 10.10.0.0/24 or 2001:db8::/64; write one address with /32 or /128"
 	Except []netip.Prefix `json:"except"`
 }
 
