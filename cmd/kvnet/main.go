@@ -35,9 +35,7 @@ func execute() int {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	cmd := root()
-	usage.WarnOfRepeatedFlags(cmd, os.Args[1:])
-	err := cmd.ExecuteContext(ctx)
+	err := runCommand(ctx, root(), os.Args[1:])
 	if err == nil {
 		return 0
 	}
@@ -45,6 +43,15 @@ func execute() int {
 		fmt.Fprintln(os.Stderr, "kvnet: "+usage.ErrorText(err))
 	}
 	return usage.ExitCode(err)
+}
+
+func runCommand(ctx context.Context, cmd *cobra.Command, args []string) error {
+	if err := usage.CheckSubcommand(cmd, args); err != nil {
+		return err
+	}
+	usage.WarnOfRepeatedFlags(cmd, args)
+	cmd.SetArgs(args)
+	return cmd.ExecuteContext(ctx)
 }
 
 func root() *cobra.Command {

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"kvnet/cmd/internal/usage"
 )
@@ -71,6 +74,44 @@ func TestMistakesInACallAreNamed(t *testing.T) {
 	}
 	for _, call := range []string{"--help", "cluster --help", "cluster members --help", "--version"} {
 		if out, err := kvnet(t, strings.Fields(call)...); err != nil || out == "" {
+			t.Errorf("%s: %v\n%s", call, err, out)
+		}
+	}
+}
+
+func TestAnUnknownSubcommandIsNamedAtEveryLevel(t *testing.T) {
+	run := func(call string) (string, error) {
+		var out strings.Builder
+		cmd := root()
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		err := runCommand(t.Context(), cmd, strings.Fields(call))
+		return out.String(), err
+	}
+	var visit func(cmd *cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		path := strings.TrimPrefix(cmd.CommandPath(), "kvnet")
+		for _, form := range []string{"%s --help", "help %s", "%s -h"} {
+			if out, err := run(fmt.Sprintf(form, path)); err != nil || !strings.Contains(out, "Usage:\n  "+cmd.CommandPath()) {
+				t.Errorf(form+": %v\n%s", path, err, out)
+			}
+		}
+		if !cmd.HasSubCommands() {
+			return
+		}
+		for _, form := range []string{"%s aply", "%s aply -f x", "%s aply --help", "%s aply --version", "%s -h aply", "help %s aply"} {
+			out, err := run(fmt.Sprintf(form, path))
+			if usage.ExitCode(err) != 2 || out != "" || !strings.HasPrefix(err.Error(), cmd.CommandPath()+` has no subcommand "aply"`) {
+				t.Errorf(form+": %v\n%s", path, err, out)
+			}
+		}
+		for _, sub := range cmd.Commands() {
+			visit(sub)
+		}
+	}
+	visit(root())
+	for call, want := range map[string]string{"__complete app": "apply", "help --help": "Usage", "--version": version} {
+		if out, err := run(call); err != nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v\n%s", call, err, out)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -73,6 +74,23 @@ func RefuseMistakes(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		RefuseMistakes(sub)
 	}
+}
+
+// CheckSubcommand refuses a command line with an unknown subcommand. cobra would first refuse the flags that follow
+// it, or show the help of its parent as a success.
+func CheckSubcommand(root *cobra.Command, args []string) error {
+	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "-h" || arg == "--help" })
+	if len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
+		return nil // cobra adds these commands when it runs
+	}
+	for len(args) > 0 && args[0] == "help" {
+		args = args[1:]
+	}
+	cmd, rest, _ := root.Find(args) // running the command reports an error
+	if !cmd.HasSubCommands() || len(rest) == 0 || strings.HasPrefix(rest[0], "-") {
+		return nil
+	}
+	return refuseSubcommand(cmd, rest)
 }
 
 // refuseSubcommand is what a group of commands does when none of them was called.
