@@ -39,6 +39,11 @@ type liveServer struct {
 // noInspector is for tests that ask for neither switches nor rules.
 type noInspector struct{ rest.Inspector }
 
+// noRules is a server that has computed no rules.
+type noRules struct{ rest.Diagnoser }
+
+func (noRules) RulesOf(model.Kind, string) (api.FlowsReport, error) { return api.FlowsReport{}, nil }
+
 func startServer(t testing.TB) *liveServer {
 	t.Helper()
 	must := func(err error) {
@@ -52,7 +57,7 @@ func startServer(t testing.TB) *liveServer {
 	must(err)
 	t.Cleanup(func() { must(st.Close()) })
 	const busyMachine = time.Minute
-	server, err := rest.New(rest.Config{Listen: "127.0.0.1:0", MetricsListen: "-", Store: st, DB: db, Inspector: noInspector{}, Logger: log,
+	server, err := rest.New(rest.Config{Listen: "127.0.0.1:0", MetricsListen: "-", Store: st, DB: db, Inspector: noInspector{}, Diagnoser: noRules{}, Logger: log,
 		Limits: rest.Limits{Body: 1 << 20, OwnWrite: busyMachine, Store: busyMachine}})
 	must(err)
 	served := make(chan error, 1)

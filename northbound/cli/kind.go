@@ -129,14 +129,14 @@ func named(rows []row, name string) (out []row) {
 
 // find returns the rows that some names mean, or all if there is no name.
 func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, err error) {
-	rows, err := s.rows(ctx, k)
+	rows, err := s.rowsFor(ctx, k, names)
 	if err != nil || len(names) == 0 {
 		return rows, err
 	}
 	for _, name := range names {
 		found := named(rows, name)
 		if len(found) == 0 && !s.IgnoreNotFound {
-			return nil, s.notFound(k, name)
+			return nil, s.notFound(k, name, rows)
 		}
 		out = append(out, found...)
 	}
@@ -155,8 +155,9 @@ func (s Session) findEach(ctx context.Context, k *Kind, names []string) ([]row, 
 
 func notFound(k *Kind, name string) error { return fmt.Errorf("there is no %s", objectID{k, name}) }
 
-func (s Session) notFound(k *Kind, name string) error {
-	return fmt.Errorf("%w%s", notFound(k, name), s.scope(k))
+// notFound is the error for a name that means none of some rows.
+func (s Session) notFound(k *Kind, name string, rows []row) error {
+	return fmt.Errorf("%w%s%s", notFound(k, name), s.scope(k), namespaceHint(rows, name))
 }
 
 func ambiguous(k *Kind, name string, rows []row) error {

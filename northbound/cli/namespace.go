@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -59,6 +60,31 @@ func (s Session) scope(k *Kind) string {
 		return ""
 	}
 	return " in namespace " + printable(s.Namespace)
+}
+
+// namespaceHint ends the error for a name that some rows have only behind a namespace. A command never picks one of
+// them, because the name may be meant for an object that is gone.
+func namespaceHint(rows []row, name string) string {
+	var candidates []string
+	for _, r := range rows {
+		for _, full := range append([]string{r.key}, r.aliases...) {
+			if _, short, ok := strings.Cut(full, "/"); ok && short == name {
+				candidates = append(candidates, printable(model.Shown(full)))
+			}
+		}
+	}
+	slices.Sort(candidates)
+	candidates = slices.Compact(candidates)
+	if more := len(candidates) - maxNamed; more > 0 {
+		candidates = append(candidates[:maxNamed], fmt.Sprintf("%d more", more))
+	}
+	switch len(candidates) {
+	case 0:
+		return ""
+	case 1:
+		return "; did you mean " + candidates[0] + "?"
+	}
+	return "; use one of these names: " + strings.Join(candidates, ", ")
 }
 
 // lines is Kind.lines, with a first column for the namespace if the session asks for all of them.

@@ -108,7 +108,7 @@ func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err e
 	if err := s.updateIDs(ctx, t); err != nil {
 		return nil, err
 	}
-	rows, err := s.rows(ctx, t.kind)
+	rows, err := s.rowsFor(ctx, t.kind, t.names)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err e
 			found = named(rows, id.key)
 		}
 		if len(found) == 0 && c.State != Deleted {
-			return notFound(id.kind, id.key), nil
+			return s.notFound(id.kind, id.key, rows), nil
 		}
 		for _, r := range found {
 			if why, err := s.unmet(ctx, id.kind, r, c); err != nil {

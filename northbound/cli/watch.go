@@ -67,7 +67,7 @@ type watcher struct {
 func (w *watcher) look(ctx context.Context) error {
 	listing, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	rows, err := w.rows(listing, w.kind)
+	rows, err := w.rowsFor(listing, w.kind, w.names)
 	switch {
 	case err != nil && (!w.begun || ctx.Err() != nil):
 		return err

@@ -110,7 +110,7 @@ func (s Session) write(ctx context.Context, c *change) (warnings []string, err e
 
 // Delete deletes the objects that some names mean. It deletes none unless each name means exactly one.
 func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
-	all, err := s.rows(ctx, k)
+	all, err := s.rowsFor(ctx, k, names)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 		case len(rows) > 1:
 			return ambiguous(k, name, rows)
 		case len(rows) == 0 && !s.IgnoreNotFound:
-			return s.notFound(k, name)
+			return s.notFound(k, name, all)
 		case len(rows) == 1:
 			ids = append(ids, objectID{k, rows[0].key})
 		}

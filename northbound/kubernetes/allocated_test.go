@@ -10,6 +10,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/vmport"
@@ -69,7 +70,7 @@ func (l *teamLab) macOf(namespace, id string) (model.MAC, bool) {
 
 func TestThePluginIsToldTheMACThatThePortHasOrWillHave(t *testing.T) {
 	l := newTeamLab(t)
-	id := "pod-vm/" + source.HashedInterfaceName("net")
+	id := "pod-vm/" + defaults.HashedInterfaceName("net")
 	l.apply("blue", stoppedYAML("vm", "app"))
 	if _, known := l.macOf("blue", id); known {
 		t.Error("a pod that no instance lists has got a response")

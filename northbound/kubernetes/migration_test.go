@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 
@@ -36,7 +37,7 @@ func TestAMigrationBetweenNamespacesHandsThePortOver(t *testing.T) {
 			if seen {
 				c.refused(c.apply(withStatus(t, sender, onW1+state(""))))
 				p := c.db.Snapshot().PortByKey(macOf(1))
-				if p.Origin.Namespace != "blue" || !slices.Contains(p.InterfaceIDs, "target/"+source.HashedInterfaceName("i")) {
+				if p.Origin.Namespace != "blue" || !slices.Contains(p.InterfaceIDs, "target/"+defaults.HashedInterfaceName("i")) {
 					t.Errorf("during the migration: %+v", p)
 				}
 				c.refused(c.apply(withStatus(t, receiver, onW2+state(", targetNodeDomainReadyTimestamp: now"))))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -140,7 +141,7 @@ func TestViewsThatAreEditedDeletedOrForgedAreRestored(t *testing.T) {
 }
 
 func TestEveryInterfaceHasAValidPortName(t *testing.T) {
-	for iface, want := range map[string]string{"app": "a.b.app", "App_1": "a.b." + source.HashedInterfaceName("App_1"), "x.y": "a.b." + source.HashedInterfaceName("x.y")} {
+	for iface, want := range map[string]string{"app": "a.b.app", "App_1": "a.b." + defaults.HashedInterfaceName("App_1"), "x.y": "a.b." + defaults.HashedInterfaceName("x.y")} {
 		o := &source.Object{}
 		o.Namespace, o.Name = "blue", source.PortViewName("a.b", iface)
 		wantEqual(t, iface, o.Name+" "+source.PortViewSource(o), want+" blue/a.b")

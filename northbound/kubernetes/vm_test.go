@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -308,7 +309,7 @@ func TestTheVMsOfAMigrationBetweenNamespacesShareAMAC(t *testing.T) {
 			for _, step := range []struct{ state, node string }{{"", "w1"}, {", targetNodeDomainReadyTimestamp: now", "w2"}, {", completed: true", "w2"}} {
 				state := fmt.Sprintf(", migrationState: {targetNode: w2, targetState: {virtualMachineInstanceUID: %q}%s}", receiver.UID, step.state)
 				c.refused(c.apply(withStatus(t, sender, onW1+state), early(withStatus(t, receiver, onW2+state))))
-				if p := c.db.Snapshot().PortByKey(macOf(1)); !slices.Contains(p.InterfaceIDs, "target/"+source.HashedInterfaceName("i")) || !strings.HasSuffix(c.ports("web"), step.node) {
+				if p := c.db.Snapshot().PortByKey(macOf(1)); !slices.Contains(p.InterfaceIDs, "target/"+defaults.HashedInterfaceName("i")) || !strings.HasSuffix(c.ports("web"), step.node) {
 					t.Errorf("after %q: %+v", step.state, p)
 				}
 				if strings.Contains(state, "completed") {

@@ -10,6 +10,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/describe"
 	"kvnet/northbound/internal/mactable"
+	"kvnet/northbound/internal/vmname"
 	"kvnet/northbound/rest/internal/view"
 )
 
@@ -40,6 +41,10 @@ func (s *Server) story(c *gin.Context) error {
 	}
 	if mac, err := model.ParseMAC(key); err == nil && kind == model.KindPort {
 		key = mac.String()
+	} else if kind == model.KindPort {
+		if ports := vmname.Ports(db, key); len(ports) == 1 {
+			key = ports[0].Key()
+		}
 	}
 	o := db.Get(kind, key)
 	if o == nil {

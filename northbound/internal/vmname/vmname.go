@@ -27,7 +27,9 @@ func Ports(db state.Snapshot, name string) []*model.Port {
 func interfacesOf(db state.Snapshot, name string) []*model.Port {
 	ports := portsOf(db, name)
 	if dot := strings.LastIndexByte(name, '.'); len(ports) == 0 && dot > 0 && dot < len(name)-1 {
-		return slices.DeleteFunc(portsOf(db, name[:dot]), func(p *model.Port) bool { return p.Origin.Part != name[dot+1:] })
+		return slices.DeleteFunc(portsOf(db, name[:dot]), func(p *model.Port) bool {
+			return p.Origin.Part != name[dot+1:] && defaults.HashedInterfaceName(p.Origin.Part) != name[dot+1:]
+		})
 	}
 	return ports
 }

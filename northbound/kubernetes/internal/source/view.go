@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
@@ -14,7 +15,7 @@ import (
 // name, which has no dot.
 func PortViewName(vm, iface string) string {
 	if len(validation.IsDNS1123Label(iface)) > 0 {
-		iface = HashedInterfaceName(iface)
+		iface = defaults.HashedInterfaceName(iface)
 	}
 	if name := vm + "." + iface; len(name) <= validation.DNS1123SubdomainMaxLength {
 		return name

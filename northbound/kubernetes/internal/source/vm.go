@@ -2,9 +2,7 @@ package source
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -14,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
@@ -158,12 +157,6 @@ type Interface struct {
 
 // Definition returns namespace/name of the interface's NetworkAttachmentDefinition.
 func (i Interface) Definition() string { return i.Namespace + "/" + i.Network }
-
-// HashedInterfaceName returns the name that KubeVirt gives the pod interface of a secondary network.
-func HashedInterfaceName(name string) string {
-	const length = len("pod") + 11
-	return fmt.Sprintf("pod%x", sha256.Sum256([]byte(name)))[:length]
-}
 
 // vmSpec is the part that the spec of an instance and the template of a VirtualMachine share.
 type vmSpec struct {
@@ -335,10 +328,10 @@ func (v *VM) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 	}
 	pods := v.Likeliest(slices.Sorted(maps.Keys(v.Pods)), min(len(v.Pods), maxPods))
 	definitions := map[string]string{} // by interface; empty: it is in the network of the pods
-	defaults := map[string]bool{}
+	isDefault := map[string]bool{}
 	for _, n := range slices.Backward(s.Networks) {
 		if definitions[n.Name] = ""; n.Multus != nil {
-			definitions[n.Name], defaults[n.Name] = n.Multus.NetworkName, n.Multus.Default
+			definitions[n.Name], isDefault[n.Name] = n.Multus.NetworkName, n.Multus.Default
 		}
 		if n.Pod != nil {
 			v.PodInterfaces = []string{n.Name}
@@ -351,14 +344,14 @@ func (v *VM) readInterfaces(s *vmSpec, namespace string, status *vmStatus) {
 		if network == "" || i.State == "absent" && !present {
 			continue
 		}
-		x := Interface{Name: i.Name, Model: i.Model, Namespace: at, Network: network, MultusDefault: defaults[i.Name]}
+		x := Interface{Name: i.Name, Model: i.Model, Namespace: at, Network: network, MultusDefault: isDefault[i.Name]}
 		x.MACRequested = i.MACAddress != ""
 		x.Reported = shown.addresses()
 		awaitsHotplug := !present && len(seen) > 0
 		takenDown := i.State == "down" || i.State == "absent" || shown.LinkState == "down"
 		x.unreported = !takenDown && (shown.onlyInPod() || awaitsHotplug)
 		x.Down = takenDown || x.unreported
-		hashed := HashedInterfaceName(i.Name)
+		hashed := defaults.HashedInterfaceName(i.Name)
 		for _, pod := range pods {
 			// The status lacks the name before KubeVirt 1.5, and a migration may rename net1 to the hashed name.
 			x.IDs = append(x.IDs, pod+"/"+hashed)

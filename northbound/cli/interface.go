@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"kvnet/model"
+	"kvnet/northbound/api"
+	"kvnet/northbound/client"
+)
+
+// rowsFor lists a kind in which some names are to be found. A port gets an alias for a name of the form VM.INTERFACE.
+func (s Session) rowsFor(ctx context.Context, k *Kind, names []string) ([]row, error) {
+	rows, err := s.rows(ctx, k)
+	if err != nil || k != ports {
+		return rows, err
+	}
+	for _, name := range names {
+		found, err := s.portsOfInterface(ctx, rows, name)
+		if err != nil {
+			return nil, fmt.Errorf("find %s: %w", objectID{ports, name}, err)
+		}
+		for mac, qualified := range found {
+			if i := slices.IndexFunc(rows, func(r row) bool { return r.key == mac }); i >= 0 {
+				rows[i].aliases = append(rows[i].aliases, name, qualified)
+			}
+		}
+	}
+	return rows, nil
+}
+
+// portsOfInterface returns NAMESPACE/VM.INTERFACE by key for the ports that a name means in that form, unless it means
+// one of the rows already. Only the server knows the names of interfaces.
+func (s Session) portsOfInterface(ctx context.Context, rows []row, name string) (map[string]string, error) {
+	dot := strings.LastIndexByte(name, '.')
+	if dot < 0 || len(named(rows, name)) > 0 {
+		return nil, nil
+	}
+	var vms []string
+	for _, r := range named(rows, name[:dot]) {
+		if p := r.value.(api.Port); p.VMNamespace != nil && !slices.Contains(vms, p.QualifiedVMName()) {
+			vms = append(vms, p.QualifiedVMName())
+		}
+	}
+	found := map[string]string{}
+	for _, vm := range vms {
+		story, err := s.Client.Describe(ctx, model.KindPort, vm+name[dot:])
+		if client.Refused(err, http.StatusNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		var p api.Port
+		if err := json.Unmarshal(story.Object, &p); err != nil {
+			return nil, err
+		}
+		found[p.Key()] = vm + name[dot:]
+	}
+	return found, nil
+}
