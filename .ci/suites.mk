@@ -185,7 +185,7 @@ long-selected: root deps $(MACHINE_DEPS) $(if $(findstring integration,$(SELECTE
 
 # ---- The parts of test-release
 
-RELEASE_PARTS := kubelets qemu modules packages api browser bare upgrades
+RELEASE_PARTS := kubelets kubernetes qemu modules packages api browser bare upgrades
 .PHONY: $(addprefix release-,$(RELEASE_PARTS))
 release-%: PARALLEL :=
 
@@ -198,6 +198,16 @@ release-kubelets: kubelets last-release package image-sources
 		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'
 	@$(TEST) all ./integration/kubernetes/kubelets -kubelets -v $(LONG)
+
+# The chart's objects and their upgrade, the CRDs, the admission policies, and a server and an agent with their service accounts.
+RELEASE_APISERVER := EachKubernetes EachBlankField TheAnnotationIsWritten TheLastReleasedChart TheExamplesAreHad TheKindsOfTeams$$ \
+	TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted AgentEnrols
+
+# The API server is the one that matches client-go.
+release-kubernetes: root kubernetes
+	@set -e; version=$$(integration/kubernetes/kube-apiserver/build); \
+		KUBERNETES=$$version $(TEST) all ./integration/kubernetes -apiserver $(call select,$(RELEASE_APISERVER)) $(LONG)
+	@$(if $(TESTFLAGS),,$(VERDICT) passed "$${RESULTS:-bin/test-results}" $(addprefix Test,$(RELEASE_APISERVER)))
 
 release-qemu: qemu-nodes
 	@$(TEST) all ./integration/kubernetes/kubelets -qemu-nodes -v $(call select,TheChartOnTheKernelDatapath) $(LONG)

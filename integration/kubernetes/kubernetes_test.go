@@ -63,6 +63,7 @@ func startAPIServer(ctx context.Context, t testing.TB) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
+	w.prints("kubectl get --raw /version", `"gitVersion": "v`+os.Getenv("KUBERNETES"))
 	return w
 }
 

@@ -13,12 +13,13 @@ import (
 	"kvnet/integration/harness"
 )
 
-// onEachKubernetes runs a test with each API server that the chart admits. -short leaves the oldest and the newest.
+// onEachKubernetes runs a test with each API server that ./versions lists. -short leaves the oldest and the newest.
+// If KUBERNETES is set, only that version runs.
 func onEachKubernetes(t *testing.T, test func(*testing.T)) {
 	needAPIServer(t)
 	out, err := exec.CommandContext(t.Context(), "./versions").Output()
 	requireNil(t, err)
-	versions := strings.Fields(string(out))
+	versions := strings.Fields(cmp.Or(os.Getenv("KUBERNETES"), string(out)))
 	for i, version := range versions {
 		t.Run(version, func(t *testing.T) {
 			harness.LongUnless(t, i == 0 || i == len(versions)-1)
@@ -28,20 +29,51 @@ func onEachKubernetes(t *testing.T, test func(*testing.T)) {
 	}
 }
 
+// requiredVersion returns the version that a go.mod requires of a module of Kubernetes, without its major number.
+func requiredVersion(t *testing.T, goMod, module string) (minor, patch string) {
+	t.Helper()
+	text, err := os.ReadFile(goMod)
+	requireNil(t, err)
+	match := regexp.MustCompile(`(?m)^(?:require)?\s*` + regexp.QuoteMeta(module) + ` v\d\.(\d+)\.(\S+)`).FindStringSubmatch(string(text))
+	if match == nil {
+		t.Fatalf("%s does not require %s", goMod, module)
+	}
+	return match[1], match[2]
+}
+
+func TestTheCompiledAPIServerMatchesClientGo(t *testing.T) {
+	const goMod = "kube-apiserver/go.mod"
+	client, _ := requiredVersion(t, "../../go.mod", "k8s.io/client-go")
+	minor, patch := requiredVersion(t, goMod, "k8s.io/kubernetes")
+	if minor != client {
+		t.Fatalf("client-go is for Kubernetes 1.%s, but %s has 1.%s. Update it as its comment says", client, goMod, minor)
+	}
+
+	// The binary reports the version of k8s.io/kubernetes, but most of its code is in the replaced libraries.
+	text, err := os.ReadFile(goMod)
+	requireNil(t, err)
+	want := "v0." + minor + "." + patch
+	for _, replacement := range regexp.MustCompile(`=> (\S+) (\S+)`).FindAllStringSubmatch(string(text), -1) {
+		if replacement[2] != want {
+			t.Errorf("%s replaces %s with %s, want %s", goMod, replacement[1], replacement[2], want)
+		}
+	}
+}
+
 // newEmptyWorld is an API server with the namespace kvnet, and without kvnet.
 func newEmptyWorld(t *testing.T) *world {
 	w := startAPIServer(harness.Context(t, 10*time.Minute), t)
-	w.prints("kubectl get --raw /version", `"gitVersion": "v`+os.Getenv("KUBERNETES"))
 	w.sh("kubectl create namespace kvnet; kubectl delete crd $(kubectl get crd -o name | grep -oP '/\\K(floatingips|loadbalancers|securitygroup|virtualrouters).*')")
 	w.kubectlWith("create", `{apiVersion: v1, kind: Node, metadata: {name: cp1, labels: {node-role.kubernetes.io/control-plane: ""}},
 		status: {addresses: [{type: InternalIP, address: 127.0.0.1}]}}`)
 	return w
 }
 
-// releasedChart returns the directory of a release's chart.
+// releasedChart returns the directory of a release's chart. The version may be "last".
 func (w *world) releasedChart(version string) string {
 	dir := w.t.TempDir()
-	w.sh(fmt.Sprintf(`cd ../..; git archive $(awk '$2 == %q {print $1}' integration/compat/releases.txt) deploy/chart | tar -x -C %s`, version, dir))
+	w.sh(fmt.Sprintf(`cd ../..; commit=$(awk -v version=%s '/^[0-9a-f]/ && ($2 == version || version == "last") {commit = $1} END {print commit}' integration/compat/releases.txt)
+		git archive $commit deploy/chart | tar -x -C %s`, version, dir))
 	return dir + "/deploy/chart"
 }
 
@@ -199,15 +231,24 @@ func TestReleasedChartsAreUpgradedOnTheOldestKubernetesThatTookThem(t *testing.T
 	for release, version := range map[string]string{"v0.7.0": "1.32", "v0.8.0": "1.33"} {
 		t.Run(release, func(t *testing.T) {
 			t.Setenv("KUBERNETES", version)
-			w := newEmptyWorld(t)
-			w.installChart(w.releasedChart(release))
-			w.sh(applyExamples)
-			w.installChart("../../deploy/chart")
-			w.awaitCurrentCRDs()
-			w.sh("kubectl get knet,kpnet,krouter,kfip,ksg -o yaml | kubectl replace -f -")
-			w.checkVerdicts()
+			checkChartUpgrade(t, release)
 		})
 	}
+}
+
+func TestTheLastReleasedChartIsUpgraded(t *testing.T) {
+	harness.Long(t)
+	checkChartUpgrade(t, "last")
+}
+
+func checkChartUpgrade(t *testing.T, release string) {
+	w := newEmptyWorld(t)
+	w.installChart(w.releasedChart(release))
+	w.sh(applyExamples)
+	w.installChart("../../deploy/chart")
+	w.awaitCurrentCRDs()
+	w.sh("kubectl get knet,kpnet,krouter,kfip,ksg -o yaml | kubectl replace -f -")
+	w.checkVerdicts()
 }
 
 // awaitCurrentCRDs waits until the API server validates with the last of the updated CRDs, which keeps a blank peer.
