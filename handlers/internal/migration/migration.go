@@ -7,6 +7,9 @@ package migration
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -20,10 +23,19 @@ const (
 // Waits reports whether an attachment is a target that gets no frames until its VM has sent RARP.
 func Waits(a handlers.Attachment) bool { return a.Target && !a.Learning }
 
-// Learn returns the actions for that RARP. They end DropUntilRunning on their bridge.
+// Learn returns the actions for that RARP. They end DropWhileWaiting on their bridge.
 func Learn(port model.MAC) []flow.Action {
 	subject := handlers.SubjectOf(port)
 	return []flow.Action{subject.Load(), flow.LearnFlag{Table: flow.TableRunning, Cookie: max(uint64(subject), 1)}}
+}
+
+// DropWhileWaiting drops some packets in a table of a bridge, until the port's VM runs there. Their drafts start from bridge.
+func DropWhileWaiting(bridge rule.Draft, port model.MAC, table uint8, packets ...rule.Draft) {
+	lookUp := []flow.Action{handlers.SubjectOf(port).Load(), reg.NotMigrated.Load(), act.Resubmit(flow.TableRunning), act.Resubmit(table)}
+	bridge.In(table, priorityDrop).If(reg.NotMigrated).Drop()
+	for _, d := range packets {
+		d.In(table, priorityLookUp).If(reg.MaybeMigrated).Do(lookUp...)
+	}
 }
 
 // DropUntilRunning returns the rules that drop the packets of some matches in a table, until the port's VM runs here.

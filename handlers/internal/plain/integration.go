@@ -5,34 +5,33 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // toTunnelBridge sends the frames of local VMs to br-tun, and no others.
-var toTunnelBridge = resubmit(flow.TableUplink)
+var toTunnelBridge = act.Resubmit(flow.TableUplink)
 
 func toPort(mac model.MAC) []flow.Action {
-	return []flow.Action{handlers.SubjectOf(mac).Load(), resubmit(flow.TableOutput)}
+	return []flow.Action{handlers.SubjectOf(mac).Load(), act.Resubmit(flow.TableOutput)}
 }
 
-// integrationBridge returns the rules that are equal on each br-int. They skip port security, services and security groups.
-func (s segment) integrationBridge() []flow.Rule {
-	rarp := s.match()
-	rarp.EthType = flow.EthTypeRARP
-	return []flow.Rule{
-		{Table: flow.TablePortSecurity, Priority: priorityNetwork, Match: s.match(), Goto: flow.TableForward},
-		// A migration target waits for RARP there.
-		{Table: flow.TablePortSecurity, Priority: priorityClass, Match: rarp, Goto: flow.TableServices},
-		rule(flow.TableForward, priorityNetwork, s.match()),
-		rule(flow.TableForward, priorityClass, with(s.match(), handlers.RegOrigin, 0), learnAt(handlers.LocationRemote, deliver...)...),
-		s.refresh(handlers.LocationRemote),
-	}
+// integrationBridge writes the rules that are equal on each br-int. They skip port security, services and security groups.
+func integrationBridge(network rule.Draft) {
+	network.In(flow.TablePortSecurity, priorityNetwork).Goto(flow.TableForward)
+	// A migration target waits for RARP there.
+	network.In(flow.TablePortSecurity, priorityClass).EthType(flow.EthTypeRARP).Goto(flow.TableServices)
+	network.In(flow.TableForward, priorityNetwork).Drop()
+	network.In(flow.TableForward, priorityClass).If(reg.FromElsewhere).After(learnAt(handlers.LocationRemote)...).Do(deliver...)
+	refresh(network, handlers.LocationRemote)
 }
 
-// floodLists returns the rules of each br-int that list its ports: for floods, and for MACs on other workers.
-func (s segment) floodLists(members []member) (rules []flow.Rule) {
+// floodLists writes the rules of each br-int that list its ports: for floods, and for MACs on other workers.
+func floodLists(set *rule.Set, segment flow.Registers, members []member) {
 	local := map[model.DPID][]member{}
 	for _, m := range members {
 		for _, a := range m.attachments {
@@ -40,7 +39,7 @@ func (s segment) floodLists(members []member) (rules []flow.Rule) {
 		}
 	}
 	for _, bridge := range slices.Sorted(maps.Keys(local)) {
-		all := []flow.Action{resubmit(flow.TableFloodLimit), toTunnelBridge, markFlooded}
+		all := []flow.Action{act.Resubmit(flow.TableFloodLimit), toTunnelBridge, markFlooded}
 		remote := []flow.Action{toTunnelBridge, markFlooded}
 		for _, m := range local[bridge] {
 			all = append(all, toPort(m.mac)...)
@@ -48,13 +47,14 @@ func (s segment) floodLists(members []member) (rules []flow.Rule) {
 				remote = append(remote, toPort(m.mac)...)
 			}
 		}
-		rules = handlers.AppendOn(rules, bridge, s.flood(all...), s.deliverTo(handlers.LocationRemote, remote...))
+		network := set.On(bridge).Registers(segment)
+		network.In(flow.TablePlainDeliver, flow.PriorityGeneral).Do(all...)
+		toLocation(network, handlers.LocationRemote).Do(remote...)
 	}
-	return rules
 }
 
 // port makes each interface of a port a location. A quarantined port gets none, so it neither sends nor receives.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	if !handlers.IsPlain(db, p.NetworkID) {
 		return
 	}
@@ -63,27 +63,22 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	if (member{p.MAC, attachments}).isMigrating() {
 		output = slices.Insert(output, 0, toTunnelBridge)
 	}
+	set := out.Owner(db, name, "port", p.Key())
 	policy := db.QuarantinedBy(p)
-	var rules []flow.Rule
+	if policy != "" && db.FirewallPolicy(policy) == nil {
+		set.WaitFor(model.NotFound(model.KindFirewallPolicy, policy))
+	}
 	for _, a := range attachments {
-		s := segment{a.Segment}
-		sent := handlers.SubjectOf(p.MAC).Match(s.match())
+		network := set.On(a.DPID).Registers(a.Segment.Exactly())
+		sent := network.Subject(uint64(handlers.SubjectOf(p.MAC)))
 		if policy != "" {
-			counted := rule(flow.TableForward, prioritySender, sent, handlers.Load(handlers.RegDirection, handlers.DirectionDeniedEgress))
-			counted.Goto = flow.TableDrops
-			rules = handlers.AppendOn(rules, a.DPID, counted)
+			sent.In(flow.TableForward, prioritySender).After(reg.DeniedEgress.Load()).Goto(flow.TableDrops)
 			continue
 		}
 		location := handlers.PlainLocationOf(db, p, a.Worker)
-		rules = handlers.AppendOn(rules, a.DPID,
-			rule(flow.TableForward, prioritySender, sent, learnAt(location, deliver...)...),
-			s.refresh(location),
-			s.deliverTo(location, output...),
-			rule(flow.TableFloodLimit, prioritySender, sent, flow.Meter{ID: location, Packets: model.MaxFloodRate}))
+		sent.In(flow.TableForward, prioritySender).After(learnAt(location)...).Do(deliver...)
+		sent.In(flow.TableFloodLimit, prioritySender).Do(flow.Meter{ID: location, Packets: model.MaxFloodRate})
+		refresh(network, location)
+		toLocation(network, location).Do(output...)
 	}
-	var missing *model.Problem
-	if policy != "" && db.FirewallPolicy(policy) == nil {
-		missing = model.NotFound(model.KindFirewallPolicy, policy)
-	}
-	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
 }

@@ -2,6 +2,7 @@
 //
 // A learned rule only loads a location: a number for a port or br-tun on br-int, and for another worker on br-tun.
 // The rules that deliver to a location all match the segment, so a stale entry cannot reach another network.
+// A draft named network matches the segment, on the switches that get its rules.
 package plain
 
 import (
@@ -11,17 +12,17 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/southbound/flow"
 )
 
 const name = "plain"
 
 // New makes the handler. It has an owner for each plain network, and for each of its ports.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(network), handlers.For(port)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(network), rule.For(port)}}
 }
 
 // These priorities are above those of other networks, whose matches would otherwise split the megaflows.
@@ -32,7 +33,7 @@ const (
 )
 
 // network computes all rules that are not about a single port.
-func network(db state.View, n *model.Network, give handlers.Give) {
+func network(db state.View, n *model.Network, out *rule.Output) {
 	if !n.Plain {
 		return
 	}
@@ -41,15 +42,20 @@ func network(db state.View, n *model.Network, give handlers.Give) {
 		return
 	}
 	members := membersOf(db, n.ID)
-	s := segment{handlers.TunnelSegment(t.Segment)}
-	learning := s.learning(cookieOf(t, members))
-	rules := s.floodLists(members)
-	rules = shared.NetworkBridges.AppendAll(rules, db, n.ID, slices.Concat(learning, s.integrationBridge()))
-	give(handlers.OwnerOf(name, "network", n.ID), flow.Set{Rules: rules}, nil)
+	cookie := cookieOf(t, members)
+	segment := handlers.TunnelSegment(t.Segment).Exactly()
 
-	rules = s.otherWorkers(db, t, members)
-	rules = shared.NetworkTunnels.AppendAll(rules, db, n.ID, slices.Concat(learning, s.tunnelBridge()))
-	give(handlers.OwnerOf(name, "network", n.ID, "tunnels"), flow.Set{Rules: rules}, nil)
+	set := out.Owner(db, name, "network", n.ID)
+	bridges := shared.NetworkBridges.On(set, n.ID).Registers(segment)
+	floodLists(set, segment, members)
+	learning(bridges, cookie)
+	integrationBridge(bridges)
+
+	set = out.Owner(db, name, "network", n.ID, "tunnels")
+	tunnels := shared.NetworkTunnels.On(set, n.ID).Registers(segment)
+	otherWorkers(set, tunnels, t, members)
+	learning(tunnels, cookie)
+	tunnelBridge(tunnels)
 }
 
 // member is a port that sends and receives.
@@ -87,20 +93,3 @@ func cookieOf(t handlers.Tunnel, members []member) uint64 {
 	const hashBits = 24
 	return uint64(t.Segment)<<hashBits | uint64(h.Sum32()%(1<<hashBits))
 }
-
-// segment builds the rules of one network.
-type segment struct{ handlers.Segment }
-
-func (s segment) match() flow.Match { return flow.Match{Registers: s.Exactly()} }
-
-// with narrows a match to one value of a register.
-func with(m flow.Match, register int, value uint32) flow.Match {
-	m.Registers = m.Registers.And(register, value, 1<<32-1)
-	return m
-}
-
-func rule(table uint8, priority uint16, m flow.Match, actions ...flow.Action) flow.Rule {
-	return flow.Rule{Table: table, Priority: priority, Match: m, Actions: actions}
-}
-
-func resubmit(table uint8) flow.Action { return flow.Resubmit{Table: table} }

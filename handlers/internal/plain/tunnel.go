@@ -4,30 +4,31 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/internal/dedup"
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // toIntegrationBridge does not use flow.TableOutput, where a combined node takes the frames for its routers' MACs.
 var toIntegrationBridge = handlers.SegmentAcross(flow.PortTunToInt)
 
-// tunnelBridge returns the rules of br-tun that name no worker.
-func (s segment) tunnelBridge() []flow.Rule {
-	return []flow.Rule{
-		rule(flow.TableForward, priorityNetwork, s.match(), deliver...),
-		s.flood(markFlooded, resubmit(flow.TableFlood)),
-		// Nothing enters from a gateway.
-		rule(flow.TableArrival, priorityNetwork, s.match()),
-		// After a restore, a worker may serve ports that the store has yet to bind. Its MACs are not learned until then.
-		rule(flow.TableArrival, priorityClass, with(s.match(), handlers.RegDirect, handlers.MarkDirect), toIntegrationBridge),
-	}
+// tunnelBridge writes the rules of br-tun that name no worker.
+func tunnelBridge(network rule.Draft) {
+	network.In(flow.TableForward, priorityNetwork).Do(deliver...)
+	network.In(flow.TablePlainDeliver, flow.PriorityGeneral).Do(markFlooded, act.Resubmit(flow.TableFlood))
+	// Nothing enters from a gateway.
+	network.In(flow.TableArrival, priorityNetwork).Drop()
+	// After a restore, a worker may serve ports that the store has yet to bind. Its MACs are not learned until then.
+	network.In(flow.TableArrival, priorityClass).If(reg.Arrival.Is(handlers.MarkDirect)).Do(toIntegrationBridge)
 }
 
 // otherWorkers makes each worker of the network a location on the br-tun of the others.
-func (s segment) otherWorkers(db state.View, t handlers.Tunnel, members []member) (rules []flow.Rule) {
+func otherWorkers(set *rule.Set, network rule.Draft, t handlers.Tunnel, members []member) {
+	db := set.View()
 	var workers []*model.Node
 	for _, e := range handlers.EndpointsOf(db, t.Network) {
 		if n := db.Node(e.Worker); n.DataIP.Is4() {
@@ -42,24 +43,18 @@ func (s segment) otherWorkers(db state.View, t handlers.Tunnel, members []member
 	partners := migrationPartners(members)
 	for _, n := range workers {
 		location := handlers.AddressBits(n.DataIP)
-		learning := []flow.Rule{s.refresh(location), s.arrival(n.DataIP, location)}
+		refresh(network, location)
+		arrival := network.In(flow.TableArrival, prioritySender).After(learnAt(location)...)
+		arrival.FromTunnel(flow.Host(n.DataIP)).Do(toIntegrationBridge)
 		if n.ManagementIP.Is4() && !taken[n.ManagementIP] { // The host's routes choose the source address.
 			taken[n.ManagementIP] = true
-			learning = append(learning, s.arrival(n.ManagementIP, location))
+			arrival.FromTunnel(flow.Host(n.ManagementIP)).Do(toIntegrationBridge)
 		}
-		rules = shared.NetworkTunnels.AppendAll(rules, db, t.Network, learning)
 		receivers := dedup.List(append([]handlers.Place{{Worker: n.Hostname}}, partners[n.Hostname]...))
-		rules = shared.NetworkTunnels.AppendToPort(rules, db, t.Network, s.deliverTo(location), receivers, func(sender string) []flow.Action {
-			return t.ToPlaces(db, sender, receivers)
-		})
+		for sender, bridge := range shared.NetworkTunnels.ToPort(set, t.Network, receivers) {
+			toLocation(bridge.Matching(network.Match()), location).Do(t.ToPlaces(db, sender, receivers)...)
+		}
 	}
-	return rules
-}
-
-func (s segment) arrival(source netip.Addr, location uint32) flow.Rule {
-	m := s.match()
-	m.TunSrc = flow.Host(source)
-	return rule(flow.TableArrival, prioritySender, m, learnAt(location, toIntegrationBridge)...)
 }
 
 // migrationPartners returns, for each worker, the other workers of the ports that migrate from or to it.
