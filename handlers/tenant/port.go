@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -10,25 +11,25 @@ import (
 
 // port forwards frames for a port's MACs to its worker, from each worker where its network has a port.
 // During a live migration they go to both of its workers. A plain network learns its MACs instead.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	t := handlers.TunnelOf(db, p.NetworkID)
 	if t == (handlers.Tunnel{}) || t.Problem != nil || p.MAC.IsMulticast() || handlers.CheckMAC(db, p) != nil {
 		return // other owners say what is missing
 	}
+	set := out.Owner(db, Name, "port", p.Key())
+	set.WaitFor(handlers.CheckWorker(db, p))
 	places := handlers.PlacesOf(db, p)
-	var set flow.Set
-	for _, mac := range handlers.HeldMACs(db, p) {
-		if places[0] == (handlers.Place{}) || handlers.IsPlain(db, p.NetworkID) {
-			break
-		}
-		m := flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly(), EthDst: mac}
-		r := flow.Rule{Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: m}
-		set.Rules = shared.NetworkTunnels.AppendToPort(set.Rules, db, p.NetworkID, r, places, func(worker string) []flow.Action {
-			if worker == "" {
-				return t.ToPlaces(db, "", places)
-			}
-			return append([]flow.Action{toLocalBridges}, t.ToPlaces(db, worker, places)...)
-		})
+	if places[0] == (handlers.Place{}) || handlers.IsPlain(db, p.NetworkID) {
+		return
 	}
-	give.Emit(handlers.OwnerOf(Name, "port", p.Key()), set, handlers.CheckWorker(db, p))
+	segment := handlers.TunnelSegment(t.Segment).Exactly()
+	for _, mac := range handlers.HeldMACs(db, p) {
+		for worker, bridge := range shared.NetworkTunnels.ToPort(set, p.NetworkID, places) {
+			toPort := bridge.In(flow.TableForward, flow.PrioritySpecific).Registers(segment).ToMAC(mac)
+			if worker != "" {
+				toPort = toPort.After(toLocalBridges...)
+			}
+			toPort.Do(t.ToPlaces(db, worker, places)...)
+		}
+	}
 }

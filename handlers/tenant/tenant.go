@@ -2,10 +2,10 @@ package tenant
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/southbound/flow"
 )
 
 // Name is the name of the handler.
@@ -15,13 +15,13 @@ const Name = "tenant"
 // port.
 func New() handlers.Handler {
 	return handlers.Handler{Name: Name, Each: []handlers.Each{
-		handlers.For(network), handlers.For(sources), handlers.For(worker), shared.ForTunnelWorkers(networkOnWorker), handlers.For(port),
+		rule.For(network), rule.For(sources), rule.For(worker), shared.ForTunnelWorkers(networkOnWorker), rule.For(port),
 	}}
 }
 
 // network reports what a tunnel network is missing, once for all its ports.
-func network(db state.View, n *model.Network, give handlers.Give) {
+func network(db state.View, n *model.Network, out *rule.Output) {
 	if t := handlers.TunnelOf(db, n.ID); t.Problem != nil {
-		give.Emit(handlers.OwnerOf(Name, "network", n.ID), flow.Set{}, t.Problem)
+		out.Owner(db, Name, "network", n.ID).WaitFor(t.Problem)
 	}
 }

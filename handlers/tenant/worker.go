@@ -2,18 +2,21 @@ package tenant
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // toLocalBridges sends a frame to the worker's bridges with ports of its network, but the one that it came from.
-var toLocalBridges flow.Action = flow.Resubmit{Table: flow.TableOutput}
+var toLocalBridges = []flow.Action{act.Resubmit(flow.TableOutput)}
 
 var toIntegration = handlers.SegmentAcross(flow.PortTunToInt)
 
 // worker computes the rules of br-tun that all tunnel networks of a worker share.
-func worker(db state.View, n *model.Node, give handlers.Give) {
+func worker(db state.View, n *model.Node, out *rule.Output) {
 	if n.TunnelDPID() == 0 {
 		return
 	}
@@ -30,49 +33,42 @@ func worker(db state.View, n *model.Node, give handlers.Give) {
 	if networks == 0 {
 		return
 	}
-	rules := []flow.Rule{{Table: flow.TableForward, Actions: []flow.Action{handlers.LoadMulticast}, Goto: flow.TableFlood}}
+	set := out.Owner(db, Name, "node", n.Hostname)
+	set.On(n.TunnelDPID()).In(flow.TableForward, 0).After(handlers.LoadMulticast).Goto(flow.TableFlood)
 	if integration {
-		rules = append(rules, handlers.SegmentFromAcross(0, flow.PortTunToInt))
+		set.Add(handlers.SegmentFromAcross(n.TunnelDPID(), flow.PortTunToInt))
 	}
-	give(handlers.OwnerOf(Name, "node", n.Hostname), flow.Set{Rules: handlers.On(n.TunnelDPID(), rules...)}, nil)
 }
 
 // networkOnWorker computes how the frames of a tunnel network enter and leave a worker's br-tun.
-func networkOnWorker(db state.View, network, worker string, give handlers.Give) {
+func networkOnWorker(db state.View, network, worker string, out *rule.Output) {
 	n := db.Node(worker)
 	if n == nil || n.TunnelDPID() == 0 {
 		return
 	}
 	t := handlers.TunnelOf(db, network)
-	rules := append(localBridges(t, handlers.BridgesInUse(db, worker, network)), t.Classify(0), flood(db, t, worker))
-	give(handlers.OwnerOf(Name, "network", network, worker), flow.Set{Rules: handlers.On(n.TunnelDPID(), rules...)}, nil)
+	segment := handlers.TunnelSegment(t.Segment)
+	set := out.Owner(db, Name, "network", network, worker)
+	bridge := set.On(n.TunnelDPID())
+	localBridges(bridge, segment, handlers.BridgesInUse(db, worker, network))
+	set.Add(t.Classify(n.TunnelDPID()))
+	// A multicast frame of a local VM is replicated to the other workers with a port of the network.
+	// Unicast for a MAC that no port has is dropped.
+	bridge.In(flow.TableFlood, flow.PrioritySpecific).Registers(segment.Exactly()).If(reg.Multicast).
+		After(toLocalBridges...).Do(t.ToEndpoints(db, worker)...)
 }
 
 // localBridges connect br-tun to the bridges with ports of a network.
-func localBridges(t handlers.Tunnel, bridges []uint32) (rules []flow.Rule) {
-	segment := handlers.TunnelSegment(t.Segment)
-	output := flow.Rule{Table: flow.TableOutput, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: segment.Exactly()}}
-	for _, tenant := range bridges {
+func localBridges(bridge rule.Draft, segment handlers.Segment, tenants []uint32) {
+	var outputs []flow.Action
+	for _, tenant := range tenants {
 		if tenant == 0 {
-			output.Actions = append(output.Actions, toIntegration)
+			outputs = append(outputs, toIntegration)
 			continue
 		}
 		patch := flow.NamedPort(model.TunnelPatchPort(tenant))
-		output.Actions = append(output.Actions, flow.Output{Port: patch})
-		rules = append(rules, flow.Rule{
-			Table: flow.TableClassify, Priority: flow.PrioritySpecific, Match: flow.Match{InPort: patch},
-			Actions: []flow.Action{segment.Load()}, Goto: flow.TableForward,
-		})
+		outputs = append(outputs, act.Output(patch))
+		bridge.In(flow.TableClassify, flow.PrioritySpecific).InPort(patch).After(segment.Load()).Goto(flow.TableForward)
 	}
-	return append(rules, output)
-}
-
-// flood replicates a multicast frame of a local VM to the other workers with a port of the network.
-// Unicast for a MAC that no port has is dropped.
-func flood(db state.View, t handlers.Tunnel, from string) flow.Rule {
-	return flow.Rule{
-		Table: flow.TableFlood, Priority: flow.PrioritySpecific,
-		Match:   flow.Match{Registers: handlers.TunnelSegment(t.Segment).Exactly().And(handlers.RegMulticast, 1, 1<<32-1)},
-		Actions: append([]flow.Action{toLocalBridges}, t.ToEndpoints(db, from)...),
-	}
+	bridge.In(flow.TableOutput, flow.PrioritySpecific).Registers(segment.Exactly()).Do(outputs...)
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -25,10 +28,12 @@ type bridge struct {
 	networks []members
 	// open says that VMs need no port, so unbound interfaces get all floods of their segment.
 	open bool
+	// on starts its rules.
+	on rule.Draft
 }
 
 // node computes the flood lists of provider networks, the uplinks and the unbound interfaces of a worker's bridges.
-func node(db state.View, n *model.Node, give handlers.Give) {
+func node(db state.View, n *model.Node, out *rule.Output) {
 	switches := handlers.SwitchesOn(db, n.Hostname)
 	if len(switches) == 0 {
 		return
@@ -46,70 +51,74 @@ func node(db state.View, n *model.Node, give handlers.Give) {
 			networks[ports.Tenant] = append(networks[ports.Tenant], members{ports, id, segment, handlers.ZoneOf(db, id)})
 		}
 	}
-	var shared []flow.Rule
+	set := out.Owner(db, name, "node", n.Hostname)
 	for _, s := range switches {
-		b := bridge{s, handlers.PhysicalNetworksOf(db, n.Hostname), handlers.UnboundInterfacesOf(db, s), networks[s.Tenant], !db.Policy().Closed()}
-		shared = append(shared, handlers.On(s.DPID, slices.Concat(b.providers(), b.tunnels(), b.unboundInterfaces())...)...)
+		b := bridge{
+			Switch:   s,
+			uplinks:  handlers.PhysicalNetworksOf(db, n.Hostname),
+			unbound:  handlers.UnboundInterfacesOf(db, s),
+			networks: networks[s.Tenant],
+			open:     !db.Policy().Closed(),
+			on:       set.On(s.DPID),
+		}
+		b.providers()
+		b.tunnels(set)
+		b.unboundInterfaces()
 	}
-	give(handlers.OwnerOf(name, "node", n.Hostname), flow.Set{Rules: shared}, nil)
 }
 
 // tunnelFloods computes the flood lists of a tunnel network on a worker's bridges.
-func tunnelFloods(db state.View, network, worker string, give handlers.Give) {
+func tunnelFloods(db state.View, network, worker string, out *rule.Output) {
 	if handlers.IsPlain(db, network) {
 		return
 	}
 	segment, _ := handlers.SegmentOn(db, worker, network)
-	var set flow.Set
+	set := out.Owner(db, name, "network", network, worker)
+	set.Optional = true
 	for _, s := range handlers.SwitchesOf(db, network) {
 		if s.Worker != worker || s.Tenant == 0 && s.Learning {
 			continue
 		}
-		b := bridge{Switch: s, open: !db.Policy().Closed()}
+		b := bridge{Switch: s, open: !db.Policy().Closed(), on: set.On(s.DPID)}
 		for _, ports := range handlers.LocalPortsOf(db, worker, network) {
 			if ports.Tenant == s.Tenant {
 				m := members{ports, network, segment, handlers.ZoneOf(db, network)}
-				set.Rules = handlers.AppendOn(set.Rules, s.DPID, b.flood(segment, segment.Exactly(), []members{m}))
+				b.flood(segment, segment.Exactly(), []members{m})
 			}
 		}
 	}
-	if len(set.Rules) > 0 {
-		give(handlers.OwnerOf(name, "network", network, worker), set, nil)
-	}
 }
 
-// flood is the flood list of a segment. Each receiver's security groups decide for themselves, and each has
+// flood writes the flood list of a segment. Each receiver's security groups decide for themselves, and each has
 // a rule of its own for the output, so that an interface that disappears takes nothing else along.
-func (b bridge) flood(segment handlers.Segment, m flow.Registers, networks []members) flow.Rule {
-	ingress := flow.Resubmit{Table: flow.TableIngress}
-	r := flow.Rule{Table: flow.TableFlood, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: m}}
+func (b bridge) flood(segment handlers.Segment, m flow.Registers, networks []members) {
+	ingress := act.Resubmit(flow.TableIngress)
+	var receivers []flow.Action
+	var next uint8
 	for _, x := range networks {
 		if !b.Learning {
 			for _, mac := range x.Bound {
-				r.Actions = append(r.Actions, handlers.SubjectOf(mac).Load(), ingress)
+				receivers = append(receivers, handlers.SubjectOf(mac).Load(), ingress)
 			}
 		}
 		if x.Unbound || b.Learning {
-			r.Actions, r.Goto = append(r.Actions, handlers.UnboundPorts.Load(), handlers.Load(handlers.RegZone, uint32(x.zone)), ingress), flow.TableUnbound
+			receivers = append(receivers, handlers.UnboundPorts.Load(), reg.Zone.Is(uint32(x.zone)).Load(), ingress)
+			next = flow.TableUnbound
 		}
 	}
 	if b.open && (b.Tenant != 0 || !segment.IsTunnel()) {
-		r.Actions, r.Goto = append(r.Actions, handlers.UnboundPorts.Load(), handlers.Load(handlers.RegUnbound, 1)), flow.TableUnbound
+		receivers = append(receivers, handlers.UnboundPorts.Load(), reg.ToUnbound.Load())
+		next = flow.TableUnbound
 	}
-	return r
+	b.on.In(flow.TableFlood, flow.PrioritySpecific).Registers(m).After(receivers...).Goto(next)
 }
 
 // tunnels connect br-int to br-tun, if a tunnel network has a port there.
-func (b bridge) tunnels() []flow.Rule {
+func (b bridge) tunnels(set *rule.Set) {
 	if b.Tenant != 0 || b.Learning || !slices.ContainsFunc(b.networks, func(m members) bool { return m.segment.IsTunnel() }) {
-		return nil
+		return
 	}
-	return []flow.Rule{handlers.SegmentFromAcross(b.DPID, flow.PortIntToTun), {
-		Table: flow.TableUplink, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: fromVM(handlers.InTunnelNetwork)},
-		Actions: []flow.Action{handlers.SegmentAcross(flow.PortIntToTun)},
-	}}
-}
-
-func fromVM(r flow.Registers) flow.Registers {
-	return r.And(handlers.RegOrigin, handlers.OriginVM, 1<<32-1)
+	set.Add(handlers.SegmentFromAcross(b.DPID, flow.PortIntToTun))
+	b.on.In(flow.TableUplink, flow.PrioritySpecific).Registers(handlers.InTunnelNetwork).If(reg.FromVM).
+		Do(handlers.SegmentAcross(flow.PortIntToTun))
 }

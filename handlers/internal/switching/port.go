@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/securitygroup"
@@ -15,107 +18,121 @@ import (
 
 var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
+// attachment writes the rules of a port on one bridge.
+type attachment struct {
+	handlers.Attachment
+	port    *model.Port
+	subject handlers.Subject
+	rates   model.Rates
+	bridge  rule.Draft
+}
+
 // port computes how frames from and for a port are recognised and delivered.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
+	set := out.Owner(db, name, "port", p.Key())
 	if handlers.IsPlain(db, p.NetworkID) {
-		plainPort(db, p, give)
+		plainPort(set, p)
 		return
 	}
 	attachments, missing := handlers.Attachments(db, p)
+	set.WaitFor(missing)
 	anywhere := handlers.MayBeAnywhere(db, p)
 	rates := handlers.RatesOf(db, p)
-	macs := handlers.MACsOf(db, p)
 	held := handlers.HeldMACs(db, p)
-	var rules []flow.Rule
-	for _, a := range attachments {
-		for _, mac := range macs {
-			if mac == p.MAC || a.Interface == "" {
-				rules = handlers.AppendOn(rules, a.DPID, classify(db, a, p, mac, anywhere, rates.Egress != 0)...)
+	for _, at := range attachments {
+		a := attachment{at, p, handlers.SubjectOf(p.MAC), rates, set.On(at.DPID)}
+		if a.Interface != "" {
+			a.fromInterface().Goto(flow.TablePortSecurity)
+			a.reportTakeovers(db)
+		} else {
+			for _, mac := range handlers.MACsOf(db, p) {
+				a.classifyMAC(db, mac, anywhere)
 			}
 		}
-		rules = handlers.AppendOn(rules, a.DPID, reportTakeovers(db, a, p, rates.Egress != 0)...)
 		for _, mac := range held {
-			rules = handlers.AppendOn(rules, a.DPID, forward(a, p, mac, anywhere || len(attachments) > 1)...)
+			a.forward(mac, anywhere || len(attachments) > 1)
 		}
-		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(output(a, p.MAC), limits(db, a, p, rates), securitygroup.FailClosed(db, p))...)
+		a.deliver(set)
+		set.Add(handlers.On(a.DPID, securitygroup.FailClosed(db, p)...)...)
 	}
-	if len(attachments) > 0 {
-		rules = appendDirectARP(append(rules, reserveMAC(db, p, attachments)...), db, p, attachments)
+	if len(attachments) == 0 {
+		return
 	}
-	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
-	if len(attachments) > 0 {
-		handlers.IfIPv6(db, p, give, func(db state.View, p *model.Port, give handlers.Give) {
-			give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: appendDirectARP(nil, db, p, attachments)}, nil)
-		})
+	reserveMAC(set, p, attachments)
+	directARP(set, p, attachments)
+	rule.IfIPv6(db, p, out, func(db state.View, p *model.Port, out *rule.Output) {
+		directARP(out.Owner(db, name, "port", p.Key()), p, attachments)
+	})
+}
+
+// plainPort connects the interfaces of a port in a plain network, which is always bound. Package plain decides which frames they get.
+func plainPort(set *rule.Set, p *model.Port) {
+	attachments, missing := handlers.AllAttachments(set.View(), p)
+	set.WaitFor(missing)
+	rates := handlers.RatesOf(set.View(), p)
+	for _, at := range attachments {
+		a := attachment{at, p, handlers.SubjectOf(p.MAC), rates, set.On(at.DPID)}
+		a.fromInterface().Goto(flow.TablePortSecurity)
+		a.deliver(set)
 	}
 }
 
-// plainPort connects the interfaces of a port in a plain network. Package plain decides which frames they get.
-func plainPort(db state.View, p *model.Port, give handlers.Give) {
-	attachments, missing := handlers.AllAttachments(db, p)
-	rates := handlers.RatesOf(db, p)
-	var rules []flow.Rule
-	for _, a := range attachments {
-		rules = handlers.AppendOn(rules, a.DPID, slices.Concat(classify(db, a, p, p.MAC, false, rates.Egress != 0), output(a, p.MAC), limits(db, a, p, rates))...)
+// identify returns the actions for a frame that is recognised as the port's, followed by others.
+func (a *attachment) identify(then ...flow.Action) []flow.Action {
+	actions := append(make([]flow.Action, 0, 3+len(then)), a.subject.Load(), a.Segment.Load())
+	if a.rates.Egress != 0 {
+		actions = append(actions, handlers.LimitEgress)
 	}
-	give.Emit(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, missing)
+	return append(actions, then...)
 }
 
-// classify recognises the port by its interface, or by one of its MACs on unbound interfaces with the right tag.
-func classify(db state.View, a handlers.Attachment, p *model.Port, mac model.MAC, anywhere, limited bool) []flow.Rule {
-	r := flow.Rule{Priority: flow.PrioritySpecific, Actions: []flow.Action{handlers.SubjectOf(p.MAC).Load(), a.Segment.Load()}, Goto: flow.TablePortSecurity}
-	if limited {
-		r.Actions = append(r.Actions, handlers.LimitEgress)
+// fromInterface starts the rule that recognises a bound port by its interface.
+func (a *attachment) fromInterface() rule.Draft {
+	return a.bridge.In(flow.TableClassify, flow.PrioritySpecific).InPort(flow.NamedPort(a.Interface)).After(a.identify(reg.FromVM.Load())...)
+}
+
+// classifyMAC recognises an unbound port by one of its MACs, on unbound interfaces with the right tag.
+func (a *attachment) classifyMAC(db state.View, mac model.MAC, anywhere bool) {
+	sent := a.bridge.In(flow.TableClassifyMAC, flow.PrioritySpecific).FromMAC(mac)
+	tag := a.Segment.Tag()
+	if a.UnnamedUplinks && anywhere && tag != 0 { // with its tag, the frame is from the VM on another worker
+		sent.Priority(flow.PriorityException).Tagged(tag).After(reg.FromElsewhere.Load()).Goto(flow.TableForward)
 	}
-	if a.Interface != "" {
-		r.Table, r.Match.InPort = flow.TableClassify, flow.NamedPort(a.Interface)
-		r.Actions = append(r.Actions, handlers.Load(handlers.RegOrigin, handlers.OriginVM))
-		return []flow.Rule{r}
-	}
-	r.Table, r.Match.EthSrc = flow.TableClassifyMAC, mac
 	switch {
-	case a.UnnamedUplinks && anywhere && a.Segment.Tag() != 0: // with its tag, the frame is from the VM on another worker
-		return []flow.Rule{r, {
-			Table: flow.TableClassifyMAC, Priority: flow.PriorityException, Match: flow.Match{EthSrc: mac, VLAN: flow.VLANID(a.Segment.Tag())},
-			Actions: []flow.Action{handlers.Load(handlers.RegOrigin, 0)}, Goto: flow.TableForward,
-		}}
 	case a.Learning:
-		return []flow.Rule{r}
+		sent.After(a.identify()...).Goto(flow.TablePortSecurity)
+		return
 	case a.Tenant != 0:
 	case a.Segment.IsTunnel():
-		r.Match.Registers = handlers.FromAnonymousTrunk
+		sent = sent.Registers(handlers.FromAnonymousTrunk)
 	default:
-		r.Match.Registers = handlers.InVLAN(a.Segment.Tag())
+		sent = sent.Registers(handlers.InVLAN(tag))
 	}
-	r.Actions = append(r.Actions, handlers.LearnInterface(learnCookies.Of(db, a.Switch)))
-	return []flow.Rule{r}
+	sent.After(a.identify(handlers.LearnInterface(learnCookies.Of(db, a.Switch)))...).Goto(flow.TablePortSecurity)
 }
 
 // reportTakeovers classifies a bound port's frames from the virtual MACs that it does not hold yet, and copies them to the leader.
-func reportTakeovers(db state.View, a handlers.Attachment, p *model.Port, limited bool) (rules []flow.Rule) {
-	if a.Interface == "" {
-		return nil
-	}
-	for _, mac := range handlers.VirtualMACs(db, p) {
-		if !slices.Contains(db.PortStatus(p).HeldMACs, mac) {
-			rules = append(rules, virtualip.ReportSender(classify(db, a, p, mac, false, limited)[0], p, mac))
+func (a *attachment) reportTakeovers(db state.View) {
+	for _, mac := range handlers.VirtualMACs(db, a.port) {
+		if !slices.Contains(db.PortStatus(a.port).HeldMACs, mac) {
+			virtualip.ReportSender(a.fromInterface(), a.port, mac)
 		}
 	}
-	return rules
 }
 
 // reserveMAC keeps other interfaces from using the port's MACs, on the bridges that accept unknown MACs.
-func reserveMAC(db state.View, p *model.Port, attachments []handlers.Attachment) (rules []flow.Rule) {
+func reserveMAC(set *rule.Set, p *model.Port, attachments []handlers.Attachment) {
+	db := set.View()
 	policy := db.Policy()
 	if !policy.Guarded() {
-		return nil
+		return
 	}
 	done := map[model.DPID]bool{}
 	reserve := func(s handlers.Switch) {
 		if !done[s.DPID] {
 			done[s.DPID] = true
 			for _, mac := range handlers.MACsOf(db, p) {
-				rules = append(rules, flow.Rule{Switch: s.DPID, Table: flow.TableClassifyMAC, Priority: flow.PriorityGeneral, Match: flow.Match{EthSrc: mac}})
+				set.On(s.DPID).In(flow.TableClassifyMAC, flow.PriorityGeneral).FromMAC(mac).Drop()
 			}
 		}
 	}
@@ -129,7 +146,6 @@ func reserveMAC(db state.View, p *model.Port, attachments []handlers.Attachment)
 			reserve(s)
 		}
 	}
-	return rules
 }
 
 // openSwitches are the bridges on which an unbound interface can send into a network.
@@ -148,40 +164,40 @@ var openSwitches = state.NewFact(func(db state.View, network string) (out []hand
 
 // forward makes the port the destination of frames for one of its MACs. If the VM may be elsewhere, what local VMs
 // send goes there too.
-func forward(a handlers.Attachment, p *model.Port, mac model.MAC, elsewhere bool) (rules []flow.Rule) {
-	r := flow.Rule{
-		Table: flow.TableForward, Priority: flow.PrioritySpecific, Match: flow.Match{EthDst: mac},
-		Actions: []flow.Action{handlers.SubjectOf(p.MAC).Load()}, Goto: flow.TableIngress,
-	}
-	if a.Learning && a.Tenant == 0 {
-		return []flow.Rule{r} // NORMAL keeps VLANs apart, and finds the uplink
+func (a *attachment) forward(mac model.MAC, elsewhere bool) {
+	toMAC := a.bridge.In(flow.TableForward, flow.PrioritySpecific).ToMAC(mac)
+	if a.Learning && a.Tenant == 0 { // NORMAL keeps VLANs apart, and finds the uplink
+		toMAC.After(a.subject.Load()).Goto(flow.TableIngress)
+		return
 	}
 	if elsewhere {
-		r.Actions = append([]flow.Action{flow.Resubmit{Table: flow.TableUplink}}, r.Actions...)
+		toMAC = toMAC.After(act.Resubmit(flow.TableUplink))
 	}
 	for _, segment := range a.Segment.Overlapping() {
-		r.Match.Registers = segment
-		rules = append(rules, r)
+		toMAC.Registers(segment).After(a.subject.Load()).Goto(flow.TableIngress)
 	}
-	return rules
 }
 
-// output delivers to the port. A migration target gets nothing until the switch has seen the VM run there:
-// the waiting hypervisor would queue the frames, and replay them to the guest.
-func output(a handlers.Attachment, mac model.MAC) []flow.Rule {
-	if a.Learning {
-		return nil
+// deliver writes the output rules of the port, and its bandwidth limits.
+func (a *attachment) deliver(set *rule.Set) {
+	if !a.Learning {
+		a.output(a.bridge.In(flow.TableOutput, flow.PrioritySpecific).Subject(uint64(a.subject)))
 	}
-	r := flow.Rule{Table: flow.TableOutput, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(mac).Match(flow.Match{}), Actions: untag(a.Segment.Tag())}
+	a.limit(set)
+}
+
+// output sends frames to the port's interface. A migration target gets nothing until the switch has seen the VM run there:
+// the waiting hypervisor would queue the frames, and replay them to the guest.
+func (a *attachment) output(frames rule.Draft) {
+	frames = frames.After(untag(a.Segment.Tag())...)
 	switch {
 	case a.Interface == "":
-		r.Goto = flow.TableLearned
+		frames.Goto(flow.TableLearned)
 	case a.Target:
-		r.Goto = flow.TableMigrated
+		frames.Goto(flow.TableMigrated)
 	default:
-		r.Actions = append(r.Actions, flow.Output{Port: flow.NamedPort(a.Interface)})
+		frames.Do(act.Output(flow.NamedPort(a.Interface)))
 	}
-	return []flow.Rule{r}
 }
 
 // untag removes a VLAN tag if the frame has it: one from an uplink does, one from a local VM doesn't.
@@ -192,24 +208,22 @@ func untag(tag uint16) []flow.Action {
 	return []flow.Action{flow.Resubmit{Table: flow.TableUntag}}
 }
 
-// appendDirectARP turns a broadcast request for the address of a port of a tunnel network into a unicast, so that
+// directARP turns a broadcast request for the address of a port of a tunnel network into a unicast, so that
 // it isn't flooded. The port's own probes and gratuitous ARP are. It does the same for neighbour solicitations.
-func appendDirectARP(rules []flow.Rule, db state.View, p *model.Port, attachments []handlers.Attachment) []flow.Rule {
-	ip, segment := handlers.OwnAddress(db, p), attachments[0].Segment
+func directARP(set *rule.Set, p *model.Port, attachments []handlers.Attachment) {
+	ip := handlers.OwnAddress(set.View(), p)
+	segment := attachments[0].Segment
 	if !segment.IsTunnel() || !ip.IsValid() {
-		return rules
+		return
 	}
-	request := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeARP, EthDst: broadcast, ARPOp: flow.ARPRequest, ARPTPA: flow.Host(ip)}
+	group := broadcast
 	if ip.Is6() {
-		request = handlers.ICMPv6(flow.NeighbourSolicitation)
-		request.Registers, request.EthDst, request.NDTarget = segment.Exactly(), packet.MulticastMAC(packet.SolicitedNode(ip)), flow.Host(ip)
+		group = packet.MulticastMAC(packet.SolicitedNode(ip))
 	}
-	toPort := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC}}
+	request := shared.NetworkBridges.On(set, p.NetworkID).Registers(segment.Exactly()).ToMAC(group).Solicitation(ip)
 	for _, a := range attachments {
-		rules = append(rules, flow.Rule{
-			Switch: a.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(p.MAC).Match(request), Goto: flow.TableEgress,
-		})
+		own := set.On(a.DPID).Matching(request.Match()).Subject(uint64(handlers.SubjectOf(p.MAC)))
+		own.In(flow.TableServices, flow.PrioritySpecific).Goto(flow.TableEgress)
 	}
-	return shared.NetworkBridges.Append(rules, db, p.NetworkID,
-		flow.Rule{Table: flow.TableServices, Priority: flow.PriorityGeneral, Match: request, Actions: toPort, Goto: flow.TableEgress})
+	request.In(flow.TableServices, flow.PriorityGeneral).After(act.SetEthDst(p.MAC)).Goto(flow.TableEgress)
 }

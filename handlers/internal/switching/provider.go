@@ -4,14 +4,16 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
-// providers are the flood lists and uplinks of the FLAT and VLAN networks on br-int.
-func (b bridge) providers() (rules []flow.Rule) {
+// providers writes the flood lists and uplinks of the FLAT and VLAN networks on br-int.
+func (b bridge) providers() {
 	if b.Tenant != 0 {
-		return nil
+		return
 	}
 	sending := b.sendingSegments()
 	var tags []uint16
@@ -23,9 +25,9 @@ func (b bridge) providers() (rules []flow.Rule) {
 	if b.Learning {
 		for _, tag := range tags {
 			inVLAN := b.providersWhere(func(s handlers.Segment) bool { return s.Tag() == tag })
-			rules = append(rules, b.flood(0, handlers.InVLAN(tag), inVLAN))
+			b.flood(0, handlers.InVLAN(tag), inVLAN)
 		}
-		return rules
+		return
 	}
 	all := slices.Clone(sending)
 	for _, tag := range tags {
@@ -33,19 +35,16 @@ func (b bridge) providers() (rules []flow.Rule) {
 			all = append(all, handlers.UplinkSegment(i, tag))
 		}
 		if tag != 0 {
-			rules = append(rules, flow.Rule{
-				Table: flow.TableUntag, Priority: flow.PrioritySpecific, Match: flow.Match{VLAN: flow.VLANID(tag)}, Actions: []flow.Action{flow.PopVLAN{}},
-			})
+			b.on.In(flow.TableUntag, flow.PrioritySpecific).Tagged(tag).Do(flow.PopVLAN{})
 		}
 	}
 	slices.Sort(all)
 	for _, s := range slices.Compact(all) {
-		rules = append(rules, b.flood(s, s.Exactly(), b.providersWhere(s.Overlaps)))
+		b.flood(s, s.Exactly(), b.providersWhere(s.Overlaps))
 	}
 	for _, s := range sending {
-		rules = append(rules, b.uplink(s))
+		b.uplink(s)
 	}
-	return rules
 }
 
 // sendingSegments are the provider segments that frames of local VMs can be in.
@@ -73,17 +72,17 @@ func (b bridge) providersWhere(keep func(handlers.Segment) bool) (out []members)
 
 // uplink sends what VMs of a segment send to its physical network. No other rule leads there, so no frame
 // passes from one uplink to another.
-func (b bridge) uplink(s handlers.Segment) flow.Rule {
-	r := flow.Rule{Table: flow.TableUplink, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: fromVM(s.Exactly())}}
+func (b bridge) uplink(s handlers.Segment) {
+	var outputs []flow.Action
 	for i, name := range b.uplinks {
 		if !s.HasUplink(i) {
 			continue
 		}
-		var out flow.Action = flow.Output{Port: flow.NamedPort(model.PatchPort(name))}
+		out := act.Output(flow.NamedPort(model.PatchPort(name)))
 		if tagged := handlers.PushTag(s.Tag()); tagged != nil {
 			out = flow.Clone{tagged[0], tagged[1], out}
 		}
-		r.Actions = append(r.Actions, out)
+		outputs = append(outputs, out)
 	}
-	return r
+	b.on.In(flow.TableUplink, flow.PrioritySpecific).Registers(s.Exactly()).If(reg.FromVM).Do(outputs...)
 }

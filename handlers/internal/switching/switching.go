@@ -4,6 +4,7 @@ package switching
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/internal/counted"
 	"kvnet/model"
@@ -14,7 +15,7 @@ const name = "switching"
 
 // New makes the handler. It has an owner for each port, for each worker, and for each tunnel network on it.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(port), handlers.For(node), shared.ForTunnelWorkers(tunnelFloods)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(port), rule.For(node), shared.ForTunnelWorkers(tunnelFloods)}}
 }
 
 // Counters count a port's traffic: on its interface if that is known, and else by its MAC.

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
@@ -13,46 +15,39 @@ import (
 // unboundInterfaces classify what unbound interfaces send, and deliver to them what may be for an unbound
 // port. On br-int an interface takes part in the networks with its tag; in tunnel networks only if it
 // names no VM or pod, because then it is somebody else's.
-func (b bridge) unboundInterfaces() (rules []flow.Rule) {
-	if b.Learning {
-		return nil
+func (b bridge) unboundInterfaces() {
+	if b.Learning || len(b.unbound) == 0 {
+		return
 	}
 	var everywhere, anonymous []flow.Action
 	byTag := map[uint16][]flow.Action{}
 	for _, i := range b.unbound {
-		port, id := flow.NamedPort(i.Name), subjectOfInterface(i.Name)
+		port := flow.NamedPort(i.Name)
+		id := subjectOfInterface(i.Name)
 		segment := handlers.InterfaceSegment(b.uplinks, i)
 		if b.Tenant != 0 {
 			segment = handlers.TunnelSegment(b.Tenant)
 		}
-		rules = append(rules,
-			flow.Rule{
-				Table: flow.TableClassify, Priority: flow.PriorityGeneral, Match: flow.Match{InPort: port},
-				Actions: []flow.Action{handlers.Load(handlers.RegOrigin, handlers.OriginVM), segment.Load()}, Goto: flow.TableClassifyMAC,
-			},
-			flow.Rule{Table: flow.TableInterface, Priority: flow.PrioritySpecific, Match: id.Match(flow.Match{}), Actions: []flow.Action{flow.Output{Port: port}}})
-		deliver := []flow.Action{id.Load(), flow.Resubmit{Table: flow.TableInterface}}
-		everywhere, byTag[i.Tag] = append(everywhere, deliver...), append(byTag[i.Tag], deliver...)
+		b.on.In(flow.TableClassify, flow.PriorityGeneral).InPort(port).After(reg.FromVM.Load(), segment.Load()).Goto(flow.TableClassifyMAC)
+		b.on.In(flow.TableInterface, flow.PrioritySpecific).Subject(uint64(id)).Do(act.Output(port))
+		deliver := []flow.Action{id.Load(), act.Resubmit(flow.TableInterface)}
+		everywhere = append(everywhere, deliver...)
+		byTag[i.Tag] = append(byTag[i.Tag], deliver...)
 		if i.Anonymous() && i.Tag == 0 {
 			anonymous = append(anonymous, deliver...)
 		}
 	}
-	list := func(m flow.Registers, actions []flow.Action) {
-		if len(actions) > 0 {
-			rules = append(rules, flow.Rule{
-				Table: flow.TableUnbound, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: m.And(handlers.RegUnbound, 1, 1<<32-1)}, Actions: actions,
-			})
-		}
-	}
+	toUnbound := b.on.In(flow.TableUnbound, flow.PrioritySpecific).If(reg.ToUnbound)
 	if b.Tenant != 0 {
-		list(flow.Registers{}, everywhere)
-		return rules
+		toUnbound.Do(everywhere...)
+		return
 	}
-	list(handlers.InTunnelNetwork, anonymous)
+	if len(anonymous) > 0 {
+		toUnbound.Registers(handlers.InTunnelNetwork).Do(anonymous...)
+	}
 	for _, tag := range slices.Sorted(maps.Keys(byTag)) {
-		list(handlers.InVLAN(tag), append(untag(tag), byTag[tag]...))
+		toUnbound.Registers(handlers.InVLAN(tag)).After(untag(tag)...).Do(byTag[tag]...)
 	}
-	return rules
 }
 
 // subjectOfInterface identifies an interface in flow.TableInterface.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -16,31 +18,25 @@ import (
 // A virtual MAC belongs to the port that last sent from it, as on a switch. The leader learns that: with a learn action,
 // two VMs that fight over a MAC would have the switch revalidate the flows of all tenants.
 
-// ReportSender turns the rule that classifies a port's frames into one that also copies those from a virtual MAC to the
+// ReportSender writes an exception to the rule that classifies a port's frames. It also copies those from a virtual MAC to the
 // leader. The copy has the port's own MAC as its destination.
-func ReportSender(classify flow.Rule, p *model.Port, mac model.MAC) flow.Rule {
-	r := classify
-	r.Priority++
-	r.Match.EthSrc = mac
+func ReportSender(classify rule.Draft, p *model.Port, mac model.MAC) {
 	// The frame goes on first: a meter that refuses it ends what follows.
-	r.Actions = append(slices.Clone(r.Actions), flow.Clone{flow.Resubmit{Table: r.Goto}}, flow.SetMAC{Field: flow.FieldEthDst, MAC: p.MAC})
-	r.Goto = flow.TableMetered
-	return r
+	forward := flow.Clone{act.Resubmit(flow.TablePortSecurity)}
+	classify.Above().FromMAC(mac).After(forward, act.SetEthDst(p.MAC)).Goto(flow.TableMetered)
 }
 
 // macReports sends those copies through the port's meter. They have not passed port security, so no other handler may get them.
-func macReports(db state.View, p *model.Port, give handlers.Give) {
-	var set flow.Set
-	for _, mac := range handlers.VirtualMACs(db, p) {
-		for _, b := range handlers.BridgesOf(db, p) {
-			r := handlers.ToController(b, p.MAC, flow.Match{EthDst: p.MAC})
-			r.Priority = flow.PriorityException
-			r.Match.EthSrc = mac
-			set.Rules = append(set.Rules, r)
-		}
+func macReports(db state.View, p *model.Port, out *rule.Output) {
+	macs := handlers.VirtualMACs(db, p)
+	if len(macs) == 0 {
+		return
 	}
-	if len(set.Rules) > 0 {
-		give(handlers.OwnerOf(name, "mac", p.Key()), set, nil)
+	set := out.Owner(db, name, "mac", p.Key())
+	set.Optional = true
+	copies := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC))).ToMAC(p.MAC)
+	for _, mac := range macs {
+		copies.In(flow.TableMetered, flow.PriorityException).FromMAC(mac).Do(act.PortMeter(p.MAC), act.ToController)
 	}
 }
 

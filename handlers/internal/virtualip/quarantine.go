@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -29,20 +31,13 @@ func quarantinedAddresses(db state.View, p *model.Port) (kept []netip.Addr, ok b
 }
 
 // dropClaims drops a port's claims to some prefixes, except those to the kept addresses.
-func dropClaims(db state.View, p *model.Port, prefixes []netip.Prefix, kept []netip.Addr) (rules []flow.Rule) {
-	for _, r := range passClaims(db, p, prefixes...) {
-		r.Actions = []flow.Action{handlers.Load(handlers.RegDirection, handlers.DirectionDeniedEgress)}
-		r.Goto = flow.TableDrops
-		rules = append(rules, r)
+func dropClaims(db state.View, sent rule.Draft, prefixes []netip.Prefix, kept []netip.Addr) {
+	for _, prefix := range prefixes {
+		eachClaim(db, sent, prefix, func(claim rule.Draft, _ uint8) { claim.After(reg.DeniedEgress.Load()).Goto(flow.TableDrops) })
 	}
 	for _, ip := range kept {
-		if !slices.ContainsFunc(prefixes, func(a netip.Prefix) bool { return a.Contains(ip) }) {
-			continue
-		}
-		for _, r := range passClaims(db, p, flow.Host(ip)) {
-			r.Priority++
-			rules = append(rules, r)
+		if slices.ContainsFunc(prefixes, func(a netip.Prefix) bool { return a.Contains(ip) }) {
+			eachClaim(db, sent, flow.Host(ip), func(claim rule.Draft, next uint8) { claim.Above().Goto(next) })
 		}
 	}
-	return rules
 }

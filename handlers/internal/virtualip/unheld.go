@@ -4,6 +4,9 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -33,16 +36,19 @@ func blocksOf(db state.View, network string, p *model.Port) (blocks []netip.Pref
 }
 
 // unheld reports a router's packets for allowed addresses without a holder to the Resolver. The router still drops them.
-func unheld(db state.View, r *model.Router, give handlers.Give) {
+func unheld(db state.View, r *model.Router, out *rule.Output) {
 	const belowPunts = 49000
+	const aboveRoutes = 129 // longer than any prefix
 	site := handlers.SiteOf(db, r.Name)
 	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 		return
 	}
-	report := []flow.Action{flow.Clone{
-		handlers.SubjectOf(site.MAC).Load(), handlers.Load(handlers.RegRouterFlags, handlers.FlagUnheld), flow.Resubmit{Table: flow.TableGwMetered},
-	}}
-	var rules []flow.Rule
+	set := out.Owner(db, name, "router", r.Name)
+	set.Optional = true
+	subject := handlers.SubjectOf(site.MAC)
+	reported := reg.RouterFlags.Is(handlers.FlagUnheld)
+	report := []flow.Action{flow.Clone{subject.Load(), reported.Load(), act.Resubmit(flow.TableGwMetered)}}
+	routed := set.On(site.Integration).FromMAC(site.MAC).IP()
 	for _, subnet := range handlers.RoutingTableOf(db, r.Name).Internal {
 		for _, a := range allowedIn.Of(db, subnet.ID) {
 			if !a.Overlaps(subnet.Prefix) {
@@ -51,17 +57,12 @@ func unheld(db state.View, r *model.Router, give handlers.Give) {
 			if a.Bits() < subnet.Prefix.Bits() {
 				a = subnet.Prefix
 			}
-			rules = append(rules, flow.Rule{
-				Switch: site.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityRoute(129), // above all routes
-				Match: flow.Match{EthType: flow.EthTypeIPv4, EthSrc: site.MAC, IPDst: a}, Actions: report, Goto: flow.TableDrops,
-			})
+			routed.In(flow.TableGwDrop, flow.PriorityRoute(aboveRoutes)).To(a).After(report...).Goto(flow.TableDrops)
 		}
 	}
-	if len(rules) == 0 {
+	if len(set.Rules) == 0 {
 		return
 	}
-	reported := flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Register(handlers.RegRouterFlags, handlers.FlagUnheld)}
-	punt := handlers.ToController(site.Integration, site.MAC, reported)
-	punt.Priority = belowPunts
-	give(handlers.OwnerOf(name, "router", r.Name), flow.Set{Rules: append(dedup.By(rules, flow.Rule.Key), punt)}, nil)
+	set.Distinct()
+	routed.In(flow.TableMetered, belowPunts).Subject(uint64(subject)).If(reported).Do(act.PortMeter(site.MAC), act.ToController)
 }

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -15,72 +17,62 @@ const name = "virtualip"
 
 // New makes the handler. It has an owner for each port with allowed addresses, and for its routers.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(port), handlers.ForFamilies(unheld), handlers.For(macReports)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(port), rule.ForFamilies(unheld), rule.For(macReports)}}
 }
 
 // port handles the claims to a port's allowed addresses.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	prefixes := handlers.AllowedPrefixesIn(db.Family(), p)
 	if len(prefixes) == 0 {
 		return
 	}
-	var rules []flow.Rule
+	set := out.Owner(db, name, "port", p.Key())
+	sent := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC)))
 	if kept, ok := quarantinedAddresses(db, p); ok {
-		rules = dropClaims(db, p, prefixes, kept)
+		dropClaims(db, sent, prefixes, kept)
 	} else {
-		rules = reportClaims(db, p, prefixes)
+		reportClaims(db, sent, p, prefixes)
 	}
-	var set flow.Set
-	for _, b := range handlers.BridgesOf(db, p) {
-		set.Rules = append(set.Rules, handlers.On(b, rules...)...)
-	}
-	give(handlers.OwnerOf(name, "port", p.Key()), set, nil)
 }
 
 // reportClaims sends the controller a copy of each claim.
-func reportClaims(db state.View, p *model.Port, prefixes []netip.Prefix) []flow.Rule {
-	punt := handlers.ToController(0, p.MAC, flow.Match{EthType: flow.EthTypeARP})
-	if db.Family() == model.IPv6 {
-		punt = handlers.IPv6ToController(0, p.MAC)
-	} else if len(p.AllowedMACs) > 0 {
-		punt.Match.EthSrc = model.MAC{} // the listener checks it
+func reportClaims(db state.View, sent rule.Draft, p *model.Port, prefixes []netip.Prefix) {
+	copies := sent.In(flow.TableMetered, flow.PrioritySpecific)
+	switch {
+	case db.Family() == model.IPv6: // this is handlers.IPv6ToController, which other handlers claim too
+		copies = copies.IP()
+	case len(p.AllowedMACs) > 0: // the listener checks the source MAC
+		copies = copies.EthType(flow.EthTypeARP)
+	default:
+		copies = copies.EthType(flow.EthTypeARP).FromMAC(p.MAC)
 	}
-	rules := []flow.Rule{punt}
-	for _, r := range passClaims(db, p, prefixes...) {
-		// The frame goes on first: a meter that refuses it ends what follows.
-		r.Actions = []flow.Action{flow.Clone{flow.Resubmit{Table: r.Goto}}}
-		r.Goto = flow.TableMetered
-		rules = append(rules, r)
+	copies.Do(act.PortMeter(p.MAC), act.ToController)
+	for _, prefix := range prefixes {
+		eachClaim(db, sent, prefix, func(claim rule.Draft, next uint8) {
+			// The frame goes on first: a meter that refuses it ends what follows.
+			claim.After(flow.Clone{act.Resubmit(next)}).Goto(flow.TableMetered)
+		})
 	}
-	return rules
 }
 
-// passClaims returns the rules that match a port's claims to some addresses, and continue in the next table.
-func passClaims(db state.View, p *model.Port, prefixes ...netip.Prefix) (rules []flow.Rule) {
-	pass := func(table, next uint8, m flow.Match) {
-		priority := flow.PrioritySpecific
-		if table == flow.TableMessages { // it replaces a rule of port security
-			priority++
-		}
-		rules = append(rules, flow.Rule{Table: table, Priority: priority, Match: handlers.SubjectOf(p.MAC).Match(m), Goto: next})
+// eachClaim starts a rule for each kind of claim to some addresses. finish also gets the table in which such a claim continues.
+func eachClaim(db state.View, sent rule.Draft, prefix netip.Prefix, finish func(claim rule.Draft, next uint8)) {
+	prefix = handlers.MatchPrefix(prefix)
+	claims := sent.In(flow.TableClaims, flow.PrioritySpecific)
+	if db.Family() == model.IPv4 {
+		finish(claims.ARPFrom(prefix), flow.TableServices)
+		return
 	}
-	solicitation, advertisement := handlers.ICMPv6(flow.NeighbourSolicitation), handlers.ICMPv6(flow.NeighbourAdvertisement)
-	duplicateCheck := solicitation
-	duplicateCheck.IPSrc, duplicateCheck.NDLinkAddress = flow.Host(netip.IPv6Unspecified()), flow.MAC(model.MAC{})
-	for _, a := range prefixes {
-		a = handlers.MatchPrefix(a)
-		switch solicitation.IPSrc, advertisement.NDTarget, duplicateCheck.NDTarget = a, a, a; {
-		case db.Family() == model.IPv4:
-			pass(flow.TableClaims, flow.TableServices, flow.Match{EthType: flow.EthTypeARP, ARPSPA: a})
-		case db.Policy().Guarded():
-			pass(flow.TableClaims, flow.TableMessages, solicitation)
-			pass(flow.TableTargets, flow.TableServices, advertisement)
-			pass(flow.TableMessages, flow.TableServices, duplicateCheck)
-		default: // only port security has those tables
-			pass(flow.TableClaims, flow.TableServices, solicitation)
-			pass(flow.TableClaims, flow.TableServices, advertisement)
-			pass(flow.TableClaims, flow.TableServices, duplicateCheck)
-		}
+	solicitation := claims.Discovery(flow.NeighbourSolicitation).From(prefix)
+	advertisement := claims.Discovery(flow.NeighbourAdvertisement).Target(prefix)
+	duplicateCheck := claims.Discovery(flow.NeighbourSolicitation).FromIP(netip.IPv6Unspecified()).LinkAddress(model.MAC{}).Target(prefix)
+	if !db.Policy().Guarded() { // only port security has the other tables
+		finish(solicitation, flow.TableServices)
+		finish(advertisement, flow.TableServices)
+		finish(duplicateCheck, flow.TableServices)
+		return
 	}
-	return rules
+	finish(solicitation, flow.TableMessages)
+	finish(advertisement.In(flow.TableTargets, flow.PrioritySpecific), flow.TableServices)
+	finish(duplicateCheck.In(flow.TableMessages, flow.PrioritySpecific+1), flow.TableServices) // it replaces a rule of port security
 }
