@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -197,7 +198,7 @@ func (r *Responder) solicitLAN(db state.View, p *model.Port, sw model.DPID) erro
 		case a.Learning:
 			return r.config.SendThrough(sw, append(handlers.PushTag(a.Segment.Tag()), flow.Output{Port: flow.Normal}), frame)
 		default:
-			fromVM := handlers.Load(handlers.RegOrigin, handlers.OriginVM)
+			fromVM := reg.FromVM.Load()
 			return r.config.SendThrough(sw, []flow.Action{a.Segment.Load(), fromVM, flow.Resubmit{Table: flow.TableUplink}}, frame)
 		}
 	}

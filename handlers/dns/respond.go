@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
-	"kvnet/handlers"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pause"
 	"kvnet/model"
@@ -30,7 +29,7 @@ type Reaction struct {
 var (
 	toSender = []flow.Action{flow.Output{Port: flow.InPort}}
 	// A returned query passes the whole pipeline, security groups included.
-	toPipeline = []flow.Action{handlers.Load(handlers.RegDNS, returned), flow.Resubmit{Table: flow.TableClassify}}
+	toPipeline = []flow.Action{returned.Load(), flow.Resubmit{Table: flow.TableClassify}}
 )
 
 const responseTTL = 64

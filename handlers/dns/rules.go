@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/localdns"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -26,13 +29,14 @@ const Port = 53
 // AgentID is the id that an agent's OpenFlow connections choose.
 const AgentID = 7
 
-// Values of handlers.RegDNS. None is 1, which would count as handlers.RegUnbound later on.
-const (
-	heldByAgent  = 2
-	heldByLeader = 3
-	heldMask     = ^uint32(1)
+// Values of reg.DNS. None is 1, which would count as reg.ToUnbound later on.
+var (
+	notLookedUp  = reg.DNS.Is(0)
+	heldByAgent  = reg.DNS.Is(2)
+	heldByLeader = reg.DNS.Is(3)
+	heldByEither = reg.DNS.Bits(2, ^uint32(1))
 	// returned marks a query that the holder has not answered.
-	returned = 4
+	returned = reg.DNS.Is(4)
 )
 
 // The switch ends a lease up to half a second after its timeout. RenewInterval lets one renewal be lost.
@@ -48,14 +52,13 @@ var (
 	StaleAgentLease = lease(1, heldByAgent)
 )
 
-func lease(priority uint16, holder uint64) flow.Lease {
-	set := flow.Load{Field: handlers.Field(handlers.RegDNS), Value: holder}
-	return flow.Lease{Table: flow.TableDNSLease, Priority: priority, Set: set, Timeout: leaseSeconds}
+func lease(priority uint16, holder reg.Value) flow.Lease {
+	return flow.Lease{Table: flow.TableDNSLease, Priority: priority, Set: holder.Load(), Timeout: leaseSeconds}
 }
 
 // New makes the handler. It has owners for the networks with a dnsDomain, their ports and their workers.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(node), handlers.ForFamilies(network), handlers.For(port)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{rule.For(node), rule.ForFamilies(network), rule.For(port)}}
 }
 
 // hasNames reports whether a network has a dnsDomain.
@@ -75,69 +78,54 @@ var servers = state.NewFact(func(db state.View, network string) []netip.Addr {
 })
 
 // network recognises the queries of its VMs.
-func network(db state.View, n *model.Network, give handlers.Give) {
+func network(db state.View, n *model.Network, out *rule.Output) {
 	if !hasNames(db, n.ID) {
 		return
 	}
-	var rules []flow.Rule
-	lookUp := []flow.Action{flow.Resubmit{Table: flow.TableDNSLease}, flow.Resubmit{Table: flow.TableDNSMeter}}
+	set := out.Owner(db, Name, "network", n.ID)
+	lookUp := []flow.Action{act.Resubmit(flow.TableDNSLease), act.Resubmit(flow.TableDNSMeter)}
 	for _, s := range handlers.SwitchesOf(db, n.ID) {
 		segment, missing := handlers.SegmentOn(db, s.Worker, n.ID)
 		for _, server := range ServersOf(db, n.ID) {
 			if missing != nil || !db.Family().Has(server) {
 				continue
 			}
-			m := flow.Match{
-				Registers: segment.Exactly().And(handlers.RegDNS, 0, ^uint32(0)),
-				EthType:   flow.EthTypeIPv4, IPProto: flow.ProtoUDP, IPDst: flow.Host(server), TPDst: flow.ExactPort(Port),
-			}
-			rules = append(rules, flow.Rule{
-				Switch: s.DPID, Table: flow.TableServices, Priority: flow.PrioritySpecific, Match: m, Actions: lookUp, Goto: flow.TableDNSDispatch,
-			})
+			queries := set.On(s.DPID).Registers(segment.Exactly()).Protocol(flow.ProtoUDP).ToIP(server).ToPorts(flow.ExactPort(Port))
+			queries.In(flow.TableServices, flow.PrioritySpecific).If(notLookedUp).After(lookUp...).Goto(flow.TableDNSDispatch)
 		}
 	}
-	give(handlers.OwnerOf(Name, "network", n.ID), flow.Set{Rules: rules}, nil)
 }
 
 // port limits the queries of a VM, and tells the holder which names the VM sees. A query that meets no such rule passes
 // on: FLAT networks without a dnsDomain may share the segment, and a restarted switch may have lost its metered rules.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	if !hasNames(db, p.NetworkID) {
 		return
 	}
-	var rules []flow.Rule
+	set := out.Owner(db, Name, "port", p.Key())
 	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
-		rules = append(rules, flow.Rule{
-			Switch: a.DPID, Table: flow.TableDNSMeter, Priority: flow.PrioritySpecific,
-			Match: handlers.SubjectOf(p.MAC).Match(flow.Match{Registers: flow.Registers{}.And(handlers.RegDNS, heldByAgent, heldMask)}),
-			Actions: []flow.Action{
-				flow.Meter{ID: handlers.DNSMeterOf(db, p, a.Worker)},
-				flow.SetIP{Field: flow.FieldAddress, IP: netip.AddrFrom16(localdns.ZoneOf(p.NetworkID))},
-				handlers.Load(handlers.RegDNSMetered, 1),
-			},
-		})
+		meter := flow.Meter{ID: handlers.DNSMeterOf(db, p, a.Worker)}
+		zone := flow.SetIP{Field: flow.FieldAddress, IP: netip.AddrFrom16(localdns.ZoneOf(p.NetworkID))}
+		sent := set.On(a.DPID).Subject(uint64(handlers.SubjectOf(p.MAC)))
+		sent.In(flow.TableDNSMeter, flow.PrioritySpecific).If(heldByEither).Do(meter, zone, reg.DNSMetered.Load())
 	}
-	give(handlers.OwnerOf(Name, "port", p.Key()), flow.Set{Rules: rules}, nil)
 }
 
 // node sends queries to the holder of a lease.
-func node(db state.View, n *model.Node, give handlers.Give) {
-	to := func(holder uint32, action flow.Action) flow.Rule {
-		m := flow.Match{Registers: flow.Register(handlers.RegDNSMetered, 1).And(handlers.RegDNS, holder, ^uint32(0))}
-		return flow.Rule{Table: flow.TableDNSDispatch, Priority: flow.PrioritySpecific, Match: m, Actions: []flow.Action{action}}
-	}
-	const wholeFrame = 0xffff
-	var rules []flow.Rule
+func node(db state.View, n *model.Node, out *rule.Output) {
+	var switches []model.DPID
 	for _, s := range switchesOn(db, n.Hostname) {
-		rules = handlers.AppendOn(rules, s.DPID,
-			to(heldByAgent, flow.ToControllerID{ID: AgentID}),
-			to(heldByLeader, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}),
-			flow.Rule{Table: flow.TableDNSDispatch, Goto: flow.TableEgress})
+		switches = append(switches, s.DPID)
 	}
-	if len(rules) > 0 {
-		give(handlers.OwnerOf(Name, "node", n.Hostname), flow.Set{Rules: rules}, nil)
+	if len(switches) == 0 {
+		return
 	}
+	bridges := out.Owner(db, Name, "node", n.Hostname).On(switches...)
+	metered := bridges.In(flow.TableDNSDispatch, flow.PrioritySpecific).If(reg.DNSMetered)
+	metered.If(heldByAgent).Do(flow.ToControllerID{ID: AgentID})
+	metered.If(heldByLeader).Do(act.ToController)
+	bridges.In(flow.TableDNSDispatch, 0).Goto(flow.TableEgress)
 }
 
 // switchesOn returns the bridges of a node with a port that has local names.

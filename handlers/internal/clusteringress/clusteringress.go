@@ -11,6 +11,9 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/securitygroup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -21,7 +24,7 @@ const name = "clusteringress"
 
 // New makes the handler. It has an owner for each port of a network with clusterIngress.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(port)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(port)}}
 }
 
 const (
@@ -32,7 +35,7 @@ const (
 	priorityForged = flow.PriorityException + 1
 )
 
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	if n := handlers.NetworkOf(db, p.NetworkID); n == nil || !n.ClusterIngress {
 		return
 	}
@@ -40,77 +43,56 @@ func port(db state.View, p *model.Port, give handlers.Give) {
 	ip := handlers.OwnAddress(db, p)
 	zone := handlers.ZoneOf(db, p.NetworkID)
 	filtered := zone != 0 && db.Policy().Enforced()
-	var rules []flow.Rule
+	set := out.Owner(db, name, "port", p.Key())
 	for _, a := range attachments {
-		rules = handlers.AppendOn(rules, a.DPID, reserved(p.MAC)...)
+		bridge := set.On(a.DPID)
+		reserve(bridge, p.MAC)
 		if a.ClusterIngress != "" && !a.Learning && ip.IsValid() && filtered {
 			track := append([]flow.Action{handlers.ClusterSubjectOf(p.MAC).Load()}, securitygroup.Track(db, p, zone)...)
-			rules = handlers.AppendOn(rules, a.DPID, requests(a, p.MAC, ip, track)...)
-			rules = handlers.AppendOn(rules, a.DPID, responses(a, p.MAC, ip, track)...)
+			requests(bridge, a, p.MAC, ip, track)
+			set.Add(resolvePod(a, p.MAC))
+			responses(bridge, a, p.MAC, ip, track)
 		}
 	}
-	give(handlers.OwnerOf(name, "port", p.Key()), flow.Set{Rules: rules}, nil)
 }
 
-// reserved keeps everybody but the pod from using its prefix with a port.
-func reserved(mac model.MAC) []flow.Rule {
-	port := handlers.SubjectOf(mac)
-	to := flow.Match{EthType: flow.EthTypeIPv4, IPDst: model.ClusterIngressPrefix}
-	from := flow.Match{EthType: flow.EthTypeIPv4, IPSrc: model.ClusterIngressPrefix}
-	return []flow.Rule{
-		{Table: flow.TableServices, Priority: priorityClosed, Match: port.Match(to)},
-		{Table: flow.TableIngress, Priority: priorityForged, Match: port.Match(from)},
-	}
+// reserve keeps everybody but the pod from using its prefix with a port.
+func reserve(bridge rule.Draft, mac model.MAC) {
+	port := bridge.Subject(uint64(handlers.SubjectOf(mac)))
+	port.In(flow.TableServices, priorityClosed).To(model.ClusterIngressPrefix).Drop()
+	port.In(flow.TableIngress, priorityForged).From(model.ClusterIngressPrefix).Drop()
 }
 
-func requests(a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) (rules []flow.Rule) {
-	actions := append([]flow.Action{
-		flow.SetMAC{Field: flow.FieldEthSrc, MAC: model.ResponderMAC},
-		flow.SetMAC{Field: flow.FieldEthDst, MAC: mac},
-		flow.SetIP{Field: flow.FieldIPDst, IP: ip},
-		a.Segment.Load(),
-		handlers.Load(handlers.RegDirection, handlers.DirectionIngress),
+func requests(bridge rule.Draft, a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) {
+	fromPod := bridge.InPort(flow.NamedPort(a.ClusterIngress)).Tagged(0).FromIP(model.ClusterIngressSource).ToIP(model.ClusterIngressTarget)
+	toVM := append([]flow.Action{
+		act.SetEthSrc(model.ResponderMAC), act.SetEthDst(mac), act.SetIPDst(ip), a.Segment.Load(), reg.Ingress.Load(),
 	}, track...)
 	for _, protocol := range []uint8{flow.ProtoTCP, flow.ProtoUDP} {
-		m := flow.Match{
-			InPort: flow.NamedPort(a.ClusterIngress), VLAN: flow.NoVLAN, EthType: flow.EthTypeIPv4, IPProto: protocol,
-			IPSrc: flow.Host(model.ClusterIngressSource), IPDst: flow.Host(model.ClusterIngressTarget),
-		}
-		rules = append(rules, flow.Rule{Table: flow.TableClassify, Priority: flow.PrioritySpecific, Match: m, Actions: actions})
+		fromPod.In(flow.TableClassify, flow.PrioritySpecific).Protocol(protocol).Do(toVM...)
 	}
-	return append(rules, flow.Rule{
-		Table: flow.TableOutput, Priority: flow.PrioritySpecific, Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{}),
-		Actions: []flow.Action{handlers.SubjectOf(mac).Load(), flow.Resubmit{Table: flow.TableOutput}},
-	})
+	bridge.In(flow.TableOutput, flow.PrioritySpecific).Subject(uint64(handlers.ClusterSubjectOf(mac))).
+		Do(handlers.SubjectOf(mac).Load(), act.Resubmit(flow.TableOutput))
+}
+
+// resolvePod responds to the VM's ARP requests for the pod's address.
+func resolvePod(a handlers.Attachment, mac model.MAC) flow.Rule {
+	fromVM := handlers.SubjectOf(mac).Match(flow.Match{})
+	arp := handlers.ARPResponder{Switch: a.DPID, From: fromVM, IP: model.ClusterIngressSource, MAC: model.ResponderMAC}
+	return handlers.InSegment(a.Segment, arp.Rule())
 }
 
 // responses take the VM's packets whatever their destination MAC: a guest sends them to its gateway, unless its lease has
 // given it a route on the link.
-func responses(a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) []flow.Rule {
-	port := handlers.SubjectOf(mac)
-	arp := handlers.ARPResponder{From: port.Match(flow.Match{}), IP: model.ClusterIngressSource, MAC: model.ResponderMAC}
-	toPod := flow.Match{EthType: flow.EthTypeIPv4, IPSrc: flow.Host(ip), IPDst: flow.Host(model.ClusterIngressSource)}
-	return []flow.Rule{
-		handlers.InSegment(a.Segment, arp.Rule()),
-		{Table: flow.TableServices, Priority: priorityResponse, Match: port.Match(toPod), Actions: track},
-		{
-			Table: flow.TableForward, Priority: flow.PriorityException,
-			Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{EthType: flow.EthTypeIPv4}),
-			Actions: []flow.Action{
-				flow.SetMAC{Field: flow.FieldEthDst, MAC: model.ResponderMAC},
-				flow.SetIP{Field: flow.FieldIPSrc, IP: model.ClusterIngressTarget},
-				flow.Output{Port: flow.NamedPort(a.ClusterIngress)},
-			},
-		},
-		// The userspace datapath corrupts a later fragment when a rule changes its address, so the pod does that.
-		// The kernel has reassembled the datagram by now.
-		{
-			Table: flow.TableForward, Priority: flow.PriorityException + 1,
-			Match: handlers.ClusterSubjectOf(mac).Match(flow.Match{EthType: flow.EthTypeIPv4, IPDst: toPod.IPDst, Fragment: flow.FragmentLater}),
-			Actions: []flow.Action{
-				flow.SetMAC{Field: flow.FieldEthDst, MAC: model.ResponderMAC},
-				flow.Output{Port: flow.NamedPort(a.ClusterIngress)},
-			},
-		},
-	}
+func responses(bridge rule.Draft, a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) {
+	fromVM := bridge.Subject(uint64(handlers.SubjectOf(mac))).FromIP(ip)
+	fromVM.In(flow.TableServices, priorityResponse).ToIP(model.ClusterIngressSource).Do(track...)
+
+	allowed := bridge.In(flow.TableForward, flow.PriorityException).Subject(uint64(handlers.ClusterSubjectOf(mac))).IP()
+	toPodMAC := act.SetEthDst(model.ResponderMAC)
+	toPod := act.Output(flow.NamedPort(a.ClusterIngress))
+	allowed.Do(toPodMAC, act.SetIPSrc(model.ClusterIngressTarget), toPod)
+	// The userspace datapath corrupts a later fragment when a rule changes its address, so the pod does that.
+	// The kernel has reassembled the datagram by now.
+	allowed.Above().ToIP(model.ClusterIngressSource).Fragment(flow.FragmentLater).Do(toPodMAC, toPod)
 }

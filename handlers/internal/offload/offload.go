@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
@@ -24,22 +26,20 @@ const (
 	FragmentsID = 11
 )
 
-// leaseHeld is in handlers.RegAgent. It differs from the values of DNS, which has the same register.
-const leaseHeld = 8
-
 // Lease is what the agent holds on each bridge that it serves.
-var Lease = flow.Lease{
-	Table: flow.TableAgentLease, Priority: 1, Set: flow.Load{Field: handlers.Field(handlers.RegAgent), Value: leaseHeld}, Timeout: 2,
-}
+var Lease = flow.Lease{Table: flow.TableAgentLease, Priority: 1, Set: reg.AgentLease.Load(), Timeout: 2}
 
 // LookUp precedes flow.TableMetered for the packets that the agent may get.
 var LookUp flow.Action = flow.Resubmit{Table: flow.TableAgentLease}
+
+// WhileLeased starts a rule that takes the packets of the leader's rule while the agent holds its lease.
+func WhileLeased(leaders rule.Draft) rule.Draft { return leaders.Above().If(reg.AgentLease) }
 
 // Override returns a rule that takes the packets of the leader's rule while the agent holds its lease.
 func Override(leaders flow.Rule, actions ...flow.Action) flow.Rule {
 	r := leaders
 	r.Priority++
-	r.Match.Registers = r.Match.Registers.And(handlers.RegAgent, leaseHeld, ^uint32(0))
+	r.Match.Registers = reg.AgentLease.And(r.Match.Registers)
 	r.Actions = actions
 	return r
 }
@@ -89,7 +89,7 @@ type Output struct {
 func (p Packet) ForwardToLeader(inPort uint32) Reaction {
 	actions := []flow.Action{
 		p.Subject.Load(),
-		handlers.Load(handlers.RegRouterFlags, p.Registers[handlers.RegRouterFlags]),
+		reg.RouterFlags.Is(p.Registers[reg.RouterFlags]).Load(),
 		flow.SetIP{Field: flow.FieldAddress, IP: netip.AddrFrom16(p.Register)},
 		flow.Resubmit{Table: flow.TableMetered},
 	}
