@@ -72,7 +72,7 @@ func requests6(db state.View, set *rule.Set, p *model.Port, network advertising)
 		if solicitsLAN && via.toAgent != nil {
 			// Only the leader repeats solicitations on the LAN, so it gets them too. This overrides the agent's rule for all of IPv6.
 			solicitation := sent.In(flow.TableMetered, flow.PrioritySpecific+1).FromMAC(p.MAC).ICMPType(flow.RouterSolicitation)
-			offload.WhileLeased(solicitation).Do(act.PortMeter(p.MAC), act.ToController, via.toAgent)
+			offload.WhileLeased(solicitation).Do(act.PortMeter(p.MAC), act.ToLeader, via.toAgent)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func (p path) divert(requests rule.Draft) {
 func (p path) send(requests rule.Draft, port model.MAC) {
 	meter := act.PortMeter(port)
 	metered := requests.In(flow.TableMetered, flow.PrioritySpecific)
-	metered.Do(meter, act.ToController)
+	metered.Do(meter, act.ToLeader)
 	if p.toAgent != nil {
 		offload.WhileLeased(metered).Do(meter, p.toAgent)
 	}

@@ -124,7 +124,7 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 	bridges := out.Owner(db, Name, "node", n.Hostname).On(switches...)
 	metered := bridges.In(flow.TableDNSDispatch, flow.PrioritySpecific).If(reg.DNSMetered)
 	metered.If(heldByAgent).Do(flow.ToControllerID{ID: AgentID})
-	metered.If(heldByLeader).Do(act.ToController)
+	metered.If(heldByLeader).Do(act.ToLeader)
 	bridges.In(flow.TableDNSDispatch, 0).Goto(flow.TableEgress)
 }
 

@@ -36,7 +36,7 @@ func macReports(db state.View, p *model.Port, out *rule.Output) {
 	set.Optional = true
 	copies := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC))).ToMAC(p.MAC)
 	for _, mac := range macs {
-		copies.In(flow.TableMetered, flow.PriorityException).FromMAC(mac).Do(act.PortMeter(p.MAC), act.ToController)
+		copies.In(flow.TableMetered, flow.PriorityException).FromMAC(mac).Do(act.PortMeter(p.MAC), act.ToLeader)
 	}
 }
 

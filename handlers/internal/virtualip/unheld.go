@@ -64,5 +64,5 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 		return
 	}
 	set.Distinct()
-	routed.In(flow.TableMetered, belowPunts).Subject(uint64(subject)).If(reported).Do(act.PortMeter(site.MAC), act.ToController)
+	routed.In(flow.TableMetered, belowPunts).Subject(uint64(subject)).If(reported).Do(act.PortMeter(site.MAC), act.ToLeader)
 }

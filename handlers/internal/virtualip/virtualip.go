@@ -46,7 +46,7 @@ func reportClaims(db state.View, sent rule.Draft, p *model.Port, prefixes []neti
 	default:
 		copies = copies.EthType(flow.EthTypeARP).FromMAC(p.MAC)
 	}
-	copies.Do(act.PortMeter(p.MAC), act.ToController)
+	copies.Do(act.PortMeter(p.MAC), act.ToLeader)
 	for _, prefix := range prefixes {
 		eachClaim(db, sent, prefix, func(claim rule.Draft, next uint8) {
 			// The frame goes on first: a meter that refuses it ends what follows.

@@ -7,8 +7,8 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// ToController sends the whole frame to the leader.
-var ToController flow.Action = flow.Output{Port: flow.Controller, MaxLen: 0xffff}
+// ToLeader sends the whole frame to the leader.
+var ToLeader flow.Action = flow.Output{Port: flow.Controller, MaxLen: 0xffff}
 
 // portMeters bounds the meters of a bridge for packets to the controller.
 const portMeters = 1 << 12
