@@ -4,6 +4,8 @@ import (
 	"hash/fnv"
 	"net/netip"
 
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -46,7 +48,7 @@ func MarkerRules(router model.MAC, segment Segment) []flow.Rule {
 		{Table: flow.TableForward, Priority: priority, Match: marked},
 		{
 			Table: flow.TableArrival, Priority: priority, Match: marked,
-			Actions: []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, Load(RegDirect, 0), flow.Resubmit{Table: flow.TableArrival}},
+			Actions: []flow.Action{act.SetEthSrc(router), reg.Arrival.Is(MarkGateway).Load(), act.Resubmit(flow.TableArrival)},
 		},
 	}
 }
@@ -81,16 +83,16 @@ func (s Site) EchoRules(ip netip.Addr) []flow.Rule {
 	if !s.Combined {
 		return []flow.Rule{responder}
 	}
-	recirculate, last := flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwTracked}, len(responder.Actions)-1
-	request := responder
-	request.Actions = []flow.Action{recirculate}
-	reply := flow.Rule{
-		Switch: s.Integration, Table: flow.TableGwTracked, Priority: flow.PriorityICMP,
-		Match:   flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, ICMPType: flow.Uint8(icmpEchoReply)},
-		Actions: []flow.Action{responder.Actions[last]},
-	}
-	responder.Table, responder.Actions[last] = flow.TableGwTracked, recirculate
-	return []flow.Rule{request, responder, reply}
+	f := model.FamilyOf(ip)
+	recirculate := flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwTracked}
+	respond := append(act.EchoReply(s.MAC, ip), recirculate)
+	request := responder.Match
+	reply := icmpMatch(f, icmpEchoReply[f])
+	return On(s.Integration,
+		flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: request, Actions: []flow.Action{recirculate}},
+		flow.Rule{Table: flow.TableGwTracked, Priority: flow.PriorityICMP, Match: request, Actions: respond},
+		flow.Rule{Table: flow.TableGwTracked, Priority: flow.PriorityICMP, Match: reply, Actions: []flow.Action{act.Output(flow.InPort)}},
+	)
 }
 
 // AsController returns the actions of a packet-out on br-gw, which enters by flow.Local and is the controller's only for the

@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -29,7 +31,7 @@ func learnCounter(m flow.Match, key flow.CounterKey, cookie uint64) flow.Rule {
 // CountPortDrops is the rule of a bridge with VMs that counts by Subject and RegDirection. It leaves out the receivers of a
 // flood, because one broadcast would add a rule for each.
 func CountPortDrops() flow.Rule {
-	return learnCounter(flow.Match{Registers: flow.Register(RegMulticast, 0)}, flow.CountByRegisters, 1)
+	return learnCounter(flow.Match{Registers: reg.Unicast.Match()}, flow.CountByRegisters, 1)
 }
 
 const admitted Subject = 1 << 49
@@ -44,5 +46,5 @@ func CountUnrouted(f model.Family, router model.MAC) flow.Rule {
 	if f == model.IPv6 {
 		key = flow.CountByIPv6Source
 	}
-	return learnCounter(AdmittedBy(router).Match(flow.Match{EthType: flow.EthTypeIPv4}), key, uint64(SubjectOf(router)))
+	return learnCounter(AdmittedBy(router).Match(flow.Match{EthType: rule.EtherType(f)}), key, uint64(SubjectOf(router)))
 }

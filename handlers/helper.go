@@ -5,7 +5,7 @@ import "kvnet/southbound/flow"
 // ConntrackHelper is a protocol whose control connection announces another one.
 type ConntrackHelper struct {
 	Helper flow.Helper
-	// Match takes the packets of a control connection that go to the server.
+	// Match takes the IPv4 packets of a control connection that go to the server.
 	Match flow.Match
 }
 

@@ -4,12 +4,13 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
 // LoadMulticast sets RegMulticast from the destination MAC.
-var LoadMulticast flow.Action = flow.Move{From: flow.FieldEthDst, FromBit: 40, Bits: 1, To: registerFields[RegMulticast]}
+var LoadMulticast flow.Action = flow.Move{From: flow.FieldEthDst, FromBit: 40, Bits: 1, To: reg.Multicast.Field()}
 
 // LearnInterface has the switch remember the interface of an unbound sender, for as long as a hardware
 // switch would. The switch forgets it when no rule has the action with this cookie any more.

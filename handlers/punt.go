@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"net/netip"
 
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -12,14 +13,14 @@ import (
 // RouterFlag matches packets on a gateway by one flag.
 func RouterFlag(flag uint32, set bool) flow.Registers {
 	if set {
-		return flow.Registers{}.And(RegRouterFlags, flag, flag)
+		return reg.RouterFlag(flag).Set().Match()
 	}
-	return flow.Registers{}.And(RegRouterFlags, 0, flag)
+	return reg.RouterFlag(flag).Unset().Match()
 }
 
 // SkipLengthCheck marks a packet that the controller has made to fit. Open vSwitch ends a list of actions
 // at a length check, so packets that are sent to several VMs need it too.
-var SkipLengthCheck = Load(RegRouterFlags, FlagLengthChecked)
+var SkipLengthCheck flow.Action = reg.LengthChecked.Only().Load()
 
 // PuntReason says why a router hands a packet to the controller.
 type PuntReason uint8
@@ -78,15 +79,15 @@ func (p Punt) MTU() (mtu, tag uint16) {
 
 // Actions write p into a packet, which then goes on in flow.TableGwMetered.
 func (p Punt) Actions() []flow.Action {
-	flag := uint32(FlagPunt)
+	flag := reg.Punt
 	if p.Reason == PuntTooLargeInside || p.Reason == PuntTooLargeOutside || p.Reason == PuntStale {
-		flag = FlagPuntBulk
+		flag = reg.PuntBulk
 	}
 	a := p.Argument
 	actions := []flow.Action{
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: p.Router},
 		flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{puntMarker, byte(p.Reason), a[0], a[1], a[2], a[3]}},
-		Load(RegRouterFlags, flag),
+		flag.Only().Load(),
 	}
 	switch p.Reason {
 	case PuntTooLargeInside, PuntTooLargeOutside, PuntErrorInbound, PuntErrorOutbound, PuntUnresolved: // these need no state
@@ -106,9 +107,14 @@ func AddressBits(ip netip.Addr) uint32 {
 	return max(low^crc32.ChecksumIEEE(b[:12]), 1)
 }
 
-// Expired returns m for packets that a router must not forward, one match for each TTL.
+// Expired returns m for packets that a router must not forward, one match for each TTL. They are for IPv4, unless m has
+// the EtherType or an address of IPv6.
 func Expired(m flow.Match) []flow.Match {
-	m.EthType = flow.EthTypeIPv4
+	if m.EthType == flow.EthTypeIPv6 || m.IPSrc.Addr().Is6() || m.IPDst.Addr().Is6() {
+		m.EthType = flow.EthTypeIPv6
+	} else {
+		m.EthType = flow.EthTypeIPv4
+	}
 	zero, one := m, m
 	zero.IPTTL, one.IPTTL = flow.Uint8(0), flow.Uint8(1)
 	return []flow.Match{zero, one}

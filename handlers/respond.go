@@ -3,6 +3,7 @@ package handlers
 import (
 	"net/netip"
 
+	"kvnet/handlers/internal/act"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -62,32 +63,32 @@ func (a ARPResponder) neighbourRule() flow.Rule {
 	}}
 }
 
-// Values of ICMP (RFC 792) and of the answer's TTL, as ONOS has them.
-const (
-	icmpEchoRequest = 8
-	icmpEchoReply   = 0
-	replyTTL        = 0xff
+// The ICMP types of ping, by family.
+var (
+	icmpEchoRequest = [...]uint8{model.IPv4: 8, model.IPv6: 128}
+	icmpEchoReply   = [...]uint8{model.IPv4: 0, model.IPv6: 129}
 )
+
+// icmpMatch matches the ICMP messages of a family that have a type.
+func icmpMatch(f model.Family, icmpType uint8) flow.Match {
+	if f == model.IPv6 {
+		return ICMPv6(icmpType)
+	}
+	return flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, ICMPType: flow.Uint8(icmpType)}
+}
 
 // EchoResponder is the rule by which a gateway itself answers pings of an address that
 // come to a router's MAC. It is the MAC, not a port or tag, that keeps equal addresses
 // of two routers apart, because VMs of the router's other networks may ping it too.
 func EchoResponder(sw model.DPID, mac model.MAC, ip netip.Addr) flow.Rule {
+	f := model.FamilyOf(ip)
+	m := icmpMatch(f, icmpEchoRequest[f])
+	m.ICMPCode = flow.Uint8(0)
+	m.EthDst = mac
+	m.IPDst = flow.Host(ip)
 	return flow.Rule{
-		Switch: sw, Table: flow.TableGwEntry, Priority: flow.PriorityICMP,
-		Match: flow.Match{
-			EthType: flow.EthTypeIPv4, EthDst: mac, IPProto: flow.ProtoICMP, IPDst: flow.Host(ip),
-			ICMPType: flow.Uint8(icmpEchoRequest), ICMPCode: flow.Uint8(0),
-		},
-		Actions: []flow.Action{
-			flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst},
-			flow.Move{From: flow.FieldIPSrc, To: flow.FieldIPDst},
-			flow.Load{Field: flow.FieldIPTTL, Value: replyTTL},
-			flow.Load{Field: flow.FieldICMPType, Value: icmpEchoReply},
-			flow.SetIP{Field: flow.FieldIPSrc, IP: ip},
-			flow.SetMAC{Field: flow.FieldEthSrc, MAC: mac},
-			flow.Output{Port: flow.InPort},
-		},
+		Switch: sw, Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m,
+		Actions: append(act.EchoReply(mac, ip), act.Output(flow.InPort)),
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -192,7 +194,7 @@ func (t RoutingTable) workersSuffice() bool {
 // network's MTU.
 func (s Subnet) CheckLength(register int) flow.Action {
 	const ethernetHeader = 14
-	return flow.CheckLength{Max: s.MTU + ethernetHeader, Into: registerFields[register]}
+	return flow.CheckLength{Max: s.MTU + ethernetHeader, Into: reg.Register(register).Field()}
 }
 
 // EntryRule returns a rule of a gateway's flow.TableGwEntry for the packets with a VLAN tag, or for 0 without one.
@@ -207,7 +209,7 @@ func EntryRule(priority uint16, m flow.Match, tag uint16, actions ...flow.Action
 }
 
 // ToGateway are the actions of br-tun that leave a packet to the router's gateway.
-var ToGateway = []flow.Action{Load(RegCentral, 1), flow.Resubmit{Table: flow.TableForward}}
+var ToGateway = []flow.Action{reg.ForGateway.Load(), flow.Resubmit{Table: flow.TableForward}}
 
 // RouteToPort returns the actions of a worker's br-tun that route a packet to a port at its places.
 func RouteToPort(db state.View, router model.MAC, p *model.Port, places []Place, worker string) []flow.Action {
@@ -215,7 +217,8 @@ func RouteToPort(db state.View, router model.MAC, p *model.Port, places []Place,
 	actions := []flow.Action{flow.SetMAC{Field: flow.FieldEthSrc, MAC: router}, flow.SetMAC{Field: flow.FieldEthDst, MAC: LinkAddress(db, p)}, flow.DecTTL{}}
 	actions = append(actions, t.ToPlaces(db, worker, places)...)
 	if IsOn(places, worker) { // the packet may return to the bridge that it came from
-		actions = append(actions, TunnelSegment(t.Segment).Load(), Load(RegDirect, 1), flow.FromNowhere, flow.Resubmit{Table: flow.TableArrival})
+		actions = append(actions, TunnelSegment(t.Segment).Load(), reg.Arrival.Is(MarkDirect).Load(),
+			flow.FromNowhere, act.Resubmit(flow.TableArrival))
 	}
 	return actions
 }

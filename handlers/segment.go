@@ -4,6 +4,7 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -91,19 +92,24 @@ func (s Segment) Overlaps(o Segment) bool {
 }
 
 // Load is the action that puts a frame into s.
-func (s Segment) Load() flow.Action { return Load(RegSegment, uint32(s)) }
+func (s Segment) Load() flow.Action { return reg.Segment.Is(uint32(s)).Load() }
 
 // Exactly matches the frames of s.
-func (s Segment) Exactly() flow.Registers { return flow.Register(RegSegment, uint32(s)) }
+func (s Segment) Exactly() flow.Registers { return reg.Segment.Is(uint32(s)).Match() }
+
+// masked matches the frames whose segment has the bits of s under a mask.
+func (s Segment) masked(mask Segment) flow.Registers {
+	return reg.Segment.Bits(uint32(s), uint32(mask)).Match()
+}
 
 // Overlapping returns matches that together take the frames of all segments that overlap s.
 func (s Segment) Overlapping() (out []flow.Registers) {
 	if s&segmentKind != 0 {
-		return []flow.Registers{flow.Registers{}.And(RegSegment, uint32(s), anyRegisterBit&^uint32(segmentNamed))}
+		return []flow.Registers{s.masked(^segmentNamed)}
 	}
 	for i := range MaxUplinks {
 		if s.HasUplink(i) {
-			out = append(out, flow.Registers{}.And(RegSegment, uint32(UplinkSegment(i, s.Tag())), uint32(segmentKind|UplinkSegment(i, tagMask))))
+			out = append(out, UplinkSegment(i, s.Tag()).masked(segmentKind|UplinkSegment(i, tagMask)))
 		}
 	}
 	return out
@@ -111,19 +117,19 @@ func (s Segment) Overlapping() (out []flow.Registers) {
 
 // InVLAN matches the frames of all segments with a VLAN id, or without one for 0, but tunnel networks.
 func InVLAN(tag uint16) flow.Registers {
-	return flow.Registers{}.And(RegSegment, uint32(tag), uint32(segmentTunnel|tagMask))
+	return Segment(tag).masked(segmentTunnel | tagMask)
 }
 
 var (
 	// InTunnelNetwork matches the frames of all tunnel networks.
-	InTunnelNetwork = flow.Registers{}.And(RegSegment, uint32(segmentTunnel), uint32(segmentTunnel))
+	InTunnelNetwork = segmentTunnel.masked(segmentTunnel)
 	// InProviderNetwork matches the frames of all other networks.
-	InProviderNetwork = flow.Registers{}.And(RegSegment, 0, uint32(segmentTunnel))
+	InProviderNetwork = Segment(0).masked(segmentTunnel)
 	// FromAnonymousTrunk matches frames from unbound interfaces of br-int that have no tag and name nobody.
-	FromAnonymousTrunk = flow.Registers{}.And(RegSegment, 0, uint32(segmentTunnel|segmentNamed|tagMask))
+	FromAnonymousTrunk = Segment(0).masked(segmentTunnel | segmentNamed | tagMask)
 
 	// LoadFrameTag puts a frame's own VLAN id into its segment.
-	LoadFrameTag flow.Action = flow.Move{From: flow.FieldVLANTCI, Bits: tagBits, To: registerFields[RegSegment]}
+	LoadFrameTag flow.Action = flow.Move{From: flow.FieldVLANTCI, Bits: tagBits, To: reg.Segment.Field()}
 )
 
 // Registers don't cross a patch port, so a tunnel segment travels between br-int and br-tun in the
@@ -133,7 +139,7 @@ var (
 func SegmentAcross(patch string) flow.Action {
 	return flow.Clone{
 		flow.Load{Field: flow.FieldPktMark},
-		flow.Move{From: registerFields[RegSegment], Bits: tunnelIDBits, To: flow.FieldPktMark},
+		flow.Move{From: reg.Segment.Field(), Bits: tunnelIDBits, To: flow.FieldPktMark},
 		flow.Output{Port: flow.NamedPort(patch)},
 	}
 }
@@ -144,7 +150,7 @@ func SegmentFromAcross(sw model.DPID, patch string) flow.Rule {
 		Switch: sw, Table: flow.TableClassify, Priority: flow.PrioritySpecific, Match: flow.Match{InPort: flow.NamedPort(patch)},
 		Actions: []flow.Action{
 			segmentTunnel.Load(),
-			flow.Move{From: flow.FieldPktMark, Bits: tunnelIDBits, To: registerFields[RegSegment]},
+			flow.Move{From: flow.FieldPktMark, Bits: tunnelIDBits, To: reg.Segment.Field()},
 			flow.Load{Field: flow.FieldPktMark},
 		},
 		Goto: flow.TableForward,

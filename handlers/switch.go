@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -156,7 +157,7 @@ func NormalOutput(s Switch) []flow.Rule {
 		return rules
 	}
 	return append(rules, flow.Rule{
-		Table: flow.TableOutput, Priority: flow.PriorityFallback, Match: flow.Match{Registers: flow.Register(RegOrigin, 0)},
+		Table: flow.TableOutput, Priority: flow.PriorityFallback, Match: flow.Match{Registers: reg.FromElsewhere.Match()},
 		Actions: []flow.Action{flow.FromNowhere, normal},
 	})
 }
