@@ -1,74 +1,69 @@
 package network
 
 import (
-	"net/netip"
-
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/announce"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
 // overlay connects a tunnel network to the gateway of its router.
-func overlay(db state.View, site handlers.Site, n *model.Network) (rules []flow.Rule, missing *model.Problem) {
+func overlay(set *rule.Set, site handlers.Site, n *model.Network) {
+	db := set.View()
 	t := handlers.TunnelOf(db, n.ID)
 	data := handlers.DataAddress(db, site.Hostname)
 	switch {
-	case t.Problem != nil:
-		return nil, t.Problem
+	case set.WaitFor(t.Problem):
+		return
 	case site.Tunnel == 0:
-		return nil, waitfor.TunnelBridge(site.Hostname)
+		set.WaitFor(waitfor.TunnelBridge(site.Hostname))
+		return
 	case !data.Is4():
-		return nil, waitfor.DataAddress(site.Hostname)
+		set.WaitFor(waitfor.DataAddress(site.Hostname))
+		return
 	}
-	rules = admitTunnel(db, site, n, t)
-	segment := handlers.TunnelSegment(t.Segment)
+	admitTunnel(set, site, n, t)
+	inSegment := handlers.TunnelSegment(t.Segment).Exactly()
+	toGateway := t.To(data)
 	for _, e := range handlers.EndpointsOf(db, n.ID) {
-		r := flow.Rule{
-			Switch: e.DPID, Table: flow.TableForward, Priority: flow.PrioritySpecific,
-			Match: flow.Match{Registers: segment.Exactly(), EthDst: site.MAC}, Actions: t.To(data),
-		}
+		toRouter := set.On(e.DPID).In(flow.TableForward, flow.PrioritySpecific).Registers(inSegment).ToMAC(site.MAC)
 		if e.Worker == site.Hostname {
-			r.Actions, r.Goto = nil, flow.TableOutput
+			toRouter.Goto(flow.TableOutput)
+		} else {
+			toRouter.Do(toGateway...)
 		}
-		rules = append(rules, r)
 	}
 	if db.Family().Has(n.GatewayIP) {
-		rules = append(rules, site.EchoRules(n.GatewayIP)...) // for the router's other networks
+		set.Add(site.EchoRules(n.GatewayIP)...) // for the router's other networks
 	}
-	return rules, nil
 }
 
-// onWorkers are the responders of a tunnel network. They need no gateway, as routing on workers needs none.
-// Neither do the rules for the router's marker, which so are in place before it comes to a combined node.
-func onWorkers(db state.View, mac model.MAC, n *model.Network) (rules []flow.Rule) {
+// onWorkers answers ARP and pings for the gateway address of a tunnel network. That needs no gateway, as routing on workers
+// needs none. Neither do the rules for the router's marker, which so are in place before it comes to a combined node.
+func onWorkers(set *rule.Set, mac model.MAC, n *model.Network) {
+	db := set.View()
 	t := handlers.TunnelOf(db, n.ID)
 	if t.Problem != nil {
-		return nil
+		return
 	}
 	segment := handlers.TunnelSegment(t.Segment)
 	for _, ip := range handlers.GatewayAddressesOf(db, n) {
+		advertise := handlers.ARPResponder{IP: ip, MAC: mac, SourceLast: true}.Rule().Actions
+		reply := append(act.EchoReply(mac, ip), act.Output(flow.InPort))
 		for _, s := range handlers.SwitchesOf(db, n.ID) {
-			rules = append(rules, responders(s, segment, mac, n.ID, ip)...)
+			fromVMs := set.On(s.DPID).In(flow.TableServices, flow.PriorityException).Registers(segment.Exactly())
+			// The announcement tells the VMs when the address comes to a router with another MAC.
+			fromVMs.Solicitation(ip).Announce(announce.OnWorker(s, segment, mac, n.ID, ip)).Do(advertise...)
+			fromVMs.EchoRequest().ICMPCode(0).ToIP(ip).Do(reply...)
 		}
 	}
 	if handlers.HasCombinedNodes(db) {
 		marker := handlers.MarkerRules(mac, segment)
 		for _, e := range handlers.EndpointsOf(db, n.ID) {
-			rules = append(rules, handlers.On(e.DPID, marker...)...)
+			set.Rules = handlers.AppendOn(set.Rules, e.DPID, marker...)
 		}
 	}
-	return rules
-}
-
-// responders answer ARP and pings for the gateway address on a worker. A gratuitous ARP tells the VMs
-// there when the address comes to a router with another MAC.
-func responders(s handlers.Switch, segment handlers.Segment, mac model.MAC, network string, ip netip.Addr) []flow.Rule {
-	responder := handlers.InSegment(segment, handlers.ARPResponder{Switch: s.DPID, IP: ip, MAC: mac, SourceLast: true}.Rule())
-	responder.Announce = announce.OnWorker(s, segment, mac, network, ip)
-	echo := handlers.InSegment(segment, handlers.EchoResponder(s.DPID, mac, ip))
-	echo.Match.EthDst = model.MAC{}
-	return []flow.Rule{responder, echo}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -28,53 +30,45 @@ var gatewayGrants = state.NewFact(state.NewUnion(state.WithOtherAddresses,
 		return slices.DeleteFunc(handlers.AllowedPrefixes(p), func(a netip.Prefix) bool { return n == nil || !a.Contains(n.GatewayIP) })
 	}, netip.Prefix.Compare).Of)
 
-func standIn(db state.View, n *model.Network, give handlers.Give) {
+func standIn(db state.View, n *model.Network, out *rule.Output) {
 	if !HasStandIn(db, n.ID) || handlers.TunnelOf(db, n.ID).Problem != nil {
 		return
 	}
+	var bridges []model.DPID
+	for _, s := range handlers.SwitchesOf(db, n.ID) {
+		bridges = append(bridges, s.DPID)
+	}
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, n.ID).Segment)
-	responder := handlers.InSegment(segment, handlers.ARPResponder{IP: n.GatewayIP, MAC: model.ResponderMAC}.Rule())
-	rules := []flow.Rule{
-		// A port with this MAC must not get what the others send to their gateway.
-		{Table: flow.TableServices, Priority: flow.PriorityFallback, Match: flow.Match{Registers: segment.Exactly(), EthDst: model.ResponderMAC}},
-	}
+	set := out.Owner(db, name, "stand-in", n.ID)
+	fromVMs := set.On(bridges...).In(flow.TableServices, flow.PriorityException).Registers(segment.Exactly())
+
+	// A port with this MAC must not get what the others send to their gateway.
+	fromVMs.Priority(flow.PriorityFallback).ToMAC(model.ResponderMAC).Drop()
+
+	respond := handlers.ARPResponder{IP: n.GatewayIP, MAC: model.ResponderMAC}.Rule().Actions
 	if len(gatewayGrants.Of(db, n.ID)) == 0 {
-		rules = append(rules, responder)
+		fromVMs.Solicitation(n.GatewayIP).Do(respond...)
 	} else {
-		rules = append(rules, yielding(responder)...)
+		yielding(fromVMs, n.GatewayIP, respond)
 	}
+
 	// A VM may still become the gateway. It probes for the address, and announces it.
 	for _, sender := range []netip.Addr{netip.IPv4Unspecified(), n.GatewayIP} {
-		m := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeARP, ARPSPA: flow.Host(sender), ARPTPA: flow.Host(n.GatewayIP)}
-		rules = append(rules, flow.Rule{Table: flow.TableServices, Priority: flow.PriorityException + 1, Match: m, Goto: flow.TableEgress})
+		fromVMs.Priority(flow.PriorityException + 1).ARPFrom(flow.Host(sender)).ARPTo(n.GatewayIP).Goto(flow.TableEgress)
 	}
-	var set flow.Set
-	for _, s := range handlers.SwitchesOf(db, n.ID) {
-		set.Rules = handlers.AppendOn(set.Rules, s.DPID, rules...)
-	}
-	give(handlers.OwnerOf(name, "stand-in", n.ID), set, nil)
 }
 
 // yielding replaces the responder where a VM may or may not be the gateway. The VMs get each request too, and a
 // reply of theirs overrides the switch's.
-func yielding(responder flow.Rule) (rules []flow.Rule) {
-	respond, _ := flow.CloneOf(responder.Actions) // they fit
-	for _, to := range []model.MAC{packet.Broadcast, model.ResponderMAC} {
-		r := responder
-		r.Match.EthDst = to
-		r.Actions = []flow.Action{respond, flow.SetMAC{Field: flow.FieldEthDst, MAC: packet.Broadcast}}
-		r.Goto = flow.TableEgress
-		rules = append(rules, r)
-	}
+func yielding(fromVMs rule.Draft, gateway netip.Addr, respond []flow.Action) {
+	request := fromVMs.Solicitation(gateway).After(act.Clone(respond...), act.SetEthDst(packet.Broadcast))
+	request.ToMAC(packet.Broadcast).Goto(flow.TableEgress)
+	request.ToMAC(model.ResponderMAC).Goto(flow.TableEgress)
+
 	// Linux ignores a second reply for a second, unless it is gratuitous. So the guest gets it in that form too.
-	return append(rules, flow.Rule{
-		Table: flow.TableServices, Priority: flow.PriorityException,
-		Match: flow.Match{Registers: responder.Match.Registers, EthType: flow.EthTypeARP, ARPOp: flow.ARPReply, ARPSPA: responder.Match.ARPTPA},
-		Actions: []flow.Action{
-			flow.Clone{flow.Resubmit{Table: flow.TableEgress}},
-			flow.Move{From: flow.FieldARPSHA, To: flow.FieldARPTHA},
-			flow.Move{From: flow.FieldARPSPA, To: flow.FieldARPTPA},
-		},
-		Goto: flow.TableEgress,
-	})
+	fromVMs.Advertisement(gateway).After(
+		act.Clone(act.Resubmit(flow.TableEgress)),
+		act.Move(flow.FieldARPSHA, flow.FieldARPTHA),
+		act.Move(flow.FieldARPSPA, flow.FieldARPTPA),
+	).Goto(flow.TableEgress)
 }

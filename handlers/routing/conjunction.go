@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
@@ -15,19 +16,9 @@ import (
 // Two networks differ if their indexes differ in some bit. So for each bit and value, one conjunction joins the sources whose index
 // has that value with the destinations whose index has not. It exists twice, because Delivery.Learns of the destination changes
 // the actions. Every rule matches the router's MAC, so all routers can use the same ids.
-func conjunctions(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule) {
-	const source, destination = 1, 2
-	clauses := map[flow.Match]int{} // indexes into rules
-	join := func(m flow.Match, dimension uint8, id uint32) {
-		i, ok := clauses[m]
-		if !ok {
-			i, clauses[m] = len(rules), len(rules)
-			rules = append(rules, flow.Rule{Switch: site.Integration, Table: flow.TableGwEntry, Priority: flow.PriorityInternalRouting, Match: m})
-		}
-		if a := flow.Action(flow.Conjunction{ID: id, Dimension: dimension, Of: 2}); !slices.Contains(rules[i].Actions, a) {
-			rules[i].Actions = append(rules[i].Actions, a)
-		}
-	}
+func conjunctions(db state.View, toRouter rule.Draft, site handlers.Site, table handlers.RoutingTable) {
+	sources := clauses{actions: map[clause][]flow.Action{}}
+	destinations := clauses{actions: map[clause][]flow.Action{}}
 	width := bits.Len(uint(len(table.Internal) - 1))
 	used := map[uint32]bool{}
 	for i, to := range table.Internal {
@@ -35,27 +26,51 @@ func conjunctions(db state.View, site handlers.Site, table handlers.RoutingTable
 		for bit := range width {
 			id := conjunctionID(^i, bit, d.Learns())
 			used[id] = true
-			join(flow.Match{EthType: flow.EthTypeIPv4, EthDst: site.MAC, IPDst: to.Prefix}, destination, id)
+			destinations.join(clause{prefix: to.Prefix}, flow.Conjunction{ID: id, Dimension: 2, Of: 2})
 		}
 	}
 	for i, from := range table.Internal {
-		sources := table.Behind(from)
+		behind := table.Behind(from)
 		for bit := range width {
 			for _, learns := range []bool{false, true} {
 				id := conjunctionID(i, bit, learns)
 				if !used[id] {
 					continue
 				}
-				for _, prefix := range sources {
-					join(between(site, from.Tag, prefix, netip.Prefix{}, learns).Match, source, id)
+				for _, prefix := range behind {
+					sources.join(clause{handlers.MatchPrefix(prefix), from.Tag}, flow.Conjunction{ID: id, Dimension: 1, Of: 2})
 				}
-				route := between(site, from.Tag, netip.Prefix{}, netip.Prefix{}, learns)
-				route.Match.ConjID = id
-				rules = append(rules, route)
+				toRouter.Conjunction(id).Untag(from.Tag).After(forward(site.MAC, learns)...).Goto(flow.TableGwDrop)
 			}
 		}
 	}
-	return rules
+	for _, c := range destinations.order {
+		toRouter.To(c.prefix).Do(destinations.actions[c]...)
+	}
+	for _, c := range sources.order {
+		toRouter.Tagged(c.tag).From(c.prefix).Do(sources.actions[c]...)
+	}
+}
+
+// clause is a destination, or a source with its VLAN id.
+type clause struct {
+	prefix netip.Prefix
+	tag    uint16
+}
+
+// clauses are those of one dimension. Each is one rule, which names all its conjunctions.
+type clauses struct {
+	order   []clause
+	actions map[clause][]flow.Action
+}
+
+func (all *clauses) join(c clause, conjunction flow.Action) {
+	if all.actions[c] == nil {
+		all.order = append(all.order, c)
+	}
+	if !slices.Contains(all.actions[c], conjunction) {
+		all.actions[c] = append(all.actions[c], conjunction)
+	}
 }
 
 // conjunctionID is that of the sources whose index agrees with index in one bit.

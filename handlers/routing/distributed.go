@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/internal/dedup"
 	"kvnet/model"
@@ -36,25 +38,23 @@ var workersOf = state.NewFamilyFact(func(db state.View, router string) (out []ha
 })
 
 // distributed computes which packets the workers of a router route, and its static routes there.
-func distributed(db state.View, r *model.Router, give handlers.Give) {
+func distributed(db state.View, r *model.Router, out *rule.Output) {
 	workers := workersOf.Of(db, r.Name)
 	if len(workers) == 0 {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	mtus := mtusOf(table)
-	var rules []flow.Rule
-	hops := nextHops(db, table)
-	for _, w := range distinctBridges(workers) {
-		rules = handlers.AppendOn(rules, w.DPID, distinct(staticOn(db, table, hops, w.Worker))...)
-	}
-	common := distinct(slices.Concat(defaults(db.Family()), destinations(db, table), narrower(db.Family(), table, mtus)))
-	rules = routerTunnels.AppendAll(rules, db, r.Name, common)
+	set := out.Owner(db, name, r.Name, "workers")
+	staticOnWorkers(set, table, workers)
+	everywhere := routerTunnels.On(set, r.Name)
+	defaults(everywhere, db.Family())
+	destinations(db, everywhere, table)
+	narrower(everywhere, db.Family(), table, mtus)
 	for _, s := range dedup.By(table.Tunnels(), func(s handlers.Subnet) string { return s.ID }) {
-		entry := distinct(sources(db.Family(), table, s, handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment), mtus.rank(s)))
-		rules = shared.NetworkTunnels.AppendAll(rules, db, s.ID, entry)
+		sources(set, table, s, mtus.rank(s))
 	}
-	give(handlers.OwnerOf(name, r.Name, "workers"), flow.Set{Rules: rules}, nil)
+	set.Distinct()
 }
 
 // distinctBridges keeps the first of the workers that name one bridge.
@@ -62,40 +62,35 @@ func distinctBridges(workers []handlers.Endpoint) []handlers.Endpoint {
 	return dedup.By(slices.Clone(workers), func(w handlers.Endpoint) model.DPID { return w.DPID })
 }
 
-// defaults are the rules that all routers on a worker share.
-func defaults(f model.Family) []flow.Rule {
-	rules := []flow.Rule{
-		{Table: flow.TableRouteDestination, Actions: handlers.ToGateway},
-		{Table: flow.TableRouteMember, Goto: flow.TableRoute},
-		{Table: flow.TableRouteMember, Priority: priorityHost(model.IPv4), Match: flow.Match{Registers: flow.Register(handlers.RegTooLarge, 1)}, Actions: handlers.ToGateway},
-		{Table: flow.TableRouteTracked, Actions: handlers.ToGateway},
-		{Table: flow.TableRouteTracked, Priority: flow.PrioritySpecific, Match: flow.Match{CTMark: flow.Masked32{Value: 1, Mask: 1<<32 - 1}}, Goto: flow.TableRoute},
-		{Table: flow.TableRoute, Actions: handlers.ToGateway},
+// defaults writes the rules that all routers on a worker share.
+func defaults(workers rule.Draft, f model.Family) {
+	workers.In(flow.TableRouteDestination, 0).Do(handlers.ToGateway...)
+	for _, expired := range workers.Expired() {
+		expired.In(flow.TableRouteDestination, priorityHost(f)+3).Do(handlers.ToGateway...)
 	}
-	for _, m := range handlers.Expired(flow.Match{}) {
-		rules = append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost(f) + 3, Match: m, Actions: handlers.ToGateway})
-	}
-	return rules
+	workers.In(flow.TableRouteMember, 0).Goto(flow.TableRoute)
+	workers.In(flow.TableRouteMember, priorityHost(model.IPv4)).If(reg.ExceedsMTU).Do(handlers.ToGateway...)
+	workers.In(flow.TableRouteTracked, 0).Do(handlers.ToGateway...)
+	workers.In(flow.TableRouteTracked, flow.PrioritySpecific).Mark(handlers.MarkDirect).Goto(flow.TableRoute)
+	workers.In(flow.TableRoute, 0).Do(handlers.ToGateway...)
 }
 
 // sources take the packets for the router from one network, if their source lies in or behind it.
-func sources(f model.Family, table handlers.RoutingTable, from handlers.Subnet, segment handlers.Segment, mtuRank uint16) (rules []flow.Rule) {
-	var actions []flow.Action
+func sources(set *rule.Set, table handlers.RoutingTable, from handlers.Subnet, mtuRank uint16) {
+	db := set.View()
+	segment := handlers.TunnelSegment(handlers.TunnelOf(db, from.ID).Segment)
+	toRouter := shared.NetworkTunnels.On(set, from.ID).Registers(segment.Exactly()).ToMAC(table.MAC)
+	routed := toRouter.In(flow.TableForward, flow.PriorityException).If(reg.NotForGateway).Tagged(0)
 	if mtuRank != 0 {
-		actions = []flow.Action{handlers.Load(handlers.RegMTURank, uint32(mtuRank))}
+		routed = routed.After(reg.MTURank.Is(uint32(mtuRank)).Load())
 	}
-	m := flow.Match{Registers: segment.Exactly().And(handlers.RegCentral, 0, 1), EthType: flow.EthTypeIPv4, VLAN: flow.NoVLAN, EthDst: table.MAC}
 	for _, prefix := range table.Behind(from) {
 		// The gateway tells a source behind a wide route from one in the router's other networks.
 		if prefix == from.Prefix || !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.Prefix.Overlaps(prefix) }) {
-			m.IPSrc = prefix
-			rules = append(rules, flow.Rule{
-				Table: flow.TableForward, Priority: flow.PriorityException, Match: m, Actions: actions, Goto: flow.TableRouteDestination,
-			})
+			routed.From(prefix).Goto(flow.TableRouteDestination)
 		}
 	}
-	to := flow.Match{Registers: segment.Exactly(), EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: from.Prefix}
-	return append(rules, flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost(f) + 2, Match: to, Actions: handlers.ToGateway})
+	toRouter.In(flow.TableRouteDestination, priorityHost(db.Family())+2).To(from.Prefix).Do(handlers.ToGateway...)
 }
 
 // mtus are the distinct MTUs of a router's tunnel networks, ascending.
@@ -118,7 +113,7 @@ func (all mtus) rank(s handlers.Subnet) uint16 {
 
 // narrower checks the length of packets that go to a network with a smaller MTU than their sender's. A few masks match all higher
 // ranks, so no rule names a pair of networks.
-func narrower(f model.Family, table handlers.RoutingTable, all mtus) (rules []flow.Rule) {
+func narrower(workers rule.Draft, f model.Family, table handlers.RoutingTable, all mtus) {
 	for _, s := range table.Tunnels() {
 		rank := all.rank(s)
 		if s.MTU == 0 || int(rank) == len(all)-1 {
@@ -126,46 +121,40 @@ func narrower(f model.Family, table handlers.RoutingTable, all mtus) (rules []fl
 		}
 		highest := uint16(1<<bits.Len(uint(len(all)-1)) - 1)
 		for _, higher := range flow.PortRange(rank+1, highest) {
-			from := flow.Registers{}.And(handlers.RegMTURank, uint32(higher.Value), uint32(higher.Mask))
-			to := flow.Match{Registers: from, EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: s.Prefix}
-			fragments := to
-			fragments.Fragment = flow.FragmentYes // the gateway needs all of them to cut them anew
-			rules = append(rules,
-				flow.Rule{Table: flow.TableRouteDestination, Priority: priorityHost(f) + 1, Match: fragments, Actions: handlers.ToGateway},
-				flow.Rule{
-					Table: flow.TableRouteDestination, Priority: priorityHost(f), Match: to,
-					Actions: []flow.Action{s.CheckLength(handlers.RegTooLarge)}, Goto: flow.TableRouteMember,
-				})
+			fromWider := reg.MTURank.Bits(uint32(higher.Value), uint32(higher.Mask))
+			narrowing := workers.In(flow.TableRouteDestination, priorityHost(f)).If(fromWider).ToMAC(table.MAC).To(s.Prefix)
+			// The gateway needs all fragments to cut them anew.
+			narrowing.Priority(priorityHost(f) + 1).Fragment(flow.FragmentYes).Do(handlers.ToGateway...)
+			narrowing.After(s.CheckLength(int(reg.LengthCheck))).Goto(flow.TableRouteMember)
 		}
 	}
-	return rules
 }
 
 // destinations let a packet go on if the longest prefix that matches it leads into a tunnel network.
-func destinations(db state.View, table handlers.RoutingTable) (rules []flow.Rule) {
-	add := func(to netip.Prefix, here bool) {
-		r := toPrefix(flow.TableRouteDestination, table.MAC, to)
-		if r.Actions = handlers.ToGateway; here {
-			r.Actions, r.Goto = nil, flow.TableRouteMember
+func destinations(db state.View, workers rule.Draft, table handlers.RoutingTable) {
+	toRouter := workers.In(flow.TableRouteDestination, 0).ToMAC(table.MAC)
+	decide := func(to netip.Prefix, here bool) {
+		if here {
+			toPrefix(toRouter, to).Goto(flow.TableRouteMember)
+		} else {
+			toPrefix(toRouter, to).Do(handlers.ToGateway...)
 		}
-		rules = append(rules, r)
 	}
 	for _, s := range table.Tunnels() {
-		add(s.Prefix, true)
+		decide(s.Prefix, true)
 	}
 	if len(table.Routes) == 0 {
-		return rules
+		return
 	}
 	for _, s := range table.Connected() {
-		add(s.Prefix, s.Tunnel)
+		decide(s.Prefix, s.Tunnel)
 		for _, vip := range handlers.VIPsOf(db, s.ID) {
-			add(flow.Host(vip), false)
+			decide(flow.Host(vip), false)
 		}
 	}
 	for _, route := range table.Routes {
-		add(route.Destination, onWorkers(table, route))
+		decide(route.Destination, onWorkers(table, route))
 	}
-	return rules
 }
 
 // onWorkers reports whether workers follow a static route. They check no length for one.
@@ -174,35 +163,26 @@ func onWorkers(table handlers.RoutingTable, route handlers.Route) bool {
 	return via.Tunnel && !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.Tunnel && s.MTU > via.MTU })
 }
 
-func toPrefix(table uint8, router model.MAC, to netip.Prefix) flow.Rule {
-	return flow.Rule{
-		Table: table, Priority: flow.PriorityRoute(to.Bits()),
-		Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: router, IPDst: handlers.MatchPrefix(to)},
-	}
-}
-
-// staticOn are the static routes of a router on one worker.
-func staticOn(db state.View, table handlers.RoutingTable, hops []hop, worker string) (rules []flow.Rule) {
+// staticOnWorkers writes the static routes of a router on its workers.
+func staticOnWorkers(set *rule.Set, table handlers.RoutingTable, workers []handlers.Endpoint) {
 	if len(table.Routes) == 0 {
-		return nil
+		return
 	}
-	rules = make([]flow.Rule, 0, len(table.Internal)+len(hops))
-	add := func(to netip.Prefix, actions []flow.Action) {
-		r := toPrefix(flow.TableRoute, table.MAC, to)
-		r.Actions = actions
-		rules = append(rules, r)
-	}
-	for _, s := range table.Tunnels() { // an address that no port has there
-		add(s.Prefix, handlers.ToGateway)
-	}
-	for _, h := range hops {
-		if h.port != nil {
-			add(h.to, handlers.RouteToPort(db, table.MAC, h.port, h.places, worker))
-		} else {
-			add(h.to, handlers.ToGateway)
+	db := set.View()
+	tunnels, hops := table.Tunnels(), nextHops(db, table)
+	for _, w := range distinctBridges(workers) {
+		toRouter := set.On(w.DPID).In(flow.TableRoute, 0).ToMAC(table.MAC)
+		for _, s := range tunnels { // an address that no port has there
+			toPrefix(toRouter, s.Prefix).Do(handlers.ToGateway...)
+		}
+		for _, h := range hops {
+			if h.port != nil {
+				toPrefix(toRouter, h.to).Do(handlers.RouteToPort(db, table.MAC, h.port, h.places, w.Worker)...)
+			} else {
+				toPrefix(toRouter, h.to).Do(handlers.ToGateway...)
+			}
 		}
 	}
-	return rules
 }
 
 // hop is a static route that workers follow. port is nil while its next hop is unreachable.
@@ -254,7 +234,7 @@ var routersOf = state.NewFamilyFact(func(db state.View, network string) (out []r
 })
 
 // distributedPort computes the routes to a port's addresses, on every worker of its routers.
-func distributedPort(db state.View, p *model.Port, give handlers.Give) {
+func distributedPort(db state.View, p *model.Port, out *rule.Output) {
 	routers := routersOf.Of(db, p.NetworkID)
 	if len(routers) == 0 || !reachable(db, p) {
 		return
@@ -264,17 +244,15 @@ func distributedPort(db state.View, p *model.Port, give handlers.Give) {
 		addresses = append(addresses, ip)
 	}
 	for _, router := range routers {
-		var set flow.Set
+		set := out.Owner(db, name, router.name, "workers", p.Key())
 		for _, ip := range addresses {
-			if router.prefix.Contains(ip) {
-				route := func(worker string) []flow.Action {
-					return handlers.RouteToPort(db, router.mac, handlers.WithAddress(p, ip), places, worker)
-				}
-				r := toPrefix(flow.TableRoute, router.mac, flow.Host(ip))
-				r.Priority = priorityHost(db.Family())
-				set.Rules = routerTunnels.AppendToPort(set.Rules, db, router.name, r, places, route)
+			if !router.prefix.Contains(ip) {
+				continue
+			}
+			for worker, bridges := range routerTunnels.ToPort(set, router.name, places) {
+				route := handlers.RouteToPort(db, router.mac, handlers.WithAddress(p, ip), places, worker)
+				bridges.In(flow.TableRoute, priorityHost(db.Family())).ToMAC(router.mac).ToIP(ip).Do(route...)
 			}
 		}
-		give(handlers.OwnerOf(name, router.name, "workers", p.Key()), set, nil)
 	}
 }

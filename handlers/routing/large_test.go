@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
+	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/routing"
 	"kvnet/internal/testseed"
 	"kvnet/model"
@@ -41,7 +41,7 @@ func TestALargeRouterTreatsEachPairOfNetworksLikeASmallOne(t *testing.T) {
 			rank = uint32(a.(flow.Load).Value)
 		}
 		return slices.ContainsFunc(workers, func(r flow.Rule) bool {
-			wanted := r.Match.Registers.All()[handlers.RegMTURank]
+			wanted := r.Match.Registers.All()[reg.MTURank]
 			return r.Match.IPDst == to && r.Goto == flow.TableRouteMember && len(r.Actions) > 0 && rank&wanted.Mask == wanted.Value
 		})
 	}

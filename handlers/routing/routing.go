@@ -1,15 +1,16 @@
 package routing
 
 import (
-	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/handlers/snat"
 	"kvnet/internal/counted"
-	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -21,89 +22,72 @@ const name = "routing"
 // each port that a router leads to without SNAT or on workers.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.ForFamilies(router), handlers.ForFamilies(within), shared.OnGateway(handlers.ForFamilies(port)), handlers.ForFamilies(static),
-		handlers.ForFamilies(distributed), handlers.ForFamilies(distributedPort), handlers.ForFamilies(unrouted),
+		rule.ForFamilies(router), rule.ForFamilies(within), shared.OnGateway(rule.ForFamilies(port)), rule.ForFamilies(static),
+		rule.ForFamilies(distributed), rule.ForFamilies(distributedPort), rule.ForFamilies(unrouted),
 	}}
 }
 
-// router computes Net-R1: what VMs of one network send to another goes on to where the
-// router has a rule for each VM.
-func router(db state.View, r *model.Router, give handlers.Give) {
+// router forwards what VMs of one network send to another, to the table where the router has a rule for each VM.
+func router(db state.View, r *model.Router, out *rule.Output) {
 	table := handlers.RoutingTableOf(db, r.Name)
 	if len(table.Internal) < 2 || handlers.WorksWithoutGateway(db, r.Name) {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
-	set, missing := flow.Set{}, site.Check(handlers.RequireGateway, handlers.RequireMAC)
-	switch {
-	case len(missing) != 0:
-	case len(table.Internal) <= fewNetworks:
-		set.Rules = pairs(db, site, table)
-	default:
-		set.Rules = conjunctions(db, site, table)
+	set := out.Owner(db, name, r.Name)
+	if set.WaitFor(site.Check(handlers.RequireGateway, handlers.RequireMAC)...) {
+		return
 	}
-	set.Rules = distinct(set.Rules)
-	give.Emit(handlers.OwnerOf(name, r.Name), set, missing...)
+	toRouter := set.On(site.Integration).In(flow.TableGwEntry, flow.PriorityInternalRouting).IP().ToMAC(site.MAC)
+	if len(table.Internal) <= fewNetworks {
+		pairs(db, toRouter, site, table)
+	} else {
+		conjunctions(db, toRouter, site, table)
+	}
+	set.Distinct() // two networks with one prefix may look the same
 }
 
 // within forwards packets back into their own network. After a prefix is widened, guests that still have the old
 // mask send the router what is for the new part.
-func within(db state.View, r *model.Router, give handlers.Give) {
+func within(db state.View, r *model.Router, out *rule.Output) {
 	site := handlers.SiteOf(db, r.Name)
 	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 		return
 	}
-	var rules []flow.Rule
+	set := out.Owner(db, name, r.Name, "within")
+	back := set.On(site.Integration).In(flow.TableGwEntry, flow.PriorityWithinNetwork).ToMAC(site.MAC).
+		After(act.SetEthSrc(site.MAC), flow.FromNowhere, reg.PastHairpin.Load())
 	for _, s := range handlers.RoutingTableOf(db, r.Name).Internal {
-		back := between(site, s.Tag, s.Prefix, s.Prefix, true)
-		back.Priority, back.Actions = flow.PriorityWithinNetwork, append(back.Actions, handlers.PastHairpin)
-		rules = append(rules, back)
+		back.Untag(s.Tag).From(s.Prefix).To(s.Prefix).Goto(flow.TableGwDrop)
 	}
-	give(handlers.OwnerOf(name, r.Name, "within"), flow.Set{Rules: distinct(rules)}, nil)
+	set.Distinct()
 }
 
 // fewNetworks is the number of networks up to which a router has ONOS's rule for each pair of them.
 const fewNetworks = 8
 
-func pairs(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule) {
+func pairs(db state.View, toRouter rule.Draft, site handlers.Site, table handlers.RoutingTable) {
 	for _, to := range table.Internal {
 		d, _ := site.DeliveryIn(db, to.ID)
+		route := toRouter.To(to.Prefix).After(forward(site.MAC, d.Learns())...)
 		for _, from := range table.Internal {
 			if from.ID == to.ID {
 				continue
 			}
 			for _, source := range table.Behind(from) {
-				rules = append(rules, between(site, from.Tag, source, to.Prefix, d.Learns()))
+				route.Untag(from.Tag).From(handlers.MatchPrefix(source)).Goto(flow.TableGwDrop)
 			}
 		}
 	}
-	return rules
 }
 
-// distinct keeps the first of the rules with one match. Two networks with one prefix may look the same.
-func distinct(rules []flow.Rule) []flow.Rule {
-	type key struct {
-		sw model.DPID
-		flow.Key
-	}
-	return dedup.By(rules, func(r flow.Rule) key { return key{r.Switch, r.Key()} })
-}
-
-func between(site handlers.Site, tag uint16, from, to netip.Prefix, learns bool) flow.Rule {
-	rule := flow.Rule{
-		Switch: site.Integration, Table: flow.TableGwEntry, Priority: flow.PriorityInternalRouting,
-		Match: flow.Match{EthType: flow.EthTypeIPv4, VLAN: flow.NoVLAN, EthDst: site.MAC, IPSrc: handlers.MatchPrefix(from), IPDst: to},
-		Goto:  flow.TableGwDrop,
-	}
-	if tag != 0 {
-		rule.Match.VLAN = flow.VLANID(tag)
-		rule.Actions = append(rule.Actions, flow.PopVLAN{})
-	}
-	rule.Actions = append(rule.Actions, flow.SetMAC{Field: flow.FieldEthSrc, MAC: site.MAC})
+// forward returns the actions that make a packet the router's. learns is Delivery.Learns of the destination: NORMAL
+// never sends a packet back to its input port.
+func forward(router model.MAC, learns bool) []flow.Action {
 	if learns {
-		rule.Actions = append(rule.Actions, flow.FromNowhere)
+		return []flow.Action{act.SetEthSrc(router), flow.FromNowhere}
 	}
-	return rule
+	return []flow.Action{act.SetEthSrc(router)}
 }
 
 // way is how a router sends packets of its other networks to the VMs of one.
@@ -145,23 +129,25 @@ var balanced = state.NewFamilyFact(func(db state.View, network string) bool {
 })
 
 // port computes the rules that lead to a VM from the other networks of its routers.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	if model.FamilyOf(p.IP) != db.Family() && len(p.AllowedAddresses) == 0 {
 		return
 	}
 	for _, w := range ways.Of(db, p.NetworkID) {
-		set, missing := flow.Set{}, w.missing
+		var rules []flow.Rule
+		missing := w.missing
 		if missing == nil {
-			set.Rules, missing = w.toVM(db, p)
+			rules, missing = w.toVM(db, p)
 		}
 		if missing == nil || !w.optional {
-			give.Emit(handlers.OwnerOf(name, w.router, "port", p.Key()), set, missing)
+			set := out.Owner(db, name, w.router, "port", p.Key())
+			set.Rules = rules
+			set.WaitFor(missing)
 		}
 	}
 }
 
-// toVM are Net-R2 and for a tunnel network Net-R3: Snat-P and Snat-T with priorities of their
-// own, so that a switch shows whether SNAT is on.
+// toVM returns the rules by which SNAT delivers to a VM, with other priorities, so that a switch shows whether SNAT is on.
 func (w way) toVM(db state.View, p *model.Port) (rules []flow.Rule, missing *model.Problem) {
 	rules, missing = w.delivery.AllRules(db, p)
 	for i := range rules {

@@ -4,6 +4,9 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -13,67 +16,63 @@ import (
 // static computes the static routes of a router on its gateway. They are looked up twice: before translation,
 // to see whether a packet from inside stays inside, and where the router delivers, which replies from outside
 // reach too.
-func static(db state.View, r *model.Router, give handlers.Give) {
+func static(db state.View, r *model.Router, out *rule.Output) {
 	table := handlers.RoutingTableOf(db, r.Name)
 	if len(table.Routes) == 0 {
 		return
 	}
 	site := handlers.SiteOf(db, r.Name)
-	missing := site.Check(handlers.RequireGateway, handlers.RequireMAC)
-	var rules []flow.Rule
-	switch {
+	set := out.Owner(db, name, r.Name, "routes")
+	switch missing := site.Check(handlers.RequireGateway, handlers.RequireMAC); {
 	case len(missing) == 0:
-		rules, missing = staticRules(db, site, table)
+		staticOnGateway(set, site, table)
 	case handlers.WorksWithoutGateway(db, r.Name):
-		missing = nil
 		for _, route := range table.Routes {
-			missing = append(missing, waitfor.All(missingNextHop(db, r.Name, route))...)
+			set.WaitFor(missingNextHop(db, r.Name, route))
 		}
+	default:
+		set.WaitFor(missing...)
 	}
-	give.Emit(handlers.OwnerOf(name, r.Name, "routes"), flow.Set{Rules: distinct(rules)}, missing...)
 }
 
-func staticRules(db state.View, site handlers.Site, table handlers.RoutingTable) (rules []flow.Rule, waiting []*model.Problem) {
-	lookup := func(to netip.Prefix, actions ...flow.Action) flow.Rule {
-		return flow.Rule{
-			Switch: site.Integration, Table: flow.TableGwRoutes, Priority: flow.PriorityRoute(to.Bits()),
-			Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: site.MAC, IPDst: handlers.MatchPrefix(to)}, Actions: actions, Goto: flow.TableGwHairpin,
-		}
-	}
-	undelivered := func(to netip.Prefix) flow.Rule {
-		return flow.Rule{
-			Switch: site.Integration, Table: flow.TableGwDrop, Priority: flow.PriorityRoute(to.Bits()),
-			Match: flow.Match{EthType: flow.EthTypeIPv4, EthSrc: site.MAC, IPDst: handlers.MatchPrefix(to)}, Goto: flow.TableDrops,
-		}
-	}
+func staticOnGateway(set *rule.Set, site handlers.Site, table handlers.RoutingTable) {
+	gateway := set.On(site.Integration).IP()
+	lookup := gateway.In(flow.TableGwRoutes, 0).ToMAC(site.MAC)
+	delivery := gateway.In(flow.TableGwDrop, 0).FromMAC(site.MAC)
 	for _, s := range table.Connected() {
-		rules = append(rules, lookup(s.Prefix), undelivered(s.Prefix))
+		toPrefix(lookup, s.Prefix).Goto(flow.TableGwHairpin)
+		toPrefix(delivery, s.Prefix).Goto(flow.TableDrops)
 	}
+	staysInside := gateway.In(flow.TableGwEntry, flow.PriorityStaticRoute).ToMAC(site.MAC).If(reg.StaticRoute.Set())
 	for _, s := range table.Internal {
-		inside := between(site, s.Tag, netip.Prefix{}, netip.Prefix{}, true)
-		inside.Priority, inside.Match.Registers = flow.PriorityStaticRoute, handlers.RouterFlag(handlers.FlagStaticRoute, true)
-		rules = append(rules, inside)
+		staysInside.Untag(s.Tag).After(act.SetEthSrc(site.MAC), flow.FromNowhere).Goto(flow.TableGwDrop)
 	}
 	for _, route := range table.Routes {
-		last := undelivered(route.Destination)
+		lookup := toPrefix(lookup, route.Destination)
+		delivery := toPrefix(delivery, route.Destination)
 		if route.External {
-			rules = append(rules, lookup(route.Destination, handlers.Load(handlers.RegNextHop, handlers.AddressBits(route.Nexthop))), last)
+			lookup.After(reg.NextHop.Is(handlers.AddressBits(route.Nexthop)).Load()).Goto(flow.TableGwHairpin)
+			delivery.Goto(flow.TableDrops)
 			continue
 		}
-		// Without its next hop a route drops: its packets must not leave by SNAT.
-		toHop, missing := toNextHop(db, site, route)
-		if missing != nil {
-			waiting = append(waiting, missing)
-		} else {
-			last.Actions, last.Goto = toHop[0].Actions, toHop[0].Goto
-			for _, tunnel := range toHop[1:] {
-				tunnel.Priority, tunnel.Match.IPDst = flow.PriorityRoutedTunnel-1, netip.Prefix{}
-				rules = append(rules, tunnel)
-			}
+		lookup.After(reg.StaticRoute.Only().Load()).Goto(flow.TableGwHairpin)
+		toHop, missing := toNextHop(set.View(), site, route)
+		if set.WaitFor(missing) { // without its next hop a route drops: its packets must not leave by SNAT
+			delivery.Goto(flow.TableDrops)
+			continue
 		}
-		rules = append(rules, lookup(route.Destination, handlers.Load(handlers.RegRouterFlags, handlers.FlagStaticRoute)), last)
+		// The packets take the path of those for the next hop itself, whatever their destination.
+		delivery.After(toHop[0].Actions...).Goto(toHop[0].Goto)
+		for _, tunnel := range toHop[1:] {
+			set.Like(tunnel).Priority(flow.PriorityRoutedTunnel - 1).To(netip.Prefix{}).Do(tunnel.Actions...)
+		}
 	}
-	return rules, waiting
+	set.Distinct()
+}
+
+// toPrefix narrows d to a destination, with the priority by which the longest prefix wins.
+func toPrefix(d rule.Draft, to netip.Prefix) rule.Draft {
+	return d.Priority(flow.PriorityRoute(to.Bits())).To(handlers.MatchPrefix(to))
 }
 
 // toNextHop returns the rules that deliver to the next hop of a route into an internal network.
