@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -14,41 +15,39 @@ var ratesOf = state.NewFact(func(db state.View, router string) model.Rates {
 	return model.BandwidthOf(db.Router(router)).Rates()
 })
 
-// meters returns the rules with the router's meters, which are numbered by its conntrack zone.
-func (l link) meters() (_ []flow.Rule, missing *model.Problem) {
-	number := uint32(model.ZoneNumber(l.WorkerZone))
-	if number == 0 && l.rates != (model.Rates{}) {
-		return nil, handlers.RequireZone(l.Site)
+// meters writes the rules with the router's meters, which are numbered by its conntrack zone.
+func (w *writer) meters() {
+	number := uint32(model.ZoneNumber(w.WorkerZone))
+	if number == 0 && w.rates != (model.Rates{}) {
+		w.set.WaitFor(handlers.RequireZone(w.Site))
+		return
 	}
-	return handlers.LimitRules(handlers.SubjectOf(l.MAC), l.rates, flow.MeterIDRouterBandwidth+2*number), nil
+	limits := handlers.LimitRules(handlers.SubjectOf(w.MAC), w.rates, flow.MeterIDRouterBandwidth+2*number)
+	w.set.Rules = handlers.AppendOn(w.set.Rules, w.Integration, limits...)
 }
 
-// leaving returns actions for a packet that leaves the router, after its egress limit.
-func (l link) leaving(actions ...flow.Action) []flow.Action {
+// limitEgress applies the egress limit to packets that leave the router.
+func (l link) limitEgress(d rule.Draft) rule.Draft {
 	if l.rates.Egress == 0 {
-		return actions
+		return d
 	}
-	return append([]flow.Action{handlers.LimitEgress}, actions...)
+	return d.After(handlers.LimitEgress)
 }
 
-// entering returns actions for a packet that enters the router, after its ingress limit.
-func (l link) entering(actions ...flow.Action) []flow.Action {
+// limitIngress applies the ingress limit to packets that enter the router.
+func (l link) limitIngress(d rule.Draft) rule.Draft {
 	if l.rates.Ingress == 0 {
-		return actions
+		return d
 	}
-	return append([]flow.Action{handlers.SubjectOf(l.MAC).Load(), handlers.LimitIngress}, actions...)
+	return d.After(handlers.SubjectOf(l.MAC).Load(), handlers.LimitIngress)
 }
 
 // limitArrivals applies the ingress limit to what the uplink brings for some of the router's addresses.
-func (l link) limitArrivals(to netip.Prefix) []flow.Rule {
-	if l.rates.Ingress == 0 {
-		return nil
+func (w *writer) limitArrivals(to netip.Prefix) {
+	if w.rates.Ingress == 0 {
+		return
 	}
 	// Above the rules that only decrement the TTL, and below those for an expired one. The longest prefix wins.
 	priority := flow.PriorityFallback + 2 + uint16(to.Bits()*32/to.Addr().BitLen())
-	return []flow.Rule{{
-		Switch: l.Integration, Table: flow.TableGwTTL, Priority: priority,
-		Match:   flow.Match{EthType: flow.EthTypeIPv4, Registers: l.network(), IPDst: to},
-		Actions: l.entering(flow.DecTTL{}), Goto: flow.TableGwRoutes,
-	}}
+	w.limitIngress(w.gateway).In(flow.TableGwTTL, priority).If(w.network).To(to).After(flow.DecTTL{}).Goto(flow.TableGwRoutes)
 }

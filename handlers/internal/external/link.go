@@ -5,140 +5,108 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/icmp"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
-// fromUplink matches frames of the external network.
-func (l link) fromUplink(etherType uint16) flow.Match {
-	m := flow.Match{InPort: flow.NamedPort(l.Patch), VLAN: flow.NoVLAN, EthType: etherType}
-	if l.ExternalTag != 0 {
-		m.VLAN = flow.VLANID(l.ExternalTag)
-	}
-	return m
+// arrivals lead packets from the external network to the TTL check. Frames for a router's own MAC are classified
+// with a higher priority.
+func (w *writer) arrivals() {
+	w.fromUplink.In(flow.TableClassify, flow.PriorityFallback).IP().After(w.network.Load()).Goto(flow.TableGwTTL)
 }
 
-// neighbours are the rules that choose an IPv4 next hop, and learn its MAC.
-func (l link) neighbours(db state.View, table handlers.RoutingTable) []flow.Rule {
+// neighbours writes the rules that choose an IPv4 next hop, and learn its MAC.
+func (w *writer) neighbours(db state.View, table handlers.RoutingTable) {
 	prefix := table.External.Prefix
-	return slices.Concat(l.arrivals(prefix), l.nextHops(prefix), l.ownRequests(db.Node(l.Hostname), prefix))
-}
-
-// arrivals lead packets from the external network to the TTL check, and learn the MACs of its hosts. Frames
-// for a router's own MAC are classified with a higher priority.
-func (l link) arrivals(prefix netip.Prefix) []flow.Rule {
-	ip := l.fromUplink(flow.EthTypeIPv4)
-	network := handlers.Load(handlers.RegExternal, l.key)
-	rules := []flow.Rule{{Table: flow.TableClassify, Priority: flow.PriorityFallback, Match: ip, Actions: []flow.Action{network}, Goto: flow.TableGwTTL}}
-	if !prefix.IsValid() {
-		return rules
+	if prefix.IsValid() {
+		w.learning(prefix)
 	}
-	return append(rules, l.learning(prefix)...)
+	w.nextHops(prefix)
+	w.ownRequests(db.Node(w.Hostname), prefix)
 }
 
 // ownRequests keep the gateway from learning from the ARP requests of its own host. The userspace datapath sends one
 // while it translates a packet-out into a tunnel. If tunnels and the uplink share a bridge, it arrives here with
 // the lock held that learning needs, and ovs-vswitchd aborts.
-func (l link) ownRequests(host *model.Node, prefix netip.Prefix) (rules []flow.Rule) {
+func (w *writer) ownRequests(host *model.Node, prefix netip.Prefix) {
+	request := w.fromUplink.In(flow.TableClassify, flow.PriorityFallback+2).ARP(flow.ARPRequest)
 	for _, ip := range slices.Compact([]netip.Addr{host.DataIP, host.ManagementIP}) {
 		if ip.Is4() && prefix.Contains(ip) {
-			m := l.fromUplink(flow.EthTypeARP)
-			m.ARPOp, m.ARPSPA = flow.ARPRequest, flow.Host(ip)
-			rules = append(rules, flow.Rule{
-				Table: flow.TableClassify, Priority: flow.PriorityFallback + 2, Match: m,
-				Actions: []flow.Action{handlers.Load(handlers.RegExternal, l.key)}, Goto: flow.TableGwTTL,
-			})
+			request.ARPFrom(flow.Host(ip)).After(w.network.Load()).Goto(flow.TableGwTTL)
 		}
 	}
-	return rules
 }
 
 // length sends packets that exceed the MTU of the external network to the controller.
-func (l link) length(table handlers.RoutingTable) []flow.Rule {
-	rules := []flow.Rule{{Table: flow.TableGwLeave, Goto: flow.TableGwNextHop}}
+func (w *writer) length(table handlers.RoutingTable) {
+	w.gateway.In(flow.TableGwLeave, 0).Goto(flow.TableGwNextHop)
 	if !table.Narrows(table.External) {
-		return rules
+		return
 	}
-	return append(rules,
-		l.checked(flow.Rule{
-			Table: flow.TableGwLeave, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagLengthChecked, false)}),
-			Actions: []flow.Action{table.External.CheckLength(handlers.RegRouterFlags)}, Goto: flow.TableGwNextHop,
-		}),
-		flow.Rule{
-			Table: flow.TableGwNextHop, Priority: flow.PriorityException, Match: l.own(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTooLarge, true)}),
-			Actions: icmp.KeepSourceMAC(handlers.PuntMTU(l.MAC, handlers.PuntTooLargeOutside, table.External.MTU, 0).Actions()), Goto: flow.TableGwMetered,
-		})
+	unchecked := w.outgoing.In(flow.TableGwLeave, flow.PrioritySpecific).If(reg.LengthChecked.Unset())
+	w.checkDestination(unchecked.After(table.External.CheckLength(int(reg.RouterFlags))))
+	punt := icmp.KeepSourceMAC(handlers.PuntMTU(w.MAC, handlers.PuntTooLargeOutside, table.External.MTU, 0).Actions())
+	w.outgoing.In(flow.TableGwNextHop, flow.PriorityException).If(reg.TooLarge.Set()).After(punt...).Goto(flow.TableGwMetered)
 }
 
 // notForwarded are the IPv4 destinations that stay on their link, even in a frame for the router's MAC.
 var notForwarded = []netip.Prefix{netip.MustParsePrefix("255.255.255.255/32"), netip.MustParsePrefix("224.0.0.0/4")}
 
-func keepOnLink() (rules []flow.Rule) {
+func (w *writer) keepOnLink() {
 	for _, to := range notForwarded {
-		rules = append(rules, flow.Rule{Table: flow.TableGwLeave, Priority: flow.PriorityException, Match: flow.Match{EthType: flow.EthTypeIPv4, IPDst: to}})
+		w.gateway.In(flow.TableGwLeave, flow.PriorityException).To(to).Drop()
 	}
-	return rules
 }
 
 // resolution finds the MAC of the next hop. If that is stale or unknown, the agent or the leader asks for it. Meanwhile the
 // packet goes to the stale MAC, or else to the upstream router, which may forward it.
-func (l link) resolution(f model.Family) []flow.Rule {
-	learned := flow.Resubmit{Table: flow.TableGwLearned}
-	argument := flow.Move{From: handlers.Field(handlers.RegResolved), To: flow.FieldEthDst, Bits: 1}
-	punt := append(handlers.Punt{Router: l.MAC, Reason: handlers.PuntUnresolved}.Actions(), argument)
+func (w *writer) resolution(f model.Family) {
+	lookUp := act.Resubmit(flow.TableGwLearned)
+	w.gateway.In(flow.TableGwNeighbour, 0).After(reg.Unresolved.Load(), lookUp).Goto(flow.TableGwResolved)
+	w.gateway.In(flow.TableGwResolved, flow.PrioritySpecific).If(reg.Resolved).Goto(flow.TableGwExternal)
+
+	argument := flow.Move{From: reg.Resolved.Field(), To: flow.FieldEthDst, Bits: 1}
+	punt := append(handlers.Punt{Router: w.MAC, Reason: handlers.PuntUnresolved}.Actions(), argument)
 	if f == model.IPv4 { // an IPv6 next hop is in the address register already
-		punt = append(icmp.KeepSourceMAC(punt), flow.Move{From: handlers.Field(handlers.RegNeighbourKey), To: flow.FieldReg11})
+		punt = append(icmp.KeepSourceMAC(punt), act.Move(reg.Neighbour.Field(), flow.FieldReg11))
 	}
-	unresolved := append([]flow.Action{l.staleKey(), learned, flow.Clone{flow.Resubmit{Table: flow.TableGwExternal}}}, punt...)
-	return []flow.Rule{
-		{Table: flow.TableGwNeighbour, Actions: []flow.Action{handlers.Load(handlers.RegResolved, 0), learned}, Goto: flow.TableGwResolved},
-		{Table: flow.TableGwResolved, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: flow.Register(handlers.RegResolved, 1)}, Goto: flow.TableGwExternal},
-		{Table: flow.TableGwResolved, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{}), Actions: unresolved, Goto: flow.TableGwMetered},
+	unresolved := w.outgoing.In(flow.TableGwResolved, flow.PriorityGeneral)
+	unresolved.After(w.stale.Load(), lookUp, act.Clone(act.Resubmit(flow.TableGwExternal))).After(punt...).Goto(flow.TableGwMetered)
+}
+
+// nextHops choose the IPv4 next hop: a host of the network itself, that of a static route, or else the upstream router.
+func (w *writer) nextHops(prefix netip.Prefix) {
+	leaving := w.limitEgress(w.outgoing)
+	if prefix.IsValid() {
+		leaving.In(flow.TableGwNextHop, flow.PrioritySpecific).To(prefix).
+			After(w.network.Load(), act.Move(flow.FieldIPDst, reg.Neighbour.Field())).Goto(flow.TableGwNeighbour)
+	}
+	leaving.In(flow.TableGwNextHop, flow.PriorityGeneral).If(reg.NextHop.Is(0)).Goto(flow.TableGwExternal)
+	leaving.In(flow.TableGwNextHop, flow.PriorityFallback).
+		After(w.network.Load(), act.Move(reg.NextHop.Field(), reg.Neighbour.Field())).Goto(flow.TableGwNeighbour)
+	if w.PeerIP.IsValid() { // its MAC is the packet's already, and is not learned from just any frame
+		isUpstream := reg.Neighbour.Is(handlers.AddressBits(w.PeerIP))
+		w.outgoing.In(flow.TableGwNeighbour, flow.PriorityException).If(isUpstream).Goto(flow.TableGwExternal)
 	}
 }
 
-// nextHops choose the IPv4 next hop.
-func (l link) nextHops(prefix netip.Prefix) []flow.Rule {
-	network, unrouted := handlers.Load(handlers.RegExternal, l.key), flow.Register(handlers.RegNextHop, 0)
-	rules := []flow.Rule{
-		{Table: flow.TableGwNextHop, Priority: flow.PriorityGeneral, Match: l.own(flow.Match{Registers: unrouted}), Actions: l.leaving(), Goto: flow.TableGwExternal},
-		{
-			Table: flow.TableGwNextHop, Priority: flow.PriorityFallback, Match: l.own(flow.Match{}),
-			Actions: l.leaving(network, flow.Move{From: handlers.Field(handlers.RegNextHop), To: handlers.Field(handlers.RegNeighbourKey)}), Goto: flow.TableGwNeighbour,
-		},
+// clearRegisters zeroes those below reg.External.
+var clearRegisters = func() (actions []flow.Action) {
+	for r := range reg.External {
+		actions = append(actions, r.Is(0).Load())
 	}
-	if prefix.IsValid() {
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGwNextHop, Priority: flow.PrioritySpecific, Match: l.own(flow.Match{IPDst: prefix}),
-			Actions: l.leaving(network, flow.Move{From: flow.FieldIPDst, To: handlers.Field(handlers.RegNeighbourKey)}), Goto: flow.TableGwNeighbour,
-		})
-	}
-	if l.PeerIP.IsValid() { // its MAC is the packet's already, and is not learned from just any frame
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGwNeighbour, Priority: flow.PriorityException,
-			Match: l.own(flow.Match{Registers: flow.Register(handlers.RegNeighbourKey, handlers.AddressBits(l.PeerIP))}), Goto: flow.TableGwExternal,
-		})
-	}
-	return rules
-}
+	return actions
+}()
 
 // outputs send a packet to the uplink, or back into the gateway as if it had come from there.
-func (l link) outputs() []flow.Rule {
-	patch := flow.NamedPort(l.Patch)
-	var again []flow.Action
-	for register := range handlers.RegExternal {
-		again = append(again, handlers.Load(register, 0))
-	}
-	return []flow.Rule{
-		{
-			Table: flow.TableGwExternal, Priority: flow.PrioritySpecific, Match: handlers.SubjectOf(l.MAC).Match(flow.Match{}),
-			Actions: append(handlers.PushTag(l.ExternalTag), flow.FromNowhere, flow.Output{Port: patch}), // one uplink may carry both sides
-		},
-		{
-			Table: flow.TableGwReenter, Priority: flow.PrioritySpecific, Match: flow.Match{Registers: l.network()},
-			Actions: append(append(again, handlers.PushTag(l.ExternalTag)...), flow.ResubmitFrom{Port: patch, Table: flow.TableGwEntry}),
-		},
-	}
+func (w *writer) outputs() {
+	patch, tag := flow.NamedPort(w.Patch), handlers.PushTag(w.ExternalTag)
+	w.gateway.In(flow.TableGwExternal, flow.PrioritySpecific).Subject(uint64(handlers.SubjectOf(w.MAC))).
+		After(tag...).Do(flow.FromNowhere, act.Output(patch)) // one uplink may carry both sides
+	w.gateway.In(flow.TableGwReenter, flow.PrioritySpecific).If(w.network).
+		After(clearRegisters...).After(tag...).Do(flow.ResubmitFrom{Port: patch, Table: flow.TableGwEntry})
 }

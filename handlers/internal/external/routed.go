@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/icmp"
+	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/snat"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -16,62 +18,43 @@ import (
 // survive a gateway change. For IPv4 it keeps the rules of SNAT: they answer ARP for its address, deliver to its VMs, and
 // translate what those send to the router's own floating IPs.
 
-// routed are the rules for the prefixes that a router routes.
-func (l link) routed(db state.View, r *model.Router, table handlers.RoutingTable) (rules []flow.Rule) {
+// routed writes the rules for the prefixes that a router routes.
+func (w *writer) routed(db state.View, r *model.Router, table handlers.RoutingTable) {
 	if !r.RouteExternal || db.Family() == model.IPv4 && !snat.Delivers(db, r) {
-		return nil
+		return
 	}
+	untranslated := w.gateway.IP().ToMAC(w.MAC).If(reg.ForceSNAT.Unset())
 	if !r.EnableSNAT && db.Family() == model.IPv4 { // package icmp rejects IPv6
-		rules = append(rules, flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT, Match: l.untranslated(), Goto: flow.TableDrops})
+		untranslated.In(flow.TableGwEntry, flow.PriorityNoSNAT).Goto(flow.TableDrops)
 	}
 	for _, s := range table.Routed {
-		rules = slices.Concat(rules, l.inbound(s.Prefix), l.limitArrivals(s.Prefix), []flow.Rule{l.outbound(s)})
+		w.inbound(s.Prefix)
+		w.limitArrivals(s.Prefix)
+		// Only sources inside the prefix leave, so a VM cannot pose as another tenant's.
+		untranslated.In(flow.TableGwEntry, flow.PriorityRoutedOutbound).Untag(s.Tag).From(s.Prefix).
+			After(act.SetEthDst(w.PeerMAC), act.SetEthSrc(w.ExternalMAC)).Do(w.Leave()...)
 	}
-	return rules
-}
-
-// untranslated matches what VMs send to the router, unless it is marked for SNAT.
-func (l link) untranslated() flow.Match {
-	return flow.Match{Registers: handlers.RouterFlag(handlers.FlagTranslate, false), EthType: flow.EthTypeIPv4, EthDst: l.MAC}
-}
-
-// outbound lets a routed prefix leave. Only sources inside it do, so a VM cannot pose as another tenant's.
-func (l link) outbound(s handlers.Subnet) flow.Rule {
-	m := l.untranslated()
-	m.IPSrc = s.Prefix
-	toPeer := []flow.Action{flow.SetMAC{Field: flow.FieldEthDst, MAC: l.PeerMAC}, flow.SetMAC{Field: flow.FieldEthSrc, MAC: l.ExternalMAC}}
-	return handlers.EntryRule(flow.PriorityRoutedOutbound, m, s.Tag, append(toPeer, l.Leave()...)...)
 }
 
 // inbound delivers what the external network sends to a routed prefix. The frame must be for the gateway's MAC: a
 // routed FLAT network may share the wire, and a switch may flood the frames between its VMs.
-func (l link) inbound(prefix netip.Prefix) []flow.Rule {
-	m := flow.Match{InPort: flow.NamedPort(l.Patch), EthType: flow.EthTypeIPv4, EthDst: l.ExternalMAC, IPDst: prefix}
-	deliver := handlers.EntryRule(flow.PriorityRoutedInbound, m, l.ExternalTag, flow.SetMAC{Field: flow.FieldEthSrc, MAC: l.MAC}, flow.FromNowhere)
-	deliver.Goto = flow.TableGwDrop
+func (w *writer) inbound(prefix netip.Prefix) {
+	toPrefix := w.gateway.ToMAC(w.ExternalMAC).To(prefix)
+	toPrefix.In(flow.TableGwEntry, flow.PriorityRoutedInbound).InPort(flow.NamedPort(w.Patch)).Untag(w.ExternalTag).
+		After(act.SetEthSrc(w.MAC), flow.FromNowhere).Goto(flow.TableGwDrop)
+	w.puntExpired(toPrefix.In(flow.TableGwTTL, flow.PriorityGeneral+1))
+
 	// Another router of this gateway may have a static route through this one. Its packets go to the upstream router,
 	// because passing both routers at once can exceed the recirculations of a host.
-	transit := icmp.NextHopIs(l.key, l.SNATIP)
-	transit.IPDst = prefix
-	rules := []flow.Rule{deliver, {Table: flow.TableGwNeighbour, Priority: flow.PrioritySpecific + 1, Match: transit, Goto: flow.TableGwExternal}}
-	for _, m := range handlers.Expired(flow.Match{Registers: l.network(), EthDst: l.ExternalMAC, IPDst: prefix}) {
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGwTTL, Priority: flow.PriorityGeneral + 1, Match: m,
-			Actions: handlers.Punt{Router: l.MAC, Reason: handlers.PuntExpiredOutside}.Actions(), Goto: flow.TableGwMetered,
-		})
-	}
-	return rules
+	transit := w.gateway.Matching(icmp.NextHopIs(w.key, w.SNATIP)).To(prefix)
+	transit.In(flow.TableGwNeighbour, flow.PrioritySpecific+1).Goto(flow.TableGwExternal)
 }
 
 // hairpin marks what the router's VMs send to the floating IP of one of them for SNAT. That VM would otherwise
 // reply directly, from an address that the client has not asked.
-func (l link) hairpin(floating netip.Addr) flow.Rule {
-	m := l.untranslated()
-	m.IPDst = flow.Host(floating)
-	return flow.Rule{
-		Switch: l.Integration, Table: flow.TableGwEntry, Priority: flow.PriorityRoutedHairpin, Match: m,
-		Actions: []flow.Action{handlers.Load(handlers.RegRouterFlags, handlers.FlagTranslate), flow.Resubmit{Table: flow.TableGwEntry}},
-	}
+func (w *writer) hairpin(floating netip.Addr) {
+	w.gateway.In(flow.TableGwEntry, flow.PriorityRoutedHairpin).ToMAC(w.MAC).If(reg.ForceSNAT.Unset()).ToIP(floating).
+		Do(reg.ForceSNAT.Only().Load(), act.Resubmit(flow.TableGwEntry))
 }
 
 var routesExternally = state.NewFamilyFact(func(db state.View, router string) bool {
@@ -81,14 +64,10 @@ var routesExternally = state.NewFamilyFact(func(db state.View, router string) bo
 
 // spoofed drops what comes from the external network with a source of an internal one. Security groups would take
 // it for a neighbour's.
-func (l link) spoofed(db state.View) (rules []flow.Rule) {
-	for _, prefix := range exposedPrefixes.Of(db, l.Router) {
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGwDrop, Priority: flow.PrioritySpoofed,
-			Match: flow.Match{Registers: l.network(), EthType: flow.EthTypeIPv4, EthSrc: l.MAC, IPSrc: prefix},
-		})
+func (w *writer) spoofed(db state.View) {
+	for _, prefix := range exposedPrefixes.Of(db, w.Router) {
+		w.gateway.In(flow.TableGwDrop, flow.PrioritySpoofed).If(w.network).FromMAC(w.MAC).From(prefix).Drop()
 	}
-	return rules
 }
 
 // unroutable are the IPv6 sources that a guest takes for a neighbour's.

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 )
 
@@ -18,7 +19,7 @@ func (a *agentResponder) Tick(now time.Time) offload.Reaction {
 }
 
 func (a *agentResponder) React(in offload.Packet, now time.Time) offload.Reaction {
-	arrivedFrom := in.Registers[handlers.RegExternal]
+	arrivedFrom := in.Registers[reg.External]
 	if len(in.Record) == 0 {
 		r, ok := replyIn(in.Packet)
 		if !ok {

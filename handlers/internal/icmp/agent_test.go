@@ -12,6 +12,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/packet"
@@ -54,7 +55,7 @@ func TestAgentAndLeaderSendTheSameFrames(t *testing.T) {
 				leaving(frameOf(withAddress(handlers.PuntUnresolved, host), datagram(source, host, length, flags)), sourceMACs[source]),
 				{Switch: gw1, InPort: 3, Frame: packet.ReplyFrame(arp)},
 			}).Draw(t, "packet")}
-			in.Registers[handlers.RegExternal] = NetworkKey(site.Patch, 0)
+			in.Registers[reg.External] = NetworkKey(site.Patch, 0)
 
 			var want []output
 			leader.HandlePacket(in.Packet)

@@ -8,6 +8,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
@@ -104,7 +105,7 @@ func mtuErrorFromReceiver(p punted) []output {
 	_, receiver := p.ip.ends()
 	message := p.ip.tooBig(receiver, mtu)
 	if p.Reason == handlers.PuntTooLargeOutside {
-		actions := []flow.Action{handlers.Load(handlers.RegExternal, p.Network), flow.Resubmit{Table: flow.TableGwReenter}}
+		actions := []flow.Action{reg.External.Is(p.Network).Load(), flow.Resubmit{Table: flow.TableGwReenter}}
 		return frames(packet.Ethernet{Src: p.UpstreamMAC, Dst: p.ExternalMAC}, actions, message)
 	}
 	return frames(packet.Ethernet{Src: p.receiverMAC, Dst: p.Router, VLAN: tag}, []flow.Action{flow.Resubmit{Table: flow.TableGwRoutes}}, message)

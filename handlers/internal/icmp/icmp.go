@@ -8,7 +8,10 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -18,79 +21,71 @@ const name = "icmp"
 
 // New makes the handler. It has an owner for each router.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.ForFamilies(router)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(router)}}
 }
 
-func router(db state.View, r *model.Router, give handlers.Give) {
+func router(db state.View, r *model.Router, out *rule.Output) {
 	site := handlers.SiteOf(db, r.Name)
 	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
 		return
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
-	rules := slices.Concat(meters(site), expiry(table), lengths(table, site.Combined))
+	set := out.Owner(db, name, r.Name)
+	gateway := set.On(site.Integration)
+	meters(gateway, site)
+	expiry(gateway, table)
+	lengths(gateway, table, site.Combined)
 	if db.Family() == model.IPv6 {
-		rules = append(rules, noRoute(flow.Match{EthType: flow.EthTypeIPv6}, site.MAC))
-	} else if !r.EnableSNAT && routesIPv6.Of(db, r.Name) {
-		rules = append(rules, noRoute(flow.Match{Registers: handlers.RouterFlag(handlers.FlagTranslate, false), EthType: flow.EthTypeIPv4}, site.MAC))
+		noRoute(gateway, site.MAC)
+		return
 	}
-	if db.Family() == model.IPv4 {
-		rules = append(rules, arpReplies(site)...)
+	if !r.EnableSNAT && routesIPv6.Of(db, r.Name) {
+		noRoute(gateway.If(reg.ForceSNAT.Unset()), site.MAC)
 	}
-	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, rules...)}, nil)
+	arpReplies(gateway, site)
 }
 
 // meters send the router's punts to the agent or the leader, and bound them.
-func meters(site handlers.Site) []flow.Rule {
-	const aboveOthers, wholeFrame = 50000, 0xffff
+func meters(gateway rule.Draft, site handlers.Site) {
+	const aboveOthers = 50000
 	meter := func(first uint32) flow.Action { return flow.Meter{ID: first + uint32(model.ZoneNumber(site.Zone))} }
-	toLeader := func(flag, firstMeter uint32) flow.Rule {
-		return flow.Rule{
-			Table: flow.TableGwMetered, Priority: aboveOthers, Match: flow.Match{Registers: flow.Register(handlers.RegRouterFlags, flag), EthSrc: site.MAC},
-			Actions: []flow.Action{meter(firstMeter), flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
-		}
-	}
-	toAgent := func(leaders flow.Rule, id uint16, limits ...flow.Action) flow.Rule {
-		leaders.Match.EthType = flow.EthTypeIPv4 // each family has its record
-		return offload.Override(leaders, append(limits, offload.Send(id, recordOf(site)))...)
-	}
-	slow := toLeader(handlers.FlagPunt, flow.MeterIDErrors)
-	bulk := toLeader(handlers.FlagPuntBulk, flow.MeterIDFragments)
-	return []flow.Rule{
-		slow, toAgent(slow, offload.RoutersID, meter(flow.MeterIDErrors)),
-		bulk, toAgent(bulk, offload.FragmentsID, meter(flow.MeterIDAgentFragments), flow.Resubmit{Table: flow.TableGwFragmentLimit}),
-		{Table: flow.TableGwFragmentLimit, Actions: []flow.Action{flow.Meter{ID: flow.MeterIDGatewayFragments}}},
-	}
+	toLeader := gateway.In(flow.TableGwMetered, aboveOthers).FromMAC(site.MAC)
+	toLeader.If(reg.Punt.Only()).Do(meter(flow.MeterIDErrors), act.ToLeader)
+	toLeader.If(reg.PuntBulk.Only()).Do(meter(flow.MeterIDFragments), act.ToLeader)
+
+	toAgent := toLeader.Priority(aboveOthers + 1).If(reg.AgentLease).IP() // each family has its record
+	toAgent.If(reg.Punt.Only()).Do(meter(flow.MeterIDErrors), offload.Send(offload.RoutersID, recordOf(site)))
+	toAgent.If(reg.PuntBulk.Only()).
+		Do(meter(flow.MeterIDAgentFragments), act.Resubmit(flow.TableGwFragmentLimit), offload.Send(offload.FragmentsID, recordOf(site)))
+	gateway.In(flow.TableGwFragmentLimit, 0).Do(flow.Meter{ID: flow.MeterIDGatewayFragments})
 }
 
 // expiry finds the packets from inside whose TTL runs out. Those for the router itself are not forwarded.
-func expiry(table handlers.RoutingTable) (rules []flow.Rule) {
-	for _, m := range handlers.Expired(flow.Match{EthDst: table.MAC}) {
-		rules = append(rules, flow.Rule{
-			Table: flow.TableGwTTL, Priority: flow.PrioritySpecific, Match: m,
-			Actions: handlers.Punt{Router: table.MAC, Reason: handlers.PuntExpiredInside}.Actions(), Goto: flow.TableGwMetered,
-		})
+func expiry(gateway rule.Draft, table handlers.RoutingTable) {
+	toRouter := gateway.ToMAC(table.MAC)
+	punt := handlers.Punt{Router: table.MAC, Reason: handlers.PuntExpiredInside}.Actions()
+	for _, expired := range toRouter.Expired() {
+		expired.In(flow.TableGwTTL, flow.PrioritySpecific).After(punt...).Goto(flow.TableGwMetered)
 	}
 	done := map[netip.Addr]bool{}
 	for _, s := range table.Internal {
 		if model.FamilyOf(s.Prefix.Addr()).Has(s.Gateway) && !done[s.Gateway] {
 			done[s.Gateway] = true
-			rules = append(rules, flow.Rule{
-				Table: flow.TableGwTTL, Priority: flow.PriorityException,
-				Match: flow.Match{EthType: flow.EthTypeIPv4, EthDst: table.MAC, IPDst: flow.Host(s.Gateway)}, Goto: flow.TableGwHairpin,
-			})
+			toRouter.In(flow.TableGwTTL, flow.PriorityException).ToIP(s.Gateway).Goto(flow.TableGwHairpin)
 		}
 	}
-	return rules
 }
+
+// deliver goes on with a packet whose length is checked.
+var deliver = act.Resubmit(flow.TableGwDrop)
 
 // lengths check packets against the MTU of the internal network that they are about to enter, where another
 // network has a larger one.
-func lengths(table handlers.RoutingTable, combined bool) (rules []flow.Rule) {
+func lengths(gateway rule.Draft, table handlers.RoutingTable, combined bool) {
 	if !slices.ContainsFunc(table.Internal, table.Narrows) {
-		return nil
+		return
 	}
-	deliver := flow.Resubmit{Table: flow.TableGwDrop}
-	rules = []flow.Rule{{Table: flow.TableGwLength, Actions: []flow.Action{deliver}}}
+	gateway.In(flow.TableGwLength, 0).Do(deliver)
 	done := map[netip.Prefix]bool{}
 	for _, s := range table.Internal {
 		for _, prefix := range table.Behind(s) {
@@ -99,35 +94,36 @@ func lengths(table handlers.RoutingTable, combined bool) (rules []flow.Rule) {
 				continue
 			}
 			done[prefix] = true
-			rules = append(rules, length(table, s, prefix, deliver, combined)...)
+			length(gateway, table, s, prefix, combined)
 		}
 	}
-	return rules
 }
 
-func length(table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix, deliver flow.Action, combined bool) []flow.Rule {
-	rule := func(in uint8, priority uint16, flag flow.Registers, next uint8, actions ...flow.Action) flow.Rule {
-		m := flow.Match{Registers: flag, EthType: flow.EthTypeIPv4, EthSrc: table.MAC, IPDst: handlers.MatchPrefix(prefix)}
-		return flow.Rule{Table: in, Priority: priority + uint16(prefix.Bits()), Match: m, Actions: actions, Goto: next}
-	}
-	unchecked := handlers.RouterFlag(handlers.FlagLengthChecked, false)
+// length checks the packets for one prefix in or behind a network.
+func length(gateway rule.Draft, table handlers.RoutingTable, s handlers.Subnet, prefix netip.Prefix, combined bool) {
+	bits := uint16(prefix.Bits()) // the longest prefix wins
+	routed := gateway.FromMAC(table.MAC).To(handlers.MatchPrefix(prefix))
+	unchecked := routed.In(flow.TableGwDrop, flow.PriorityMTU+bits).If(reg.LengthChecked.Unset())
 	if !table.Narrows(s) {
-		return []flow.Rule{rule(flow.TableGwDrop, flow.PriorityMTU, unchecked, 0, handlers.SkipLengthCheck, deliver)}
+		unchecked.Do(handlers.SkipLengthCheck, deliver)
+		return
 	}
+	unchecked.After(handlers.SkipLengthCheck, s.CheckLength(int(reg.RouterFlags))).Goto(flow.TableGwLength)
 	punt := handlers.PuntMTU(table.MAC, handlers.PuntTooLargeInside, s.MTU, s.Tag).Actions()
-	// The controller needs a datagram's last fragment to cut it anew, and that one usually fits. So it gets a copy.
-	later := rule(flow.TableGwLength, flow.PriorityGeneral, flow.Registers{}, flow.TableGwMetered, append([]flow.Action{flow.Clone{deliver}}, punt...)...)
-	if combined { // the conntrack of a local VM keeps the fragment, which ends all later actions
-		report, _ := flow.CloneOf(append(slices.Clip(punt), flow.Resubmit{Table: flow.TableGwMetered}))
-		later.Actions, later.Goto = []flow.Action{report, deliver}, 0
-	}
-	later.Match.Fragment = flow.FragmentLater
-	rules := []flow.Rule{
-		rule(flow.TableGwDrop, flow.PriorityMTU, unchecked, flow.TableGwLength, handlers.SkipLengthCheck, s.CheckLength(handlers.RegRouterFlags)),
-		rule(flow.TableGwLength, flow.PrioritySpecific, handlers.RouterFlag(handlers.FlagTooLarge, true), flow.TableGwMetered, punt...),
-	}
+	routed.In(flow.TableGwLength, flow.PrioritySpecific+bits).If(reg.TooLarge.Set()).After(punt...).Goto(flow.TableGwMetered)
 	if prefix.Addr().Is6() { // no router fragments IPv6
-		return rules
+		return
 	}
-	return append(rules, later)
+	// The controller needs a datagram's last fragment to cut it anew, and that one usually fits. So it gets a copy.
+	later := routed.In(flow.TableGwLength, flow.PriorityGeneral+bits).Fragment(flow.FragmentLater)
+	if combined { // the conntrack of a local VM keeps the fragment, which ends all later actions
+		later.Do(puntCopy(punt), deliver)
+	} else {
+		later.After(act.Clone(deliver)).After(punt...).Goto(flow.TableGwMetered)
+	}
+}
+
+// puntCopy returns the action that punts a copy of the packet.
+func puntCopy(punt []flow.Action) flow.Action {
+	return act.Clone(append(slices.Clip(punt), act.Resubmit(flow.TableGwMetered))...)
 }

@@ -9,6 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -21,14 +22,10 @@ var routesIPv6 = state.NewFact(func(db state.View, router string) bool {
 
 // noRoute reports the packets from inside that no route takes, and counts them as dropped. Without an error,
 // a dual-stack guest would wait for a timeout before it tries the other family.
-func noRoute(m flow.Match, router model.MAC) flow.Rule {
-	m.EthDst = router
+func noRoute(gateway rule.Draft, router model.MAC) {
+	const belowRoutes = flow.PriorityNoSNAT + 1
 	punt := handlers.Punt{Router: router, Reason: handlers.PuntNoRoute}.Actions()
-	report, _ := flow.CloneOf(append(punt, flow.Resubmit{Table: flow.TableGwMetered}))
-	return flow.Rule{
-		Table: flow.TableGwEntry, Priority: flow.PriorityNoSNAT + 1, // below all routes
-		Match: m, Actions: []flow.Action{report}, Goto: flow.TableDrops,
-	}
+	gateway.In(flow.TableGwEntry, belowRoutes).IP().ToMAC(router).After(puntCopy(punt)).Goto(flow.TableDrops)
 }
 
 // ipPacket is a whole IP packet of either family.

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -28,7 +29,7 @@ func recordOf(site handlers.Site) record {
 	return record{site.ExternalMAC, site.PeerMAC, NetworkKey(site.Patch, site.ExternalTag), site.SNATIP}
 }
 
-// NetworkKey identifies an external network in handlers.RegExternal, by the gateway's port to its uplink and by its tag.
+// NetworkKey identifies an external network in reg.External, by the gateway's port to its uplink and by its tag.
 func NetworkKey(patch string, tag uint16) uint32 {
 	return crc32.Update(uint32(tag), crc32.IEEETable, []byte(patch))
 }
@@ -38,11 +39,11 @@ func StaleKey(network uint32) uint32 { return ^network }
 
 // NextHopIs matches the packets for a next hop in the external network with a key.
 func NextHopIs(network uint32, ip netip.Addr) flow.Match {
-	inNetwork := flow.Register(handlers.RegExternal, network)
+	inNetwork := reg.External.Is(network).Match()
 	if ip.Is6() {
 		return flow.Match{EthType: flow.EthTypeIPv6, Registers: inNetwork, Address: ip}
 	}
-	return flow.Match{EthType: flow.EthTypeIPv4, Registers: inNetwork.And(handlers.RegNeighbourKey, handlers.AddressBits(ip), ^uint32(0))}
+	return flow.Match{EthType: flow.EthTypeIPv4, Registers: reg.Neighbour.Is(handlers.AddressBits(ip)).And(inNetwork)}
 }
 
 // KeepSourceMAC returns the actions of a punt for an IPv4 packet that is about to leave. They tell the agent its source

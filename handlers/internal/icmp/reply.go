@@ -7,24 +7,22 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
 
-// arpReplies are the rules that send the leader and the agent the responses to a gateway's requests. Package routerarp has
-// those for IPv6.
-func arpReplies(site handlers.Site) []flow.Rule {
+// arpReplies sends the leader and the agent the responses to a gateway's requests. Package routerarp has the rules for IPv6.
+func arpReplies(gateway rule.Draft, site handlers.Site) {
 	if site.Patch == "" || site.External == "" {
-		return nil
+		return
 	}
-	m := flow.Match{InPort: flow.NamedPort(site.Patch), EthType: flow.EthTypeARP, EthDst: site.ExternalMAC, ARPOp: flow.ARPReply}
-	punt := []flow.Action{flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController, flow.ToControllerID{ID: offload.RoutersID}}
-	return []flow.Rule{
-		{Table: flow.TableGwEntry, Priority: flow.PriorityARPDefault + 1, Match: m, Goto: flow.TableGwMetered},
-		{Table: flow.TableGwMetered, Priority: flow.PriorityGeneral, Match: m, Actions: punt},
-	}
+	replies := gateway.InPort(flow.NamedPort(site.Patch)).ToMAC(site.ExternalMAC).ARP(flow.ARPReply)
+	replies.In(flow.TableGwEntry, flow.PriorityARPDefault+1).Goto(flow.TableGwMetered)
+	replies.In(flow.TableGwMetered, flow.PriorityGeneral).
+		Do(flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController, flow.ToControllerID{ID: offload.RoutersID})
 }
 
 // reply is an ARP reply or a neighbour advertisement that has reached a gateway.

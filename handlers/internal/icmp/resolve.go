@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
@@ -183,9 +185,7 @@ func (r *resolver) tick(now time.Time) (out []output) {
 func suppression(p punted) flow.TemporaryRule {
 	return flow.TemporaryRule{Timeout: uint16(suppressFor / time.Second), Rule: flow.Rule{
 		Switch: p.sw, Table: flow.TableGwLearned, Match: NextHopIs(p.Network, p.nextHop),
-		Actions: []flow.Action{
-			handlers.Load(handlers.RegExternal, StaleKey(p.Network)), flow.Resubmit{Table: flow.TableGwLearned}, handlers.Load(handlers.RegResolved, 1),
-		},
+		Actions: []flow.Action{reg.External.Is(StaleKey(p.Network)).Load(), act.Resubmit(flow.TableGwLearned), reg.Resolved.Load()},
 	}}
 }
 
