@@ -7,6 +7,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -68,7 +69,7 @@ func (w *work) takePortReport(db state.View, r *model.Router, p packet, now time
 	}
 	p.far = netip.AddrPortFrom(site.SNATIP, k.port)
 	// Without its mark, the connection cannot pass for a later one of the VM that kept this port.
-	noMark := handlers.Field(handlers.RegSNATMark) // registers begin as 0
+	noMark := reg.SNATMark.Field() // registers begin as 0
 	w.send(p, site, segment.unreachable, []flow.Action{flow.CT{Commit: true, Zone: site.Zone, Table: flow.TableGwOtherPort, MarkFrom: noMark}})
 }
 

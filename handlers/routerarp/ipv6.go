@@ -8,6 +8,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/arp"
 	"kvnet/handlers/internal/offload"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -32,17 +33,15 @@ var anyRoutesIPv6 = state.NewFact(func(db state.View, _ struct{}) bool {
 })
 
 // gateway computes the rules that send the leader and the agent the neighbour advertisements for a gateway's own MAC.
-func gateway(db state.View, n *model.Node, give handlers.Give) {
+func gateway(db state.View, n *model.Node, out *rule.Output) {
 	if !n.IsGateway() || n.GatewayDPID() == 0 || !anyRoutesIPv6.Of(db, struct{}{}) {
 		return
 	}
-	m := handlers.ICMPv6(flow.NeighbourAdvertisement)
-	m.EthDst = handlers.ExternalMAC(db, n)
-	punt := []flow.Action{flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController, flow.ToControllerID{ID: offload.RoutersID}}
-	give(handlers.OwnerOf(Name, "node", n.Hostname, handlers.IPv6Owner), flow.Set{Rules: handlers.On(n.GatewayDPID(),
-		flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m, Goto: flow.TableGwMetered},
-		flow.Rule{Table: flow.TableGwMetered, Priority: flow.PriorityGeneral, Match: m, Actions: punt},
-	)}, nil)
+	set := out.Owner(db.In(model.IPv6), Name, "node", n.Hostname)
+	advertisement := set.On(n.GatewayDPID()).ToMAC(handlers.ExternalMAC(db, n)).Discovery(flow.NeighbourAdvertisement)
+	advertisement.In(flow.TableGwEntry, flow.PriorityICMP).Goto(flow.TableGwMetered)
+	advertisement.In(flow.TableGwMetered, flow.PriorityGeneral).
+		Do(flow.Meter{ID: flow.MeterIDMin}, handlers.HeadersToController, flow.ToControllerID{ID: offload.RoutersID})
 }
 
 // solicitations are the probes of a round. They come from the gateway's link-local address: one from no address could make

@@ -9,7 +9,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
-	"kvnet/internal/dedup"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -19,8 +20,8 @@ const name = "mld"
 
 // New makes the handler of the rules that send queries to the controller. It has an owner for each dual-stack router.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{handlers.For(func(db state.View, r *model.Router, give handlers.Give) {
-		handlers.IfIPv6(db, r, give, router)
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(func(db state.View, r *model.Router, out *rule.Output) {
+		rule.IfIPv6(db, r, out, router)
 	})}}
 }
 
@@ -55,23 +56,21 @@ func attachmentsOf(db state.View, r *model.Router, site handlers.Site) (out []at
 }
 
 // router gives each uplink and VLAN its own meter, so that a VM that floods does not hide the queries of other networks.
-func router(db state.View, r *model.Router, give handlers.Give) {
-	const meters, wholeFrame = 1 << 12, 0xffff
+func router(db state.View, r *model.Router, out *rule.Output) {
+	const meters = 1 << 12
 	site := handlers.SiteOf(db, r.Name)
-	var rules []flow.Rule
+	set := out.Owner(db, name, r.Name)
 	for _, a := range attachmentsOf(db, r, site) {
 		for _, from := range a.arrivals {
-			query, priority := handlers.ICMPv6(handlers.MulticastListenerTypes[0]), flow.PriorityException+2
-			query.InPort, query.VLAN = from.InPort, from.VLAN
+			priority := flow.PriorityException + 2
 			if from.InPort.IsZero() {
 				priority--
 			}
 			meter := flow.Meter{ID: flow.MeterIDPorts + crc32.ChecksumIEEE(fmt.Append(nil, from.InPort.Name, a.tag))%meters}
-			punt := []flow.Action{meter, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}}
-			rules = append(rules,
-				flow.Rule{Table: flow.TableClassify, Priority: priority, Match: query, Goto: flow.TableGwMetered},
-				flow.Rule{Table: flow.TableGwMetered, Priority: priority, Match: query, Actions: punt})
+			query := set.On(site.Integration).InPort(from.InPort).Tagged(a.tag).ICMPType(handlers.MulticastListenerTypes[0])
+			query.In(flow.TableClassify, priority).Goto(flow.TableGwMetered)
+			query.In(flow.TableGwMetered, priority).Do(meter, act.ToLeader)
 		}
 	}
-	give(handlers.OwnerOf(name, r.Name), flow.Set{Rules: handlers.On(site.Integration, dedup.By(rules, flow.Rule.Key)...)}, nil)
+	set.Distinct()
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -16,41 +18,46 @@ const Name = "reach"
 
 // New makes the handler of the rules that receive probes.
 func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{handlers.For(node)}}
+	return handlers.Handler{Name: Name, Each: []handlers.Each{rule.For(node)}}
 }
 
-var punt = flow.Output{Port: flow.Controller, MaxLen: frameLen}
+var (
+	punt flow.Action = flow.Output{Port: flow.Controller, MaxLen: frameLen}
 
-func node(db state.View, n *model.Node, give handlers.Give) {
-	var rules []flow.Rule
-	add := func(sw model.DPID, to model.MAC, m flow.Match, actions ...flow.Action) {
-		m.EthDst, m.EthType = to, probeEtherType
-		rules = append(rules, flow.Rule{Switch: sw, Table: flow.TableClassify, Priority: flow.PriorityException, Match: m, Actions: actions})
-	}
+	markReturned = act.SetEthDst(returnedMAC)
+	sendBack     = act.Output(flow.InPort)
+)
+
+func node(db state.View, n *model.Node, out *rule.Output) {
+	set := out.Owner(db, Name, n.Hostname)
+	set.Optional = true
 	if n.IntegrationDPID() != 0 && n.HasRole() && severalGateways.Of(db, struct{}{}) {
 		if n.IsGateway() && len(n.PhysIntfs) > 0 {
-			add(n.GatewayDPID(), probeMAC, flow.Match{}, punt)
+			probes(set.On(n.GatewayDPID())).ToMAC(probeMAC).Do(punt)
 		}
 		if n.RunsVMs() { // unknown unicast may reach VMs
-			add(n.IntegrationDPID(), probeMAC, flow.Match{})
+			probes(set.On(n.IntegrationDPID())).ToMAC(probeMAC).Drop()
 		}
 	}
-	// No VM can send a tunnel probe: its frames have the key of their network, or no tunnel source.
 	peers := peersOf.Of(db, n.Hostname)
-	for _, s := range peers.workers {
-		add(n.TunnelDPID(), probeMAC, flow.Match{TunID: flow.Uint64(0), TunSrc: flow.Host(s.source)},
-			flow.SetMAC{Field: flow.FieldEthDst, MAC: returnedMAC}, flow.SetIP{Field: flow.FieldTunDst, IP: s.data}, flow.Output{Port: flow.InPort})
+	// No VM can send a tunnel probe: its frames have the key of their network, or no tunnel source.
+	tunnel := probes(set.On(n.TunnelDPID())).TunnelID(0)
+	if len(peers.workers) > 0 {
+		probe := tunnel.ToMAC(probeMAC)
+		for _, s := range peers.workers {
+			probe.FromTunnel(flow.Host(s.source)).Do(markReturned, flow.SetIP{Field: flow.FieldTunDst, IP: s.data}, sendBack)
+		}
+		// This match overlaps the others.
+		probe.Priority(flow.PriorityException + 1).InPort(flow.Controller).FromMAC(loopbackMAC).Do(punt)
 	}
 	for _, s := range peers.gateways {
-		add(n.TunnelDPID(), returnedMAC, flow.Match{TunID: flow.Uint64(0), TunSrc: flow.Host(s.source)}, punt)
+		tunnel.FromTunnel(flow.Host(s.source)).ToMAC(returnedMAC).Do(punt)
 	}
-	if len(peers.workers) > 0 {
-		add(n.TunnelDPID(), probeMAC, flow.Match{InPort: flow.Controller, TunID: flow.Uint64(0), EthSrc: loopbackMAC}, punt)
-		rules[len(rules)-1].Priority++ // its match overlaps the others
-	}
-	if len(rules) > 0 {
-		give(handlers.OwnerOf(Name, n.Hostname), flow.Set{Rules: rules}, nil)
-	}
+}
+
+// probes narrows d to the probes and their responses that enter a bridge.
+func probes(d rule.Draft) rule.Draft {
+	return d.In(flow.TableClassify, flow.PriorityException).EthType(probeEtherType)
 }
 
 var severalGateways = state.NewFact(func(db state.View, _ struct{}) bool {
