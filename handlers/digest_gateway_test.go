@@ -59,7 +59,7 @@ func gatewayDigestState(t *testing.T, seed int) state.View {
 		})
 		l.Put(&model.NodeStatus{Hostname: host, Life: now().Node(host).Created, SharedUplink: maybe()})
 	}
-	var many []string
+	many := []string{"flat2"}
 	for i := range 10 {
 		kind := []model.NetworkType{model.NetworkVXLAN, model.NetworkVLAN}[i%2]
 		n := handlertest.Network(kind, fmt.Sprint("many", i), fmt.Sprint(300+i), fmt.Sprintf("10.99.%d.0/24", i))
@@ -67,7 +67,7 @@ func gatewayDigestState(t *testing.T, seed int) state.View {
 		l.Put(n, handlertest.Port(byte(0x90+i), n.ID, fmt.Sprintf("10.99.%d.9", i), []string{"cb", "cc", "c1"}[i%3]))
 		many = append(many, n.ID)
 	}
-	l.Edit("r4", func(r *model.Router) { r.Internal = append(many, "flat2") })
+	l.Edit("r4", func(r *model.Router) { r.Internal = many })
 	for i, name := range []string{"r1", "r2", "r3", "r4"} {
 		l.Edit(name, func(r *model.Router) {
 			r.RouteExternal, r.RouteExternal6, r.EnableSNAT = maybe(), maybe(), maybe()
