@@ -3,17 +3,10 @@ package securitygroup
 import (
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/southbound/flow"
 )
 
 // On an asymmetric path a port sees one direction of a connection, and conntrack calls those packets invalid. No rule
 // can say whether it allows them, because they have no original tuple. But a port that allows everything, and has no Deny, needs none.
-
-// halfConnections passes the invalid packets of a port, in both directions.
-func halfConnections(mac model.MAC) flow.Rule {
-	invalid := flow.Masked32{Value: flow.CTTrk | flow.CTInv, Mask: flow.CTTrk | flow.CTInv}
-	return withoutGroups(mac, flow.Match{EthType: flow.EthTypeIPv4, CTState: invalid})
-}
 
 // allowsEverything reports whether a port's groups allow all protocols from and to all addresses.
 func allowsEverything(db state.View, p *model.Port) bool {

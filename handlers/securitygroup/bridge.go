@@ -1,9 +1,10 @@
 package securitygroup
 
 import (
-	"slices"
-
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -21,6 +22,9 @@ const (
 	priorityBypass            = flow.PriorityException
 )
 
+// priorityWithoutGroups is for what passes flow.TableGroupRules whatever a port's groups say. It is below all lists.
+const priorityWithoutGroups = flow.PriorityGeneral
+
 // Priorities in flow.TableGroupRules above all lists.
 const (
 	priorityUnlogged = 62000 + iota
@@ -29,65 +33,60 @@ const (
 )
 
 // node computes what each bridge of a worker needs besides the rules for its ports.
-func node(db state.View, n *model.Node, give handlers.Give) {
+func node(db state.View, n *model.Node, out *rule.Output) {
 	if _, on := policyOf(db); !on {
 		return
 	}
-	var set flow.Set
+	set := out.Owner(db, name, "node", n.Hostname)
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
-		set.Rules = append(set.Rules, handlers.On(s.DPID, slices.Concat(stages(), connections(), records(db.Policy().UsesHelpers()))...)...)
+		bridge := set.On(s.DPID)
+		stages(bridge)
+		connections(bridge)
+		records(bridge, db.Policy().UsesHelpers())
 		if db.Family() == model.IPv4 { // only dual-stack networks track floods of IPv6
-			set.Rules = handlers.AppendOn(set.Rules, s.DPID, append(resumed(s), trackFloods(ipv4))...)
+			resumed(bridge, s.Tenant)
+			trackFloods(bridge)
 		}
 	}
-	give(handlers.OwnerOf(name, "node", n.Hostname), set, nil)
 }
 
 // trackFloods tracks a flood once for all receivers, because the kernel bounds the recirculations of a packet.
-func trackFloods(m flow.Match) flow.Rule {
-	return flow.Rule{Table: flow.TableFloodTrack, Priority: flow.PriorityGeneral, Match: m, Actions: []flow.Action{flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableFlood}}}
+func trackFloods(floods rule.Draft) {
+	floods.In(flow.TableFloodTrack, flow.PriorityGeneral).IP().Do(flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableFlood})
 }
 
 // stages let ARP and RARP pass, and drop what no rule allows.
-func stages() []flow.Rule {
-	rules := []flow.Rule{
-		{Table: flow.TableGroupRules, Goto: flow.TableDrops},
-		{Table: flow.TableIngress, Priority: priorityStateless, Match: handlers.UnboundPorts.Match(ipv4), Goto: flow.TableGroupRules},
-		{Table: flow.TableIngress, Priority: priorityOther, Match: handlers.UnboundPorts.Match(flow.Match{})},
-	}
+func stages(bridge rule.Draft) {
+	bridge.In(flow.TableGroupRules, 0).Goto(flow.TableDrops)
+	unbound := bridge.Subject(uint64(handlers.UnboundPorts))
+	unbound.In(flow.TableIngress, priorityStateless).IP().Goto(flow.TableGroupRules)
+	unbound.In(flow.TableIngress, priorityOther).Drop()
 	for _, ethType := range []uint16{flow.EthTypeARP, flow.EthTypeRARP} {
-		rules = append(rules, bypassEgress(flow.Match{EthType: ethType}), bypassIngress(flow.Match{EthType: ethType}))
+		bypassEgress(bridge.EthType(ethType))
+		bypassIngress(bridge.EthType(ethType))
 	}
-	return rules
 }
 
-var ipv4 = flow.Match{EthType: flow.EthTypeIPv4}
-
-func bypassEgress(m flow.Match) flow.Rule {
-	return flow.Rule{Table: flow.TableEgress, Priority: priorityBypass, Match: m, Goto: flow.TableForward}
+func bypassEgress(packets rule.Draft) {
+	packets.In(flow.TableEgress, priorityBypass).Goto(flow.TableForward)
 }
 
-func bypassIngress(m flow.Match) flow.Rule {
-	return flow.Rule{Table: flow.TableIngress, Priority: priorityBypass, Match: m, Goto: flow.TableOutput}
+func bypassIngress(packets rule.Draft) {
+	packets.In(flow.TableIngress, priorityBypass).Goto(flow.TableOutput)
 }
 
 // bypassGroups is bypassIngress for what must pass the firewall policies first.
-func bypassGroups(m flow.Match) flow.Rule {
-	m.Registers = m.Registers.And(handlers.RegDirection, handlers.DirectionIngress, handlers.DirectionIngress)
-	return flow.Rule{Table: flow.TableGroupRules, Priority: priorityBypassGroups, Match: m, Goto: flow.TableOutput}
+func bypassGroups(packets rule.Draft) {
+	packets.In(flow.TableGroupRules, priorityBypassGroups).If(reg.AnyIngress).State(known).Goto(flow.TableOutput)
 }
 
 // resumed take over the packets that are in conntrack while an upgrade replaces the rules of 5e669ac. They
 // come back in flow.TableACLRules, with metadata 1 from their sender or 2 for their receiver, and start over.
 // On a tenant bridge the latter have lost their input port.
-func resumed(s handlers.Switch) []flow.Rule {
-	rules := []flow.Rule{{Table: flow.TableACLRules, Actions: []flow.Action{handlers.NoPort.Load(), flow.Resubmit{Table: flow.TableClassify}}}}
-	if s.Tenant != 0 {
-		const forReceiver handlers.Subject = 2
-		rules = append(rules, flow.Rule{
-			Table: flow.TableACLRules, Priority: flow.PriorityGeneral, Match: forReceiver.Match(flow.Match{}),
-			Actions: []flow.Action{handlers.TunnelSegment(s.Tenant).Load()}, Goto: flow.TableForward,
-		})
+func resumed(bridge rule.Draft, tenant uint32) {
+	bridge.In(flow.TableACLRules, 0).Do(handlers.NoPort.Load(), act.Resubmit(flow.TableClassify))
+	if tenant != 0 {
+		forReceiver := bridge.In(flow.TableACLRules, flow.PriorityGeneral).Subject(2)
+		forReceiver.After(handlers.TunnelSegment(tenant).Load()).Goto(flow.TableForward)
 	}
-	return rules
 }

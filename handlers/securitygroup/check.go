@@ -1,18 +1,26 @@
 package securitygroup
 
 import (
-	"net/netip"
-
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
 
-// check is Sg-H: the health checks of a balancer reach its member, and the answers leave it, whatever
+// check lets the health checks of a balancer reach its member, and the responses leave it, whatever
 // its groups say. They also pass its firewall policies, unless it is quarantined.
-func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
+func check(db state.View, lb string, member model.Member, out *rule.Output) {
+	db = db.In(member.Family)
+	ip := handlers.MemberAddress(db, lb, member.Listed)
+	if ip != member.Listed {
+		if !ip.IsValid() {
+			return
+		}
+		out.CopyOf = member.Listed.String()
+	}
 	service, ok := loadbalancer.Checked(db, lb)
 	if _, on := policyOf(db); !ok || !on {
 		return
@@ -21,44 +29,33 @@ func check(db state.View, lb string, ip netip.Addr, give handlers.Give) {
 	if missing != nil {
 		return // the balancer says so
 	}
-	service.Connection, service.IPSrc, service.IPDst = true, flow.Host(source.IP), flow.Host(ip)
+	set := out.Owner(db, name, "check", lb, ip.String())
+	p := db.HolderOfAddress(source.Network, ip)
+	if p == nil {
+		return
+	}
+	port := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC)))
+	checks := port.Original().FromIP(source.IP).ToIP(ip).Protocol(service.IPProto).FromPorts(service.TPSrc).ToPorts(service.TPDst)
 	if service.IPProto == flow.ProtoICMP {
-		service.TPSrc = flow.ExactPort(icmpEchoRequest) // the tracker has the type there
+		checks = checks.FromPorts(echoRequest[db.Family()])
 	}
-	var set flow.Set
-	if p := db.HolderOfAddress(source.Network, ip); p != nil {
-		var rules []flow.Rule
-		priority := flow.PriorityException
-		if logsOf(db, p) != 0 { // or else checks would seem to need an audit group
-			priority = priorityUnlogged
-		}
-		for _, side := range sides(p.MAC, false) {
-			m := service
-			m.Registers, m.Metadata, m.CTState = side.Registers, side.Metadata, side.CTState
-			rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: priority, Match: m, Goto: flow.TableGroupAllowed})
-		}
-		if profileOf(db, p).denies() && db.QuarantinedBy(p) == "" {
-			rules = append(rules, checksPastPolicies(db.Family(), p.MAC, source.Router, service)...)
-		}
-		for _, b := range handlers.BridgesOf(db, p) {
-			set.Rules = append(set.Rules, handlers.On(b, rules...)...)
-		}
+
+	priority := flow.PriorityException
+	if logsOf(db, p) != 0 { // or else checks would seem to need an audit group
+		priority = priorityUnlogged
 	}
-	give(handlers.OwnerOf(name, "check", lb, ip.String()), set, nil)
+	requests, replies := sides(checks.In(flow.TableGroupRules, priority), false)
+	requests.Goto(flow.TableGroupAllowed)
+	replies.Goto(flow.TableGroupAllowed)
+
+	if profileOf(db, p).denies() && db.QuarantinedBy(p) == "" {
+		checksPastPolicies(checks.In(firewallTable(db.Family()), priorityHealthCheck), source.Router)
+	}
 }
 
 // checksPastPolicies needs the router's MAC, because a team can give a neighbour the checks' source address. It leaves out
 // related packets, for which conntrack shows the tuple of another connection.
-func checksPastPolicies(f model.Family, member, router model.MAC, service flow.Match) []flow.Rule {
-	in := handlers.SubjectOf(member).Match(service)
-	out := in
-	in.Registers = ingress
-	in.EthSrc = router
-	in.CTState = flow.Masked32{Value: original.Value, Mask: original.Mask | flow.CTRel}
-	out.Registers = egress
-	out.EthDst = router
-	out.CTState = flow.Masked32{Value: reverse.Value, Mask: reverse.Mask | flow.CTRel}
-	return []flow.Rule{toGroups(f, priorityHealthCheck, in), toGroups(f, priorityHealthCheck, out)}
+func checksPastPolicies(checks rule.Draft, router model.MAC) {
+	checks.If(reg.Ingress).FromMAC(router).State(original).Not(flow.CTRel).Goto(flow.TableGroupRules)
+	checks.If(reg.Egress).ToMAC(router).State(reverse).Not(flow.CTRel).Goto(flow.TableGroupRules)
 }
-
-const icmpEchoRequest = 8

@@ -8,6 +8,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -29,14 +32,7 @@ const (
 	priorityExpected  = flow.PriorityException + 1
 )
 
-const allBits = 1<<32 - 1
-
 var (
-	egress    = flow.Register(handlers.RegDirection, handlers.DirectionEgress)
-	ingress   = flow.Register(handlers.RegDirection, handlers.DirectionIngress)
-	stateless = flow.Register(handlers.RegDirection, handlers.DirectionStateless)
-	noMark    = flow.Register(handlers.RegMark, 0)
-
 	began      = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
 	expected   = flow.Masked32{Value: flow.CTTrk | flow.CTNew | flow.CTRel, Mask: flow.CTTrk | flow.CTNew | flow.CTRel}
 	reply      = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl}
@@ -45,89 +41,77 @@ var (
 
 	errorAboutReply = flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTNew | flow.CTRpl | flow.CTInv}
 
-	forward = flow.Resubmit{Table: flow.TableForward}
-	commit  = flow.Resubmit{Table: flow.TableGroupRecord}
+	forward = act.Resubmit(flow.TableForward)
+	commit  = act.Resubmit(flow.TableGroupRecord)
 )
 
-func allowed(priority uint16, m flow.Match, next uint8, actions ...flow.Action) flow.Rule {
-	m.EthType = flow.EthTypeIPv4
-	return flow.Rule{Table: flow.TableGroupAllowed, Priority: priority, Match: m, Actions: actions, Goto: next}
-}
+// connections writes the rules of a bridge for packets that a group has allowed.
+func connections(bridge rule.Draft) {
+	allowed := bridge.In(flow.TableGroupAllowed, priorityDefault).IP()
 
-// connections are the rules of a bridge for packets that a group has allowed.
-func connections() []flow.Rule {
-	arriving := ingress.And(handlers.RegMark, 0, allBits)
-	return []flow.Rule{
-		allowed(priorityDefault, flow.Match{Registers: egress}, 0, forward),
-		allowed(priorityNew, flow.Match{Registers: egress, CTState: began}, flow.TableGroupCommit),
-		// A connection that a helper expects has the mark of its control connection before it is committed.
-		allowed(priorityExpected, flow.Match{Registers: egress, CTState: expected}, flow.TableGroupCommit),
-		{Table: flow.TableGroupCommit, Actions: []flow.Action{commit, handlers.Load(handlers.RegMark, 0), forward}},
+	egress := allowed.If(reg.Egress)
+	egress.Do(forward)
+	egress.Priority(priorityNew).State(began).Goto(flow.TableGroupCommit)
+	// A connection that a helper expects has the mark of its control connection before it is committed.
+	egress.Priority(priorityExpected).State(expected).Goto(flow.TableGroupCommit)
+	bridge.In(flow.TableGroupCommit, 0).Do(commit, reg.NoPendingMark.Load(), forward)
 
-		allowed(priorityDefault, flow.Match{Registers: ingress}, flow.TableOutput, commit),
-		allowed(priorityKnown, flow.Match{Registers: arriving}, flow.TableOutput),
-		allowed(priorityNew, flow.Match{Registers: arriving, CTState: began}, flow.TableOutput, commit),
-		allowed(priorityOwnMark, flow.Match{Registers: ingress, CTState: reply, CTMark: flow.Masked32{Mask: allBits}}, flow.TableOutput),
+	ingress := allowed.If(reg.Ingress)
+	ingress.After(commit).Goto(flow.TableOutput)
+	ingress.Priority(priorityKnown).If(reg.NoPendingMark).Goto(flow.TableOutput)
+	ingress.Priority(priorityNew).If(reg.NoPendingMark).State(began).After(commit).Goto(flow.TableOutput)
+	ingress.Priority(priorityOwnMark).State(reply).Mark(0).Goto(flow.TableOutput)
 
-		allowed(priorityDefault, flow.Match{Registers: stateless}, flow.TableOutput),
-	}
+	allowed.If(reg.Stateless).Goto(flow.TableOutput)
 }
 
 // records commit a connection: with the pending mark if there is one, and with a helper for FTP and TFTP.
-func records(helpers bool) (rules []flow.Rule) {
-	add := func(priority uint16, h handlers.ConntrackHelper) {
-		ct := flow.CT{Commit: true, SameZone: true, Helper: h.Helper}
-		marked := ct
-		marked.MarkFrom = handlers.Field(handlers.RegMark)
-		rules = append(rules, flow.Rule{Table: flow.TableGroupRecord, Priority: priority, Match: h.Match, Actions: []flow.Action{marked}})
-		h.Match.Registers = noMark
-		rules = append(rules, flow.Rule{Table: flow.TableGroupRecord, Priority: priority + 1, Match: h.Match, Actions: []flow.Action{ct}})
+func records(bridge rule.Draft, helpers bool) {
+	record := func(packets rule.Draft, priority uint16, helper flow.Helper) {
+		unmarked := flow.CT{Commit: true, SameZone: true, Helper: helper}
+		marked := unmarked
+		marked.MarkFrom = reg.PendingMark.Field()
+		packets.In(flow.TableGroupRecord, priority).Do(marked)
+		packets.In(flow.TableGroupRecord, priority+1).If(reg.NoPendingMark).Do(unmarked)
 	}
-	add(flow.PriorityGeneral, handlers.ConntrackHelper{Match: ipv4})
-	for _, h := range handlers.ConntrackHelpers {
-		if helpers {
-			add(flow.PrioritySpecific, h)
+	var noHelper flow.Helper
+	record(bridge.IP(), flow.PriorityGeneral, noHelper)
+	if helpers {
+		for _, h := range handlers.ConntrackHelpers {
+			record(bridge.Protocol(h.Match.IPProto).ToPorts(h.Match.TPDst), flow.PrioritySpecific, h.Helper)
 		}
 	}
-	return rules
 }
 
 // related matches the connections that a helper expects for one of a port, in both directions. Conntrack shows
 // them with the addresses and ports of the control connection, so they live as long as a rule allows that one.
-func related(mac model.MAC, ip netip.Addr, outbound bool) flow.Match {
-	m := flow.Match{EthType: flow.EthTypeIPv4, Connection: true, CTState: flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTInv}}
+func related(port rule.Draft, ip netip.Addr, outbound bool) flow.Match {
+	connection := port.State(known).Tracked(flow.CTRel).Original()
 	if outbound {
-		m.IPSrc = flow.Host(ip)
-	} else {
-		m.IPDst = flow.Host(ip)
+		return connection.FromIP(ip).Match()
 	}
-	return handlers.SubjectOf(mac).Match(m)
+	return connection.ToIP(ip).Match()
 }
 
 // relatedUDP is related for a port whose address is not known. Only TFTP expects UDP, and always from the server, so
 // the direction of the transfer tells which end has opened the control connection.
-func relatedUDP(mac model.MAC, outbound bool) []flow.Match {
-	matches := sides(mac, !outbound)
-	for i := range matches {
-		m := &matches[i]
-		m.IPProto, m.CTState = flow.ProtoUDP, ifRelated(m.CTState)
-	}
-	return matches
+func relatedUDP(port rule.Draft, outbound bool) []flow.Match {
+	requests, replies := sides(port.Protocol(flow.ProtoUDP), !outbound)
+	return []flow.Match{requests.Tracked(flow.CTRel).Match(), replies.Tracked(flow.CTRel).Match()}
 }
 
 // errorsAboutReplies admit the ICMP errors that a port's replies cause, such as "fragmentation needed". No list
 // can: on the kernel datapath, Open vSwitch hides the connection's addresses and ports from a packet that is
-// related, but neither new nor a reply. ip is invalid if the port has no address that it can use.
-func errorsAboutReplies(f model.Family, p *model.Port, ip netip.Addr) (rules []flow.Rule) {
-	addresses := handlers.AllowedPrefixesIn(f, p)
-	if ip.IsValid() && !slices.Contains(addresses, flow.Host(ip)) {
-		addresses = append(addresses, flow.Host(ip))
+// related, but neither new nor a reply.
+func (v *vm) errorsAboutReplies(port rule.Draft) {
+	addresses := handlers.AllowedPrefixesIn(v.db.Family(), v.Port)
+	if v.ip.IsValid() && !slices.Contains(addresses, flow.Host(v.ip)) {
+		addresses = append(addresses, flow.Host(v.ip))
 	}
+	errors := port.In(flow.TableGroupRules, priorityWithoutGroups).If(reg.Ingress).ICMP().State(errorAboutReply)
 	for _, a := range addresses {
-		m := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, IPDst: handlers.MatchPrefix(a), Registers: ingress, CTState: errorAboutReply}
-		rules = append(rules, withoutGroups(p.MAC, m))
+		errors.To(handlers.MatchPrefix(a)).Goto(flow.TableGroupAllowed)
 	}
-	return rules
 }
 
 // markOf is the conntrack mark of a port. It is never 0, and another one for a later port with the MAC.
@@ -139,22 +123,23 @@ func markOf(p *model.Port) uint32 {
 
 // ownConnections mark the connections that a port opens from its address. A reply with another port's mark
 // is evaluated again as the first packet of a connection.
-func ownConnections(p *model.Port, ip netip.Addr, policies profile) []flow.Rule {
-	port, mark := handlers.SubjectOf(p.MAC), flow.Masked32{Value: markOf(p), Mask: allBits}
-	return []flow.Rule{
-		allowed(priorityOwnMark, port.Match(flow.Match{Registers: egress, CTMark: mark}), 0, forward),
-		allowed(priorityOtherMark, port.Match(flow.Match{Registers: egress, CTState: request, IPSrc: flow.Host(ip)}), flow.TableGroupCommit,
-			handlers.Load(handlers.RegMark, mark.Value)),
-		allowed(priorityOwnMark, port.Match(flow.Match{Registers: ingress, CTState: reply, CTMark: mark}), flow.TableOutput),
-		allowed(priorityOtherMark, port.Match(flow.Match{Registers: ingress, CTState: plainReply, IPDst: flow.Host(ip)}), 0,
-			policies.track(flow.ZoneEmpty, handlers.Load(handlers.RegDirection, handlers.DirectionStateless))...),
-	}
+func (v *vm) ownConnections(port rule.Draft) {
+	mark := markOf(v.Port)
+	allowed := port.In(flow.TableGroupAllowed, priorityOwnMark).IP()
+
+	egress := allowed.If(reg.Egress)
+	egress.Mark(mark).Do(forward)
+	egress.Priority(priorityOtherMark).State(request).FromIP(v.ip).After(reg.PendingMark.Is(mark).Load()).Goto(flow.TableGroupCommit)
+
+	ingress := allowed.If(reg.Ingress)
+	ingress.State(reply).Mark(mark).Goto(flow.TableOutput)
+	ingress.Priority(priorityOtherMark).State(plainReply).ToIP(v.ip).Do(v.profile.track(flow.ZoneEmpty, reg.Stateless.Load())...)
 }
 
 // commitAtIngress leaves the commit to the ingress stage of a port, for what its neighbours send to it.
-func commitAtIngress(mac model.MAC, zone uint16) flow.Rule {
-	return flow.Rule{
-		Table: flow.TableGroupCommit, Priority: flow.PrioritySpecific,
-		Match: flow.Match{Registers: flow.Register(handlers.RegZone, uint32(zone)), EthDst: mac}, Actions: []flow.Action{forward},
+func (v *vm) commitAtIngress(bridges rule.Draft) {
+	inNetwork := bridges.In(flow.TableGroupCommit, flow.PrioritySpecific).If(reg.Zone.Is(uint32(v.zone)))
+	for _, mac := range handlers.HeldMACs(v.db, v.Port) {
+		inNetwork.ToMAC(mac).Do(forward)
 	}
 }

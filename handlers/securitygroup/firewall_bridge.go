@@ -6,6 +6,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -116,83 +119,74 @@ var floodsHavePolicies = state.NewFact(func(db state.View, k networkOnBridge) bo
 
 // firewall computes the rules of all policies on a worker. They have one owner, so a switch that refuses a part of a Deny
 // also lacks the rules that would pass the packets of its ports.
-func firewall(db state.View, n *model.Node, give handlers.Give) {
+func firewall(db state.View, n *model.Node, out *rule.Output) {
 	if _, on := policyOf(db); !on || !hasFirewall.Of(db, struct{}{}) {
 		return
 	}
-	var rules []flow.Rule
-	bridges := selectedOn.Of(db, n.Hostname)
-	for _, bridge := range slices.Sorted(maps.Keys(bridges)) {
-		rules = handlers.AppendOn(rules, bridge, bridges[bridge].policyRules(db.Family())...)
-		rules = handlers.AppendOn(rules, bridge, bridges[bridge].networkRules(db)...)
-		rules = handlers.AppendOn(rules, bridge, versionRule(db, versionOfNode))
+	set := out.Owner(db, name, "node", n.Hostname, "firewall")
+	needs := selectedOn.Of(db, n.Hostname)
+	bridges := slices.Sorted(maps.Keys(needs))
+	for _, bridge := range bridges {
+		needs[bridge].networkRules(db, set.On(bridge))
 	}
-	give(handlers.OwnerOf(name, "node", n.Hostname, "firewall"), flow.Set{Rules: rules}, nil)
+	set.Distinct() // networks without a zone share their rules
+	for _, bridge := range bridges {
+		needs[bridge].policyRules(db.Family(), set.On(bridge))
+		versionRule(db, set.On(bridge), versionOfNode)
+	}
 }
 
-func (s selected) policyRules(family model.Family) []flow.Rule {
+func (s selected) policyRules(family model.Family, bridge rule.Draft) {
+	above := bridge.In(firewallTable(family), priorityAbovePolicies)
 	// No policy can tell what these errors are about; see errorsAboutReplies.
-	errors := flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, Registers: ingress, CTState: errorAboutReply}
-	rules := []flow.Rule{toGroups(family, priorityAbovePolicies, errors)}
+	above.If(reg.Ingress).ICMP().State(errorAboutReply).Goto(flow.TableGroupRules)
 	parts := clauses{table: firewallTable(family)}
 	done := map[uint32]bool{}
 	for _, id := range slices.SortedFunc(maps.Keys(s.profiles), netip.Addr.Compare) {
-		ports := flow.Match{EthType: flow.EthTypeIPv4, Address: id}
-		rules = append(rules, toGroups(family, priorityUndecided, ports))
+		ports := above.Matching(flow.Match{Address: id}).IP()
+		ports.Priority(priorityUndecided).Goto(flow.TableGroupRules)
 		if s.profiles[id].denies() {
-			rules = append(rules, simultaneousOpen(family, ports)...)
+			denySimultaneousOpen(ports)
 		}
 		for _, p := range s.profiles[id].policies {
 			for _, l := range p.listsIn(family) {
-				parts.addPart(l.priority, l.clause(firewallProfiles), ports)
+				parts.addPart(l.priority, l.clause(firewallProfiles), ports.Match())
 				if done[l.id] {
 					continue
 				}
 				done[l.id] = true
-				parts.addPart(l.priority, l.clause(firewallSides), l.sides()...)
+				parts.addPart(l.priority, l.clause(firewallSides), l.sides(bridge)...)
 				parts.addPart(l.priority, l.clause(firewallServices), l.services...)
 				if !p.isLong {
 					for peer := range l.peers.all() {
 						parts.addPart(l.priority, l.clause(firewallPeers), l.peerMatches(peer)...)
 					}
 				}
-				rules = append(rules, p.verdicts(l)...)
+				p.verdicts(l, bridge)
 			}
 		}
 	}
-	return append(rules, parts.rules...)
+	write(bridge, parts.rules...)
 }
 
-func toGroups(family model.Family, priority uint16, m flow.Match) flow.Rule {
-	return flow.Rule{Table: firewallTable(family), Priority: priority, Match: m, Goto: flow.TableGroupRules}
-}
-
-// simultaneousOpen drops a SYN that conntrack takes for a reply. Otherwise one packet with the server's address and port as
+// denySimultaneousOpen drops a SYN that conntrack takes for a reply. Otherwise one packet with the server's address and port as
 // its source, which allowedAddresses permit, would put a denied connection under the rules of the other direction.
-func simultaneousOpen(family model.Family, m flow.Match) []flow.Rule {
-	m.IPProto = flow.ProtoTCP
-	m.TCPFlags = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}
-	m.CTState = reply
-	out := flow.Rule{Table: firewallTable(family), Priority: priorityAbovePolicies, Match: m}
-	in := out
-	out.Match.Registers = egress
-	in.Match.Registers = ingress
-	return []flow.Rule{denied(out, true), denied(in, false)}
+func denySimultaneousOpen(ports rule.Draft) {
+	syn := ports.Opening().State(reply).If(reg.Unicast)
+	syn.If(reg.Egress).After(reg.DeniedEgress.Load()).Goto(flow.TableDrops)
+	syn.If(reg.Ingress).After(reg.DeniedIngress.Load()).Goto(flow.TableDrops)
 }
 
 // networkRules exempt neighbour discovery, and apply the policies to floods for unbound ports.
-func (s selected) networkRules(db state.View) (rules []flow.Rule) {
+func (s selected) networkRules(db state.View, bridge rule.Draft) {
 	for _, network := range slices.Sorted(maps.Keys(s.floods)) {
-		for _, m := range linkMessagesOf(db, network) {
-			rules = append(rules, toGroups(db.Family(), priorityAbovePolicies, m))
-		}
+		passLinkMessages(db, network, bridge.In(firewallTable(db.Family()), priorityAbovePolicies), flow.TableGroupRules)
 		if f, zone := s.floods[network], handlers.ZoneOf(db, network); !f.isEmpty() {
-			floods := unboundPorts(zone, ipv4)
-			rules = append(rules, f.enter(db, floods)...)
-			rules = append(rules, flow.Rule{Table: flow.TableIngress, Priority: priorityFirewall, Match: floods, Actions: []flow.Action{toFirewall}})
+			floods := unboundPorts(bridge, zone).IP()
+			f.enter(db, floods)
+			floods.In(flow.TableIngress, priorityFirewall).Do(toFirewall)
 		}
 	}
-	return dedup.By(rules, flow.Rule.Key) // networks without a zone share theirs
 }
 
-var toFirewall = flow.Resubmit{Table: flow.TableFirewallPort}
+var toFirewall = act.Resubmit(flow.TableFirewallPort)

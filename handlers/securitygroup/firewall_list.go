@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -59,7 +61,7 @@ func (s peerSet) all() iter.Seq[string] { return strings.FieldsSeq(string(s)) }
 
 // peerMatches returns the matches for one of the list's peers.
 func (l *firewallList) peerMatches(peer string) []flow.Match {
-	m := inFamily(l.family, remote(l.egress, netip.MustParsePrefix(peer)))
+	m := remote(l.family, l.egress, netip.MustParsePrefix(peer))
 	switch l.view {
 	case viewOwnTuple:
 		return ownHeaders(m)
@@ -209,21 +211,14 @@ func connectionLists(p *model.FirewallPolicy, services []model.FirewallService) 
 			lists = append(lists, l)
 		}
 		for _, m := range service(r.In(s.Family), model.SecurityGroupsOn) {
-			lists[at].services = append(lists[at].services, inFamily(s.Family, m))
+			lists[at].services = append(lists[at].services, m)
 			if p.Denies() && m.IPProto == flow.ProtoSCTP { // userspace conntrack may report port 0 for all SCTP
 				m.TPDst = flow.ExactPort(0)
-				lists[at].services = append(lists[at].services, inFamily(s.Family, m))
+				lists[at].services = append(lists[at].services, m)
 			}
 		}
 	}
 	return lists
-}
-
-func inFamily(f model.Family, m flow.Match) flow.Match {
-	if f == model.IPv6 {
-		return m.ToIPv6()
-	}
-	return m
 }
 
 // byOwnTuple returns the list with the same rules for viewOwnTuple.
@@ -283,39 +278,30 @@ func ownHeaders(m flow.Match) []flow.Match {
 	m.Connection = false
 	m.CTState = original
 	back := m
-	back.CTState = ifRelated(reverse)
+	back.CTState = relatedReply
 	back.IPSrc, back.IPDst = m.IPDst, m.IPSrc
 	back.TPSrc, back.TPDst = m.TPDst, m.TPSrc
 	return []flow.Match{m, back}
 }
 
-func ifRelated(s flow.Masked32) flow.Masked32 {
-	return flow.Masked32{Value: s.Value | flow.CTRel, Mask: s.Mask | flow.CTRel}
-}
+var relatedReply = flow.Masked32{Value: reverse.Value | flow.CTRel, Mask: reverse.Mask | flow.CTRel}
 
 // sides match the packets of any port that the list is about. The ICMP errors that a request causes count as its replies.
-func (l *firewallList) sides() []flow.Match {
-	first, answer := directionsOf(l.egress)
-	relatedAnswer := func(protocol uint8) flow.Match {
-		m := answer
-		m.IPProto = protocol
-		m.CTState = ifRelated(reverse)
-		return m
+func (l *firewallList) sides(bridge rule.Draft) []flow.Match {
+	requests, replies := sides(bridge, l.egress)
+	related := replies.State(relatedReply)
+	switch l.view {
+	case viewUDPReply:
+		return []flow.Match{requests.State(plainReply).Match()}
+	case viewOwnTuple:
+		return []flow.Match{
+			requests.TCP().State(began).Match(),
+			requests.Tracked(flow.CTRel).Match(),
+			related.TCP().Match(),
+			related.Protocol(flow.ProtoUDP).Match(),
+		}
 	}
-	if l.view == viewUDPReply {
-		first.CTState = plainReply
-		return []flow.Match{first}
-	}
-	if l.view == viewOwnTuple {
-		syn := first
-		syn.IPProto = flow.ProtoTCP
-		syn.CTState = began
-		first.CTState = ifRelated(original)
-		return []flow.Match{syn, first, relatedAnswer(flow.ProtoTCP), relatedAnswer(flow.ProtoUDP)}
-	}
-	first.CTState.Mask |= flow.CTRel
-	answer.CTState.Mask |= flow.CTRel
-	return []flow.Match{first, answer, relatedAnswer(flow.ProtoICMP)}
+	return []flow.Match{requests.Not(flow.CTRel).Match(), replies.Not(flow.CTRel).Match(), related.ICMP().Match()}
 }
 
 // coversHelper reports whether the list can match a control connection of FTP or TFTP.
@@ -337,32 +323,36 @@ func (p *firewallPolicy) listsIn(f model.Family) (lists []*firewallList) {
 	return lists
 }
 
-// verdicts returns the rules for the packets that one of the policy's lists matches. The first is that for a VM's unicast.
-func (p *firewallPolicy) verdicts(l *firewallList) []flow.Rule {
-	usual := flow.Rule{Table: firewallTable(l.family), Priority: l.priority, Match: flow.Match{ConjID: l.id}}
-	if p.passes {
-		return []flow.Rule{toGroups(l.family, l.priority, usual.Match)}
+// verdict returns the rule for a VM's unicast that one of the policy's lists matches. The connection log repeats it.
+func (p *firewallPolicy) verdict(l *firewallList) flow.Rule {
+	r := flow.Rule{Table: firewallTable(l.family), Priority: l.priority, Match: flow.Match{ConjID: l.id}}
+	switch {
+	case p.passes:
+		r.Goto = flow.TableGroupRules
+	case p.denies:
+		reason := reg.DeniedIngress
+		if l.egress {
+			reason = reg.DeniedEgress
+		}
+		r.Match.Registers = reg.Unicast.And(r.Match.Registers)
+		r.Actions = []flow.Action{reason.Load()}
+		r.Goto = flow.TableDrops
+	default:
+		r.Match.Metadata = flow.Masked64{Mask: clusterBit}
+		r.Goto = flow.TableGroupAllowed
 	}
-	other := usual
-	if p.denies {
-		other.Match.Registers = flow.Register(handlers.RegMulticast, 1) // the later receivers of a flood need RegDirection
-		return []flow.Rule{denied(usual, l.egress), other}
-	}
-	usual.Match.Metadata = flow.Masked64{Mask: clusterBit}
-	usual.Goto = flow.TableGroupAllowed
-	other.Match.Metadata = flow.Masked64{Value: clusterBit, Mask: clusterBit}
-	other.Goto = flow.TableGroupRules // only a group admits the cluster
-	return []flow.Rule{usual, other}
+	return r
 }
 
-// denied makes a rule drop unicast, and count it for the firewall.
-func denied(r flow.Rule, outbound bool) flow.Rule {
-	reason := uint32(handlers.DirectionDeniedIngress)
-	if outbound {
-		reason = handlers.DirectionDeniedEgress
+// verdicts writes the rules for all packets that one of the policy's lists matches.
+func (p *firewallPolicy) verdicts(l *firewallList, bridge rule.Draft) {
+	write(bridge, p.verdict(l))
+	table := bridge.In(firewallTable(l.family), l.priority)
+	switch {
+	case p.denies: // a flood is not counted, because its later receivers need the register of the direction
+		table.Conjunction(l.id).If(reg.Multicast).Drop()
+	case !p.passes: // only a group admits the cluster
+		cluster := table.Matching(flow.Match{Metadata: flow.Masked64{Value: clusterBit, Mask: clusterBit}})
+		cluster.Conjunction(l.id).Goto(flow.TableGroupRules)
 	}
-	r.Match.Registers = r.Match.Registers.And(handlers.RegMulticast, 0, allBits)
-	r.Actions = []flow.Action{handlers.Load(handlers.RegDirection, reason)}
-	r.Goto = flow.TableDrops
-	return r
 }

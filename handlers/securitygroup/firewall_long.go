@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -50,15 +50,11 @@ func longVersion(db state.View) uint32 {
 	return crc32.ChecksumIEEE(content)<<2 | (1 + uint32(db.Family()))
 }
 
-// versionRule returns one part of the conjunction. A node has its part also without long policies: that replaces the
+// versionRule writes one part of the conjunction. A node has its part also without long policies: that replaces the
 // former version at once, whereas a deletion may wait.
-func versionRule(db state.View, dimension uint8) flow.Rule {
-	r := flow.Rule{Table: flow.TableFirewallPort, Priority: priorityVersioned}
-	r.Actions = []flow.Action{flow.Conjunction{ID: longVersion(db), Dimension: dimension, Of: versionOfPeers}}
-	if dimension == versionOfPeers {
-		r.Match = ipv4
-	}
-	return r
+func versionRule(db state.View, packets rule.Draft, dimension uint8) {
+	part := flow.Conjunction{ID: longVersion(db), Dimension: dimension, Of: versionOfPeers}
+	packets.In(flow.TableFirewallPort, priorityVersioned).Do(part)
 }
 
 // longBridgesOn are the bridges of a worker on which a port has a long policy.
@@ -83,18 +79,18 @@ var longBridges = shared.NewScopes(func(db state.View, _ struct{}) (bridges []mo
 })
 
 // longLists computes the rules for the peers of all long policies.
-func longLists(db state.View, settings *model.Policy, give handlers.Give) {
+func longLists(db state.View, settings *model.Policy, out *rule.Output) {
 	if !settings.Enforced() {
 		return
 	}
 	for _, family := range model.Families {
-		db, give := handlers.InFamily(db, family, give)
+		db := db.In(family)
 		var lists []*firewallList
 		for _, p := range longPolicies.Of(db, struct{}{}) {
 			lists = append(lists, p.listsIn(family)...)
 		}
 		if len(lists) > 0 {
-			give(handlers.OwnerOf(name, "prefixes"), flow.Set{Rules: peerRules(db, lists)}, nil)
+			peerRules(out.Owner(db, name, "prefixes"), lists)
 		}
 	}
 }
@@ -107,8 +103,8 @@ type peerKey struct {
 	view     view
 }
 
-// peerRules returns the rules for the peers of some lists, and for their version.
-func peerRules(db state.View, lists []*firewallList) []flow.Rule {
+// peerRules writes the rules for the peers of some lists, and for their version.
+func peerRules(set *rule.Set, lists []*firewallList) {
 	actions := map[peerKey][]flow.Action{}
 	for _, l := range lists {
 		part := l.clause(firewallPeers)
@@ -117,20 +113,21 @@ func peerRules(db state.View, lists []*firewallList) []flow.Rule {
 			actions[key] = append(actions[key], part)
 		}
 	}
-	rules := make([]flow.Rule, 0, 1+len(actions)*3/2) // viewOwnTuple has two for each
-	rules = longBridges.Append(rules, db, struct{}{}, versionRule(db, versionOfPeers))
+	set.Rules = make([]flow.Rule, 0, 1+len(actions)*3/2) // viewOwnTuple has two for each
+	bridges := longBridges.On(set, struct{}{})
+	versionRule(set.View(), bridges.IP(), versionOfPeers)
 	for _, l := range lists {
+		table := bridges.In(firewallTable(l.family), l.priority)
 		for peer := range l.peers.all() {
 			key := peerKey{peer, l.priority, l.egress, l.view}
-			r := flow.Rule{Table: firewallTable(l.family), Priority: l.priority, Actions: actions[key]}
-			if r.Actions == nil { // an earlier list has given it
+			parts := actions[key]
+			if parts == nil { // an earlier list has written it
 				continue
 			}
 			delete(actions, key)
-			for _, r.Match = range l.peerMatches(peer) {
-				rules = longBridges.Append(rules, db, struct{}{}, r)
+			for _, m := range l.peerMatches(peer) {
+				table.Matching(m).Do(parts...)
 			}
 		}
 	}
-	return rules
 }

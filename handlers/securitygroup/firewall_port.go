@@ -6,6 +6,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -75,13 +78,12 @@ func (f profile) track(zone uint16, before ...flow.Action) []flow.Action {
 
 // Track returns the actions that lead a port's packet through conntrack to its firewall policies and groups.
 func Track(db state.View, p *model.Port, zone uint16) []flow.Action {
-	return profileOf(db, p).track(zone, handlers.Load(handlers.RegZone, uint32(zone)))
+	return profileOf(db, p).track(zone, reg.Zone.Is(uint32(zone)).Load())
 }
 
-// divert takes a port's tracked packets to its policies.
-func divert(mac model.MAC, m flow.Match) flow.Rule {
-	m.Address = pending
-	return flow.Rule{Table: flow.TableGroupRules, Priority: priorityDivert, Match: withCluster(mac, m), Actions: []flow.Action{toFirewall}}
+// undecided starts the rule that takes a port's tracked packets to its policies.
+func undecided(bridges rule.Draft, mac model.MAC) rule.Draft {
+	return bridges.In(flow.TableGroupRules, priorityDivert).Matching(flow.Match{Metadata: withCluster(mac), Address: pending})
 }
 
 // FailClosed returns the rules by which a port with a Deny passes nothing without its policies. They belong to the
@@ -90,52 +92,52 @@ func FailClosed(db state.View, p *model.Port) []flow.Rule {
 	if _, on := policyOf(db); !on || !profileOf(db, p).denies() {
 		return nil
 	}
-	return append(dropAll(p.MAC, priorityFailClosed), divert(p.MAC, flow.Match{})) // cluster ingress passes neither drop
+	set := rule.NewSet(db)
+	bridge := set.On(0) // the caller knows it
+	dropAll(bridge.Subject(uint64(handlers.SubjectOf(p.MAC))), priorityFailClosed)
+	undecided(bridge, p.MAC).Do(toFirewall) // cluster ingress passes neither drop
+	return set.Rules
 }
 
 // clusterBit tells handlers.ClusterSubjectOf a port from its own subject.
 var clusterBit = uint64(handlers.ClusterSubjectOf(model.MAC{}))
 
-// withCluster returns m for both subjects of a port.
-func withCluster(mac model.MAC, m flow.Match) flow.Match {
-	m.Metadata = flow.Masked64{Value: uint64(handlers.SubjectOf(mac)), Mask: ^clusterBit}
-	return m
+// withCluster matches both subjects of a port.
+func withCluster(mac model.MAC) flow.Masked64 {
+	return flow.Masked64{Value: uint64(handlers.SubjectOf(mac)), Mask: ^clusterBit}
 }
 
-// enter gives the profile to the packets of a match. That follows the recirculation, so a change loses no packet in flight.
-func (f profile) enter(db state.View, m flow.Match) []flow.Rule {
-	r := flow.Rule{Table: flow.TableFirewallPort, Priority: flow.PrioritySpecific, Match: m}
-	if len(f.missing) == 0 {
-		r.Actions = []flow.Action{flow.SetIP{Field: flow.FieldAddress, IP: f.id()}}
-		if f.isLongIn(db.Family()) {
-			r.Priority = priorityVersioned
-			r.Match.ConjID = longVersion(db)
-		}
-		if db.Family() == model.IPv4 {
-			r.Goto = flow.TableFirewallRules
-		} else { // a goto cannot reach a lower table
-			r.Actions = append(r.Actions, flow.Resubmit{Table: flow.TableFirewallRules6})
-		}
-		return []flow.Rule{r}
+// enter gives the profile to some packets. That follows the recirculation, so a change loses no packet in flight.
+func (f profile) enter(db state.View, packets rule.Draft) {
+	packets = packets.In(flow.TableFirewallPort, flow.PrioritySpecific)
+	if len(f.missing) > 0 {
+		unicast := packets.If(reg.Unicast)
+		unicast.If(reg.NotIngress).After(reg.DeniedEgress.Load()).Goto(flow.TableDrops)
+		unicast.If(reg.AnyIngress).After(reg.DeniedIngress.Load()).Goto(flow.TableDrops)
+		return
 	}
-	in := r
-	r.Match.Registers = m.Registers.And(handlers.RegDirection, 0, handlers.DirectionIngress)
-	in.Match.Registers = m.Registers.And(handlers.RegDirection, handlers.DirectionIngress, handlers.DirectionIngress)
-	return []flow.Rule{denied(r, true), denied(in, false)}
+	if f.isLongIn(db.Family()) {
+		packets = packets.Priority(priorityVersioned).Conjunction(longVersion(db))
+	}
+	setProfile := flow.SetIP{Field: flow.FieldAddress, IP: f.id()}
+	if db.Family() == model.IPv4 {
+		packets.After(setProfile).Goto(flow.TableFirewallRules)
+	} else { // a goto cannot reach a lower table
+		packets.Do(setProfile, act.Resubmit(flow.TableFirewallRules6))
+	}
 }
 
-// firewall returns the port's own rules in the tables of policies.
-func (v *vm) firewall() []flow.Rule {
-	if v.profile.isEmpty() {
-		return nil
-	}
+// firewall writes the port's own rules in the tables of policies.
+func (v *vm) firewall(bridges rule.Draft) {
 	parts := clauses{table: firewallTable(v.db.Family())}
 	for _, p := range v.profile.policies {
 		for _, l := range p.listsIn(v.db.Family()) {
 			if l.coversHelper() {
-				parts.addPart(l.priority, l.clause(firewallSides), v.expected(l.egress)...)
+				parts.addPart(l.priority, l.clause(firewallSides), v.expected(v.on(bridges), l.egress)...)
 			}
 		}
 	}
-	return slices.Concat(parts.rules, v.profile.enter(v.db, withCluster(v.MAC, ipv4)), []flow.Rule{divert(v.MAC, ipv4)})
+	write(bridges, parts.rules...)
+	v.profile.enter(v.db, bridges.Matching(flow.Match{Metadata: withCluster(v.MAC)}).IP())
+	undecided(bridges, v.MAC).IP().Do(toFirewall)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -58,7 +59,7 @@ func (l list) clause(dimension uint8) flow.Action {
 	return flow.Conjunction{ID: l.ID, Dimension: dimension, Of: l.dimensions()}
 }
 
-// accept is the rule for the packets that the list matches.
+// accept is the rule for the packets that the list matches. The connection log repeats it.
 func (l list) accept() flow.Rule {
 	return flow.Rule{Table: flow.TableGroupRules, Priority: l.priority, Match: flow.Match{ConjID: l.ID}, Goto: flow.TableGroupAllowed}
 }
@@ -67,8 +68,8 @@ func (l list) accept() flow.Rule {
 var known = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
 
 // remote matches connections with that address at the other end.
-func remote(outbound bool, a netip.Prefix) flow.Match {
-	m := flow.Match{EthType: flow.EthTypeIPv4, CTState: known}
+func remote(f model.Family, outbound bool, a netip.Prefix) flow.Match {
+	m := flow.Match{EthType: rule.EtherType(f), CTState: known}
 	if outbound {
 		m.IPDst = a
 	} else {
@@ -214,7 +215,7 @@ var usesOfPorts = state.NewUnion(state.GroupMembers,
 	})
 
 // group computes what a group allows, on each bridge where a VM has it.
-func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
+func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
 	p, on := policyOf(db)
 	lists := listsIn(db, g.ID)
 	if !on || len(lists) == 0 && db.Family() == model.IPv6 {
@@ -233,33 +234,33 @@ func group(db state.View, g *model.SecurityGroup, give handlers.Give) {
 			parts.add(l, services, service(r, p.mode)...)
 		}
 		if l.Prefix.IsValid() {
-			parts.add(l, endRemote, remote(l.Egress, l.Prefix))
+			parts.add(l, endRemote, remote(db.Family(), l.Egress, l.Prefix))
 		}
 		accept = append(accept, l.accept())
 	}
-	var rules [][]flow.Rule
 	uses := usesOf.Of(db, g.ID)
-	for i, u := range uses {
-		if i == 0 || uses[i-1].bridge != u.bridge {
-			rules = append(rules, handlers.On(u.bridge, accept...), handlers.On(u.bridge, parts.rules...))
-		}
-		if ends := vmEndsOf.Of(db, g.ID); u.unbound {
-			floods := unboundPorts(u.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: original})
-			rules = append(rules, handlers.On(u.bridge, withClauses(ends.priority, ends.ingress, floods)...))
+	var bridges []model.DPID
+	for _, u := range uses {
+		bridges = append(bridges, u.bridge)
+	}
+	bridges = slices.Compact(bridges)
+	set := out.Owner(db, name, "group", g.ID)
+	set.Rules = slices.Grow(set.Rules, len(bridges)*(len(accept)+len(parts.rules))+len(uses))
+	write(set.On(bridges...), accept...)
+	write(set.On(bridges...), parts.rules...)
+	for _, u := range uses {
+		if ends := vmEndsOf.Of(db, g.ID); u.unbound && len(ends.ingress) > 0 {
+			floods := unboundPorts(set.On(u.bridge), u.zone).IP().State(original)
+			floods.In(flow.TableGroupRules, ends.priority).Do(ends.ingress...)
 		}
 	}
-	give(handlers.OwnerOf(name, "group", g.ID), flow.Set{Rules: slices.Concat(rules...)}, nil)
 }
 
-// withClauses returns a rule with some conjunction actions for each match, or none without actions.
-func withClauses(priority uint16, actions []flow.Action, matches ...flow.Match) (rules []flow.Rule) {
-	if len(actions) == 0 {
-		return nil
+// write puts rules on some bridges. It is for those that are values first, because they are merged or repeated.
+func write(bridges rule.Draft, rules ...flow.Rule) {
+	for _, r := range rules {
+		bridges.In(r.Table, r.Priority).Matching(r.Match).After(r.Actions...).Goto(r.Goto)
 	}
-	for _, m := range matches {
-		rules = append(rules, flow.Rule{Table: flow.TableGroupRules, Priority: priority, Match: m, Actions: actions})
-	}
-	return rules
 }
 
 // clauses are parts of conjunctions. Those with the same priority and match are one rule.

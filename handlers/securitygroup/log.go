@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/connlog"
 	"kvnet/internal/dedup"
 	"kvnet/model"
@@ -15,7 +18,7 @@ import (
 // Each rule that decides for a logged port is repeated one priority higher, with a copy to the agent. These rules have their
 // own owner, so traffic does not depend on them.
 
-// verdicts is a set of connlog.Verdict, as in handlers.RegLogVerdict.
+// verdicts is a set of connlog.Verdict, as in reg.LogVerdict.
 type verdicts uint32
 
 const (
@@ -30,7 +33,7 @@ var (
 	verdictsOfMode = map[model.LogMode]verdicts{model.LogDenied: logsDenied, model.LogAll: logsAll}
 )
 
-// Numbers in handlers.RegLog, besides the ids of firewall lists.
+// Numbers in reg.LogList, besides the ids of firewall lists.
 const (
 	numberOfNoRule   = 0
 	numberOfOpenPort = maxFirewallID + 1
@@ -173,92 +176,103 @@ func (p *loggedPort) deciders(db state.View, bridge model.DPID, done map[loggedO
 	for _, policy := range p.profile.policies {
 		if d := policy.decision(); needs(d) {
 			for i := range policy.lists {
-				out = append(out, decider{d, policy.verdicts(&policy.lists[i])[0], policy.lists[i].id})
+				out = append(out, decider{d, policy.verdict(&policy.lists[i]), policy.lists[i].id})
 			}
 		}
 	}
 	if p.logs&logsDenied != 0 {
-		refuse := flow.Rule{Table: flow.TableGroupRules, Match: withCluster(p.mac, flow.Match{CTState: known}), Goto: flow.TableDrops}
+		refuse := flow.Rule{Table: flow.TableGroupRules, Match: flow.Match{Metadata: withCluster(p.mac), CTState: known}, Goto: flow.TableDrops}
 		out = append(out, decider{connlog.Decision{Verdict: connlog.Deny}, refuse, numberOfNoRule})
 	}
 	if settings, _ := policyOf(db); p.logs&logsAllowed != 0 && !settings.closed && len(p.groups) == 0 {
-		out = append(out, decider{connlog.Decision{Verdict: connlog.Allow}, withoutGroups(p.mac, flow.Match{}), numberOfOpenPort})
+		port := handlers.SubjectOf(p.mac).Match(flow.Match{})
+		admit := flow.Rule{Table: flow.TableGroupRules, Priority: priorityWithoutGroups, Match: port, Goto: flow.TableGroupAllowed}
+		out = append(out, decider{connlog.Decision{Verdict: connlog.Allow}, admit, numberOfOpenPort})
 	}
 	return out
 }
 
-// logging returns the rule with a copy: of every packet that it drops, or of first packets. Only an audit has the
-// receivers of a flood, because each resubmit shortens its reach.
-func (d *decider) logging() flow.Rule {
-	r := d.rule
-	r.Priority++
-	if d.Verdict != connlog.Audit {
-		r.Match.Registers = r.Match.Registers.And(handlers.RegMulticast, 0, allBits)
-	}
-	if d.Verdict != connlog.Deny {
-		r.Match.CTState = began
-	}
-	toLog := flow.Clone{
-		handlers.Load(handlers.RegLog, d.number),
-		handlers.Load(handlers.RegLogVerdict, uint32(verdictBits[d.Verdict])),
-		flow.Resubmit{Table: flow.TableLogFilter},
-		flow.Resubmit{Table: flow.TableLog},
-	}
-	r.Actions = append([]flow.Action{toLog}, r.Actions...)
-	return r
+// above starts a rule that takes packets from r.
+func above(bridges rule.Draft, r flow.Rule) rule.Draft {
+	return bridges.In(r.Table, r.Priority+1).Matching(r.Match)
 }
 
-// toAgent filters by verdict, because ports with different settings share the rules of their lists.
-func (p *loggedPort) toAgent() flow.Rule {
-	wanted := flow.Registers{}.And(handlers.RegLogVerdict, 0, ^uint32(p.logs))
-	return flow.Rule{
-		Table: flow.TableLog, Priority: flow.PrioritySpecific, Match: withCluster(p.mac, flow.Match{Registers: wanted}),
-		Actions: []flow.Action{flow.CopyToController{ID: connlog.ControllerID, Meter: p.meter, Rate: p.rate}},
+// log repeats the rule with a copy: of every packet that it drops, or of first packets. Only an audit has the
+// receivers of a flood, because each resubmit shortens its reach.
+func (d *decider) log(bridge rule.Draft) {
+	logged := above(bridge, d.rule)
+	if d.Verdict != connlog.Audit {
+		logged = logged.If(reg.Unicast)
 	}
+	if d.Verdict != connlog.Deny {
+		logged = logged.State(began)
+	}
+	toLog := flow.Clone{
+		reg.LogList.Is(d.number).Load(),
+		reg.LogVerdict.Is(uint32(verdictBits[d.Verdict])).Load(),
+		act.Resubmit(flow.TableLogFilter),
+		act.Resubmit(flow.TableLog),
+	}
+	logged.After(toLog).After(d.rule.Actions...).Goto(d.rule.Goto)
+}
+
+// copies starts a rule for the copies of the port's packets.
+func (p *loggedPort) copies(bridges rule.Draft) rule.Draft {
+	return bridges.In(flow.TableLog, flow.PrioritySpecific).Matching(flow.Match{Metadata: withCluster(p.mac)})
+}
+
+func (p *loggedPort) toAgent() flow.Action {
+	return flow.CopyToController{ID: connlog.ControllerID, Meter: p.meter, Rate: p.rate}
 }
 
 // connectionLog computes the rules that copy packets to a worker's agent. They serve both families.
-func connectionLog(db state.View, n *model.Node, give handlers.Give) {
-	var rules []flow.Rule
+func connectionLog(db state.View, n *model.Node, out *rule.Output) {
+	ports := loggedOn.Of(db, n.Hostname)
+	if len(ports) == 0 {
+		return
+	}
+	set := out.Owner(db, name, "node", n.Hostname, "log")
+	set.Optional = true
+	auditRules(db, ports, set)
+	stampRules(ports, set)
 	done := map[loggedObject]bool{}
-	for _, p := range loggedOn.Of(db, n.Hostname) {
+	for _, p := range ports {
+		// The verdict is checked here, because ports with different settings share the rules of their lists.
+		wanted := reg.LogVerdict.Bits(0, ^uint32(p.logs))
 		for _, s := range p.bridges {
+			bridge := set.On(s.DPID)
 			if !p.isTarget {
-				rules = handlers.AppendOn(rules, s.DPID, p.toAgent())
+				p.copies(bridge).If(wanted).Do(p.toAgent())
 			}
 			for _, d := range p.deciders(db, s.DPID, done) {
-				rules = handlers.AppendOn(rules, s.DPID, d.logging())
+				d.log(bridge)
 			}
 		}
 	}
-	if len(rules) > 0 {
-		rules = slices.Concat(rules, auditRules(db, n.Hostname), stampRules(db, n.Hostname))
-		give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
-		handlers.IfIPv6(db, n, give, connectionLog6)
+	if len(set.Rules) > 0 {
+		rule.IfIPv6(db, n, out, connectionLog6)
 	}
 }
 
 // connectionLog6 computes the few rules that IPv6 needs for itself.
-func connectionLog6(db state.View, n *model.Node, give handlers.Give) {
-	rules := append(unloggedLink(db, n), stampRules(db, n.Hostname)...)
-	give(handlers.OwnerOf(name, "node", n.Hostname, "log"), flow.Set{Rules: rules}, nil)
+func connectionLog6(db state.View, n *model.Node, out *rule.Output) {
+	ports := loggedOn.Of(db, n.Hostname)
+	set := out.Owner(db, name, "node", n.Hostname, "log")
+	unloggedLink(db, ports, set)
+	stampRules(ports, set)
 }
 
 // unloggedLink passes neighbour discovery above the groups, so that it does not seem to need an audit group.
-func unloggedLink(db state.View, n *model.Node) []flow.Rule {
+func unloggedLink(db state.View, ports []loggedPort, set *rule.Set) {
 	var uses []use
-	for _, p := range loggedOn.Of(db, n.Hostname) {
+	for _, p := range ports {
 		for _, s := range p.bridges {
 			uses = append(uses, use{bridge: s.DPID, network: p.network})
 		}
 	}
-	var rules []flow.Rule
 	for _, u := range dedup.List(uses) {
-		for _, m := range linkMessagesOf(db, u.network) {
-			rules = append(rules, flow.Rule{Switch: u.bridge, Table: flow.TableGroupRules, Priority: priorityUnlogged, Match: m, Goto: flow.TableGroupAllowed})
-		}
+		passLinkMessages(db, u.network, set.On(u.bridge).In(flow.TableGroupRules, priorityUnlogged), flow.TableGroupAllowed)
 	}
-	return rules
 }
 
 // LogOn returns what a node's agent needs for the connection log. The ports of a worker lack their names.

@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/connlog"
-	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -47,96 +49,77 @@ var isAuditGroup = state.NewFact(func(db state.View, id string) bool { return de
 
 func (p *loggedPort) isAudited() bool { return p.audit != nil && !p.isTarget }
 
-// auditRules returns those that serve both families.
-func auditRules(db state.View, worker string) (rules []flow.Rule) {
-	for _, p := range loggedOn.Of(db, worker) {
+// auditRules writes those that serve both families.
+func auditRules(db state.View, ports []loggedPort, set *rule.Set) {
+	for _, p := range ports {
 		if !p.isAudited() {
 			continue
 		}
-		own := append(p.floodRules(db), p.reportEstablished())
-		for _, id := range p.audit.groups {
-			for _, l := range listsOf.Of(db, id) {
-				own = append(own, readStamp(l))
+		for _, s := range p.bridges {
+			bridge := set.On(s.DPID)
+			p.floodRules(db, bridge)
+			reports := p.copies(bridge).If(atStep(connlog.StepReport))
+			reports.Do(flow.Meter{ID: p.audit.meter, Packets: p.rate}, flow.ToControllerID{ID: connlog.ControllerID})
+			for _, id := range p.audit.groups {
+				for _, l := range listsOf.Of(db, id) {
+					readStamp(bridge, l)
+				}
 			}
 		}
-		for _, s := range p.bridges {
-			rules = handlers.AppendOn(rules, s.DPID, own...)
-		}
 	}
-	type onBridge struct {
-		bridge model.DPID
-		key    flow.Key
-	}
-	return dedup.By(rules, func(r flow.Rule) onBridge { return onBridge{r.Switch, r.Key()} })
+	set.Distinct() // ports share the rules of their lists and networks
 }
 
 // floodRules leave out the port's own floods, which pass its ingress groups too. Unbound ports get a flood
 // together, so the first one's meter serves all.
-func (p *loggedPort) floodRules(db state.View) (rules []flow.Rule) {
+func (p *loggedPort) floodRules(db state.View, bridge rule.Draft) {
+	floods := bridge.In(flow.TableLog, flow.PriorityException).Subject(uint64(handlers.SubjectOf(p.mac))).If(reg.Stateless)
 	for _, mac := range p.audit.macs {
-		own := handlers.SubjectOf(p.mac).Match(flow.Match{Registers: stateless, EthSrc: mac})
-		rules = append(rules, flow.Rule{Table: flow.TableLog, Priority: flow.PriorityException, Match: own})
+		floods.FromMAC(mac).Drop()
 	}
 	if p.audit.unbound {
-		shared := p.toAgent()
-		shared.Match = unboundPorts(handlers.ZoneOf(db, p.network), flow.Match{Registers: flow.Register(handlers.RegLogVerdict, uint32(logsAudited))})
-		rules = append(rules, shared)
+		unbound := unboundPorts(bridge, handlers.ZoneOf(db, p.network))
+		unbound.In(flow.TableLog, flow.PrioritySpecific).If(reg.LogVerdict.Is(uint32(logsAudited))).Do(p.toAgent())
 	}
-	return rules
 }
 
 // readStamp repeats a list's rule for established connections.
-func readStamp(l list) flow.Rule {
+func readStamp(bridge rule.Draft, l list) {
 	labelBit := uint8(serverLabelBit)
 	if l.Egress {
 		labelBit = clientLabelBit
 	}
-	r := l.accept()
-	r.Priority++
-	r.Match.CTState = established
-	r.Actions = []flow.Action{flow.Clone{
-		handlers.Load(handlers.RegLog, l.ID|numberOfGroups),
-		handlers.Load(handlers.RegLogVerdict, uint32(connlog.StepEstablished)),
-		handlers.Load(handlers.RegLogLabelBit, uint32(labelBit)),
-		flow.Move{From: flow.FieldCTLabel, FromBit: labelBit, Bits: stampBits, To: handlers.Field(handlers.RegLogOldStamp)},
-		flow.Resubmit{Table: flow.TableLogFilter},
-		flow.Resubmit{Table: flow.TableLog},
-	}}
-	return r
+	toLog := flow.Clone{
+		reg.LogList.Is(l.ID | numberOfGroups).Load(),
+		atStep(connlog.StepEstablished).Load(),
+		reg.LogLabelBit.Is(uint32(labelBit)).Load(),
+		flow.Move{From: flow.FieldCTLabel, FromBit: labelBit, Bits: stampBits, To: reg.LogOldStamp.Field()},
+		act.Resubmit(flow.TableLogFilter),
+		act.Resubmit(flow.TableLog),
+	}
+	accept := l.accept()
+	above(bridge, accept).State(established).After(toLog).Goto(accept.Goto)
 }
 
-func atStep(s connlog.Step) flow.Registers { return flow.Register(handlers.RegLogVerdict, uint32(s)) }
+func atStep(s connlog.Step) reg.Value { return reg.LogVerdict.Is(uint32(s)) }
 
 // stampRules report a connection, and then write its label. The ct action makes the datapath really clone the packet. So a meter
 // that drops ends only the clone, and leaves the report to the next packet. Userspace conntrack would deliver a cloned fragment.
-func stampRules(db state.View, worker string) (rules []flow.Rule) {
-	for _, p := range loggedOn.Of(db, worker) {
+func stampRules(ports []loggedPort, set *rule.Set) {
+	for _, p := range ports {
 		if !p.isAudited() {
 			continue
 		}
-		for _, labelBit := range []uint8{clientLabelBit, serverLabelBit} {
-			unreported := atStep(connlog.StepUnreported).And(handlers.RegLogLabelBit, uint32(labelBit), allBits)
-			r := flow.Rule{
-				Table: flow.TableLog, Priority: flow.PrioritySpecific,
-				Match: withCluster(p.mac, flow.Match{EthType: flow.EthTypeIPv4, Fragment: flow.FragmentNo, Registers: unreported}),
-				Actions: []flow.Action{flow.Clone{
-					handlers.Load(handlers.RegLogVerdict, uint32(connlog.StepReport)),
-					flow.Resubmit{Table: flow.TableLog},
-					flow.CT{Commit: true, SameZone: true, LabelFrom: handlers.Field(handlers.RegLogNewStamp), LabelBit: labelBit},
-				}},
-			}
-			for _, s := range p.bridges {
-				rules = handlers.AppendOn(rules, s.DPID, r)
+		for _, s := range p.bridges {
+			unreported := p.copies(set.On(s.DPID)).If(atStep(connlog.StepUnreported)).Fragment(flow.FragmentNo)
+			for _, labelBit := range []uint8{clientLabelBit, serverLabelBit} {
+				unreported.If(reg.LogLabelBit.Is(uint32(labelBit))).Do(flow.Clone{
+					atStep(connlog.StepReport).Load(),
+					act.Resubmit(flow.TableLog),
+					flow.CT{Commit: true, SameZone: true, LabelFrom: reg.LogNewStamp.Field(), LabelBit: labelBit},
+				})
 			}
 		}
-	}
-	return rules
-}
-
-func (p *loggedPort) reportEstablished() flow.Rule {
-	return flow.Rule{
-		Table: flow.TableLog, Priority: flow.PrioritySpecific, Match: withCluster(p.mac, flow.Match{Registers: atStep(connlog.StepReport)}),
-		Actions: []flow.Action{flow.Meter{ID: p.audit.meter, Packets: p.rate}, flow.ToControllerID{ID: connlog.ControllerID}},
 	}
 }
 

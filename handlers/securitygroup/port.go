@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -12,14 +14,14 @@ import (
 )
 
 // port computes what the VM of a port and its address need.
-func port(db state.View, p *model.Port, give handlers.Give) {
+func port(db state.View, p *model.Port, out *rule.Output) {
 	rules, on := policyOf(db)
 	if !on || handlers.IsPlain(db, p.NetworkID) {
 		return
 	}
-	ofVM(db, p, rules.closed || len(p.SecurityGroups) > 0, give)
+	ofVM(db, p, rules.closed || len(p.SecurityGroups) > 0, out)
 	if len(p.SecurityGroups) > 0 && !p.MAC.IsMulticast() && handlers.CheckMAC(db, p) == nil {
-		give(handlers.OwnerOf(name, "member", p.Key()), asRemote(db, p), nil)
+		asRemote(db, p, out.Owner(db, name, "member", p.Key()))
 	}
 }
 
@@ -38,38 +40,41 @@ type vm struct {
 const usualRules = 20
 
 // ofVM computes the rules on the bridges that a VM is on, or may be moving to.
-func ofVM(db state.View, p *model.Port, judged bool, give handlers.Give) {
-	owner := handlers.OwnerOf(name, "port", p.Key())
+func ofVM(db state.View, p *model.Port, judged bool, out *rule.Output) {
+	set := out.Owner(db, name, "port", p.Key())
 	attachments, _ := handlers.Attachments(db, p)
 	if len(attachments) == 0 {
-		give.Emit(owner, flow.Set{}) // the VM doesn't run
-		return
+		return // the VM doesn't run
 	}
 	v := vm{Port: p, db: db, zone: handlers.ZoneOf(db, p.NetworkID), judged: judged, profile: profileOf(db, p)}
-	var own, groups []flow.Rule
-	var waiting []*model.Problem
 	if judged || !v.profile.isEmpty() {
 		v.ip = handlers.OwnAddress(db, p)
-		own = v.connections(len(attachments) == 1 && !handlers.MayBeAnywhere(db, p))
-		waiting = v.problems()
-		if v.profile.isEmpty() {
-			own = v.appendGroups(own)
-		} else {
-			groups = v.appendGroups(nil)
+		set.WaitFor(v.problems()...)
+		set.Rules = make([]flow.Rule, 0, usualRules*len(attachments))
+		var bridges []model.DPID
+		for _, a := range attachments {
+			bridges = append(bridges, a.DPID)
 		}
+		v.connections(set.On(bridges...), len(attachments) == 1 && !handlers.MayBeAnywhere(db, p))
+		ofGroups := set
+		if !v.profile.isEmpty() {
+			v.firewall(set.On(bridges...))
+			// A team can make these too large for a switch, which must not hold up a policy.
+			ofGroups = out.Owner(db, name, "port", p.Key(), "groups")
+			ofGroups.Optional = true
+		}
+		v.groups(v.on(ofGroups.On(bridges...)))
 	}
-	var set, ofGroups flow.Set
 	for _, a := range attachments {
-		set.Rules = handlers.AppendOn(set.Rules, a.DPID, own...)
-		ofGroups.Rules = handlers.AppendOn(ofGroups.Rules, a.DPID, groups...)
 		if floodedAsUnbound(a) {
-			set.Rules = handlers.AppendOn(set.Rules, a.DPID, v.unboundFloods(a)...)
+			v.unboundFloods(set.On(a.DPID), a)
 		}
 	}
-	give.Emit(owner, set, waiting...)
-	if len(groups) > 0 { // a team can make these too large for a switch, which must not hold up a policy
-		give(handlers.OwnerOf(name, "port", p.Key(), "groups"), ofGroups, nil)
-	}
+}
+
+// on narrows a rule to the packets for which the port is evaluated.
+func (v *vm) on(packets rule.Draft) rule.Draft {
+	return packets.Subject(uint64(handlers.SubjectOf(v.MAC)))
 }
 
 func (v *vm) problems() (waiting []*model.Problem) {
@@ -87,40 +92,34 @@ func (v *vm) problems() (waiting []*model.Problem) {
 	return waiting
 }
 
-// connections are the rules that need no list of a group. settled says that the VM is on one known bridge.
-func (v *vm) connections(settled bool) []flow.Rule {
-	rules := append(make([]flow.Rule, 0, usualRules), v.tracked()...)
+// connections writes the rules that need no list. settled says that the VM is on one known bridge.
+func (v *vm) connections(bridges rule.Draft, settled bool) {
+	port := v.on(bridges)
+	v.tracked(port)
 	if v.ip.IsValid() {
-		rules = append(rules, ownConnections(v.Port, v.ip, v.profile)...)
+		v.ownConnections(port)
 	}
 	if settled {
-		for _, mac := range handlers.HeldMACs(v.db, v.Port) {
-			rules = append(rules, commitAtIngress(mac, v.zone))
-		}
+		v.commitAtIngress(bridges)
 	}
-	if port := handlers.SubjectOf(v.MAC); v.forwardsDHCP() {
+	if v.forwardsDHCP() {
 		requests, responses := forwardedDHCP(v.Port, v.network())
 		for _, m := range requests {
-			rules = append(rules, bypassEgress(port.Match(m)))
+			bypassEgress(v.on(bridges.Matching(m)))
 		}
-		rules = append(rules, v.admitDHCP(port.Match(responses), !v.profile.isEmpty())...)
+		v.admitDHCP(v.on(bridges.Matching(responses)), !v.profile.isEmpty())
 	}
+	withoutGroups := port.In(flow.TableGroupRules, priorityWithoutGroups).IP()
 	if !v.judged {
-		rules = append(rules, withoutGroups(v.MAC, flow.Match{EthType: flow.EthTypeIPv4, CTState: known}))
+		withoutGroups.State(known).Goto(flow.TableGroupAllowed)
 	}
 	if !v.profile.denies() && (!v.judged || allowsEverything(v.db, v.Port)) {
-		rules = append(rules, halfConnections(v.MAC))
+		withoutGroups.Tracked(flow.CTInv).Goto(flow.TableGroupAllowed) // for asymmetric paths
 	}
-	return append(rules, v.firewall()...)
 }
 
-// withoutGroups allows packets of a port whatever its groups say.
-func withoutGroups(mac model.MAC, m flow.Match) flow.Rule {
-	return flow.Rule{Table: flow.TableGroupRules, Priority: flow.PriorityGeneral, Match: handlers.SubjectOf(mac).Match(m), Goto: flow.TableGroupAllowed}
-}
-
-// appendGroups appends the port's part in the lists of its groups.
-func (v *vm) appendGroups(rules []flow.Rule) []flow.Rule {
+// groups writes the port's part in the lists of its groups.
+func (v *vm) groups(port rule.Draft) {
 	var byPriority []vmEnds
 	for _, id := range v.SecurityGroups {
 		more := vmEndsOf.Of(v.db, id)
@@ -133,48 +132,63 @@ func (v *vm) appendGroups(rules []flow.Rule) []flow.Rule {
 		ends.cluster = append(ends.cluster, more.cluster...)
 	}
 	for _, e := range byPriority {
-		rules = append(rules, withClauses(e.priority, e.egress, append(sides(v.MAC, true), v.expected(true)...)...)...)
-		rules = append(rules, withClauses(e.priority, e.ingress, append(sides(v.MAC, false), v.expected(false)...)...)...)
+		lists := port.In(flow.TableGroupRules, e.priority)
+		v.join(lists, true, e.egress)
+		v.join(lists, false, e.ingress)
 		if len(e.cluster) > 0 {
-			rules = append(rules, withClauses(e.priority, e.cluster, sidesOf(handlers.ClusterSubjectOf(v.MAC), false)...)...)
+			requests, replies := sides(lists.Subject(uint64(handlers.ClusterSubjectOf(v.MAC))), false)
+			requests.Do(e.cluster...)
+			replies.Do(e.cluster...)
 		}
 	}
 	if v.profile.allowsIngress() || slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
-		rules = append(rules, errorsAboutReplies(v.db.Family(), v.Port, v.ip)...)
+		v.errorsAboutReplies(port)
 	}
-	return rules
+}
+
+// join gives some conjunction actions to the port's connections of one direction.
+func (v *vm) join(port rule.Draft, outbound bool, actions []flow.Action) {
+	if len(actions) == 0 {
+		return
+	}
+	requests, replies := sides(port, outbound)
+	requests.Do(actions...)
+	replies.Do(actions...)
+	for _, m := range v.expected(port, outbound) {
+		port.Matching(m).Do(actions...)
+	}
 }
 
 // expected matches the connections that a helper expects for the port's control connections of one direction.
-func (v *vm) expected(outbound bool) []flow.Match {
+func (v *vm) expected(port rule.Draft, outbound bool) []flow.Match {
 	switch {
 	case !v.db.Policy().UsesHelpers():
 	case v.ip.IsValid():
-		return []flow.Match{related(v.MAC, v.ip, outbound)}
+		return []flow.Match{related(port, v.ip, outbound)}
 	case v.Addressless():
-		return relatedUDP(v.MAC, outbound)
+		return relatedUDP(port, outbound)
 	}
 	return nil
 }
 
 // unboundFloods admit the floods that need no list, where they reach the port together with others.
-func (v *vm) unboundFloods(a handlers.Attachment) (rules []flow.Rule) {
+func (v *vm) unboundFloods(bridge rule.Draft, a handlers.Attachment) {
 	if v.judged && !v.forwardsDHCP() {
-		return nil
+		return
 	}
 	hasPolicies := floodsHavePolicies.Of(v.db, networkOnBridge{v.NetworkID, a.Worker, a.DPID})
 	switch {
 	case v.judged:
 	case hasPolicies:
-		rules = append(rules, bypassGroups(unboundPorts(v.zone, flow.Match{EthType: flow.EthTypeIPv4, CTState: known})))
+		bypassGroups(unboundPorts(bridge, v.zone).IP())
 	default:
-		return []flow.Rule{bypassIngress(unboundPorts(v.zone, flow.Match{}))}
+		bypassIngress(unboundPorts(bridge, v.zone))
+		return
 	}
 	if v.forwardsDHCP() {
 		_, responses := forwardedDHCP(v.Port, v.network())
-		rules = append(rules, v.admitDHCP(unboundPorts(v.zone, responses), hasPolicies)...)
+		v.admitDHCP(unboundPorts(bridge.Matching(responses), v.zone), hasPolicies)
 	}
-	return rules
 }
 
 // forwardsDHCP is about IPv4. See linkMessages for DHCPv6.
@@ -185,26 +199,22 @@ func (v *vm) forwardsDHCP() bool {
 func (v *vm) network() netip.Prefix { return handlers.NetworkOf(v.db, v.NetworkID).Prefix() }
 
 // admitDHCP lets responses pass the groups. Only those from the port's network also pass its firewall policies.
-func (v *vm) admitDHCP(responses flow.Match, hasPolicies bool) []flow.Rule {
-	if !hasPolicies || responses.IPSrc.IsValid() {
-		return []flow.Rule{bypassIngress(responses)}
+func (v *vm) admitDHCP(responses rule.Draft, hasPolicies bool) {
+	if !hasPolicies || responses.Match().IPSrc.IsValid() {
+		bypassIngress(responses)
+		return
 	}
-	tracked := responses
-	tracked.CTState = known
-	rules := []flow.Rule{bypassGroups(tracked)}
+	bypassGroups(responses)
 	if network := v.network(); network.Addr().Is4() && network.Bits() > 0 {
-		responses.IPSrc = network
-		rules = append(rules, bypassIngress(responses))
+		bypassIngress(responses.From(network))
 	}
-	return rules
 }
 
 func floodedAsUnbound(a handlers.Attachment) bool { return a.Interface == "" || a.Learning }
 
-// unboundPorts returns m for floods to the unbound ports of the network with a zone.
-func unboundPorts(zone uint16, m flow.Match) flow.Match {
-	m.Registers = m.Registers.And(handlers.RegZone, uint32(zone), allBits)
-	return handlers.UnboundPorts.Match(m)
+// unboundPorts narrows a rule to the floods for the unbound ports of the network with a zone.
+func unboundPorts(packets rule.Draft, zone uint16) rule.Draft {
+	return packets.Subject(uint64(handlers.UnboundPorts)).If(reg.Zone.Is(uint32(zone)))
 }
 
 // forwardedDHCP matches what passes a port's groups so that it gets a lease from a server in its network.
@@ -225,39 +235,30 @@ func forwardedDHCP(p *model.Port, network netip.Prefix) (requests []flow.Match, 
 
 // tracked leads the IP packets of a VM through the connection tracker to the lists. Other protocols, of
 // which the lists know nothing, are dropped, and so is everything while the network has no zone.
-func (v *vm) tracked() (rules []flow.Rule) {
+func (v *vm) tracked(port rule.Draft) {
 	if v.judged {
-		rules = dropAll(v.MAC, priorityOther)
+		dropAll(port, priorityOther)
 	}
 	if v.zone == 0 {
-		return rules
+		return
 	}
-	port := handlers.SubjectOf(v.MAC)
-	network := handlers.Load(handlers.RegZone, uint32(v.zone))
+	var setZone flow.Action = reg.Zone.Is(uint32(v.zone)).Load()
+	ip := port.IP()
+	floods := ip.If(reg.Stateless)
 	priority := priorityTrack
-	floods := flow.Rule{
-		Table: flow.TableIngress, Priority: priorityStateless, Match: port.Match(flow.Match{EthType: flow.EthTypeIPv4, Registers: stateless}),
-		Actions: []flow.Action{network},
-	}
 	if v.profile.isEmpty() {
-		floods.Goto = flow.TableGroupRules
+		floods.In(flow.TableIngress, priorityStateless).After(setZone).Goto(flow.TableGroupRules)
 	} else {
 		priority = priorityFirewall
-		floods.Priority = priorityFirewallStateless
-		floods.Actions = append(floods.Actions, toFirewall)
+		floods.In(flow.TableIngress, priorityFirewallStateless).Do(setZone, toFirewall)
 	}
-	return append(rules,
-		flow.Rule{Table: flow.TableEgress, Priority: priority, Match: port.Match(ipv4), Actions: v.profile.track(v.zone, network)},
-		flow.Rule{
-			Table: flow.TableIngress, Priority: priority, Match: port.Match(ipv4),
-			Actions: v.profile.track(v.zone, network, handlers.Load(handlers.RegDirection, handlers.DirectionIngress)),
-		},
-		floods)
+	ip.In(flow.TableEgress, priority).Do(v.profile.track(v.zone, setZone)...)
+	ip.In(flow.TableIngress, priority).Do(v.profile.track(v.zone, setZone, reg.Ingress.Load())...)
 }
 
-func dropAll(mac model.MAC, priority uint16) []flow.Rule {
-	port := handlers.SubjectOf(mac).Match(flow.Match{})
-	return []flow.Rule{{Table: flow.TableEgress, Priority: priority, Match: port}, {Table: flow.TableIngress, Priority: priority, Match: port}}
+func dropAll(port rule.Draft, priority uint16) {
+	port.In(flow.TableEgress, priority).Drop()
+	port.In(flow.TableIngress, priority).Drop()
 }
 
 // The states of packets that go the way of their connection's first one, and of the others.
@@ -266,25 +267,12 @@ var (
 	reverse  = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTInv | flow.CTRpl}
 )
 
-// sides match the packets of a VM that rules of one direction are about: those of the first
-// sender of a connection when the VM sends (egress) or gets them (ingress), and the answers
-// the other way.
-func sides(mac model.MAC, outbound bool) []flow.Match {
-	return sidesOf(handlers.SubjectOf(mac), outbound)
-}
-
-func sidesOf(port handlers.Subject, outbound bool) []flow.Match {
-	first, answer := directionsOf(outbound)
-	return []flow.Match{port.Match(first), port.Match(answer)}
-}
-
-// directionsOf is sides for any port.
-func directionsOf(outbound bool) (first, answer flow.Match) {
-	const bit = handlers.DirectionIngress // it is set for stateless ingress too
-	first = flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Registers{}.And(handlers.RegDirection, 0, bit), CTState: original}
-	answer = flow.Match{EthType: flow.EthTypeIPv4, Registers: flow.Registers{}.And(handlers.RegDirection, bit, bit), CTState: reverse}
-	if !outbound {
-		first.Registers, answer.Registers = answer.Registers, first.Registers
+// sides narrow a rule to the packets of a VM that lists of one direction are about: the requests that
+// it sends (egress) or receives (ingress), and the replies the other way.
+func sides(packets rule.Draft, outbound bool) (requests, replies rule.Draft) {
+	ip := packets.IP()
+	if outbound {
+		return ip.If(reg.NotIngress).State(original), ip.If(reg.AnyIngress).State(reverse)
 	}
-	return first, answer
+	return ip.If(reg.AnyIngress).State(original), ip.If(reg.NotIngress).State(reverse)
 }

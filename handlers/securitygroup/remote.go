@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
 	"kvnet/internal/dedup"
 	"kvnet/internal/ipam"
@@ -16,7 +18,7 @@ import (
 
 // asRemote adds the addresses of a port to the lists about the groups that it has, for the networks in which
 // these addresses can be the port's.
-func asRemote(db state.View, p *model.Port) (set flow.Set) {
+func asRemote(db state.View, p *model.Port, set *rule.Set) {
 	addresses := slices.DeleteFunc(handlers.AllowedPrefixesIn(db.Family(), p), func(a netip.Prefix) bool {
 		return a.Bits() == 0 // a VM that may send from anywhere: its group is not everybody
 	})
@@ -38,8 +40,8 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 			if byUser[u] == nil {
 				users, byUser[u] = append(users, u), &clauses{table: flow.TableGroupRules}
 			}
-			m := remote(l.Egress, a)
-			m.Registers = flow.Register(handlers.RegZone, uint32(handlers.ZoneOf(db, u.network)))
+			m := remote(db.Family(), l.Egress, a)
+			m.Registers = reg.Zone.Is(uint32(handlers.ZoneOf(db, u.network))).And(m.Registers)
 			byUser[u].add(l, endRemote, m)
 		}
 	}
@@ -51,14 +53,11 @@ func asRemote(db state.View, p *model.Port) (set flow.Set) {
 		}
 	}
 	for _, u := range users {
-		for _, r := range byUser[u].rules {
-			set.Rules = userBridges.Append(set.Rules, db, u, r)
-		}
+		write(userBridges.On(set, u), byUser[u].rules...)
 	}
 	if len(users) > 1 && !db.SharesRules() {
 		set.Rules = mergeClauses(set.Rules)
 	}
-	return set
 }
 
 // mergeClauses makes one rule of those with the same key on a bridge, as the engine does for shared ones.

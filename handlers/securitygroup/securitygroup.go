@@ -2,6 +2,7 @@ package securitygroup
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/internal/rule"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -16,8 +17,9 @@ const name = "securitygroup"
 // The prefixes of long policies have one for the whole cluster.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
-		handlers.ForFamilies(node), handlers.ForFamilies(group), handlers.ForFamilies(port), handlers.ForMembers(check), handlers.For(network),
-		handlers.ForFamilies(firewall), handlers.For(longLists), handlers.For(connectionLog),
+		rule.ForFamilies(node), rule.ForFamilies(group), rule.ForFamilies(port),
+		rule.ForEach((*model.LoadBalancer).MembersByFamily, check), rule.For(network),
+		rule.ForFamilies(firewall), rule.For(longLists), rule.For(connectionLog),
 	}}
 }
 

@@ -1,6 +1,7 @@
 package securitygroup
 
 import (
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -15,7 +16,7 @@ func service(r *model.SecurityGroupRule, mode model.SecurityGroupMode) []flow.Ma
 }
 
 func serviceOf(protocol uint8, r *model.SecurityGroupRule, mode model.SecurityGroupMode) (out []flow.Match) {
-	m := flow.Match{EthType: flow.EthTypeIPv4, CTState: known, IPProto: protocol}
+	m := flow.Match{EthType: rule.EtherType(r.Family()), CTState: known, IPProto: protocol}
 	m.Connection = m.IPProto != 0
 	onos := mode == model.SecurityGroupsONOS
 	low, high := r.PortRangeMin, r.PortRangeMax
@@ -27,6 +28,10 @@ func serviceOf(protocol uint8, r *model.SecurityGroupRule, mode model.SecurityGr
 		}
 		// The tracker has the type as source port, and the code as destination port.
 		m.TPSrc, m.TPDst = exact(low), exact(high)
+		if p == flow.ProtoICMP && r.Family() == model.IPv6 {
+			m.IPProto = flow.ProtoICMPv6
+			m.TPSrc = pingInIPv6(m.TPSrc)
+		}
 	case p == flow.ProtoTCP, p == flow.ProtoUDP, p == flow.ProtoSCTP:
 		for _, ports := range portsOf(low, high) {
 			if onos && isEgress(r) {
@@ -39,6 +44,23 @@ func serviceOf(protocol uint8, r *model.SecurityGroupRule, mode model.SecurityGr
 		return out
 	}
 	return []flow.Match{m}
+}
+
+// The ICMP types of ping in each family, as the source port of a connection.
+var (
+	echoRequest = [...]flow.PortMask{model.IPv4: flow.ExactPort(8), model.IPv6: flow.ExactPort(128)}
+	echoReply   = [...]flow.PortMask{model.IPv4: flow.ExactPort(0), model.IPv6: flow.ExactPort(129)}
+)
+
+// pingInIPv6 is for an IPv6 rule whose protocol is written with a leading zero, as "01". Unlike "1", that has IPv4's types of ping.
+func pingInIPv6(icmpType flow.PortMask) flow.PortMask {
+	switch icmpType {
+	case echoRequest[model.IPv4]:
+		return echoRequest[model.IPv6]
+	case echoReply[model.IPv4]:
+		return echoReply[model.IPv6]
+	}
+	return icmpType
 }
 
 func exact(n *int32) flow.PortMask {
