@@ -35,6 +35,7 @@ func groupsExample(t *testing.T, seed int) state.View {
 			}
 			if oneIn(3) {
 				n.DHCP = new(false)
+				n.IPv6Mode = model.ModeExternal
 			}
 		})
 		if oneIn(8) {
@@ -106,6 +107,7 @@ func groupsExample(t *testing.T, seed int) state.View {
 			p.Rules = append(p.Rules, r)
 		}
 		if seed%10 == 3 && name <= "p1" {
+			p.Rules = append(p.Rules, model.FirewallRule{Direction: "egress", Protocol: "TCP", RemoteIPPrefix: prefix("11.0.0.0/24")})
 			for i := range 260 {
 				for _, peer := range []string{"11.%d.%d.0/24", "fd00:%d:%d::/64"} {
 					r := model.FirewallRule{Direction: "egress", Protocol: "UDP", PortRangeMin: new(int32(53))}

@@ -81,8 +81,8 @@ func Track(db state.View, p *model.Port, zone uint16) []flow.Action {
 	return profileOf(db, p).track(zone, reg.Zone.Is(uint32(zone)).Load())
 }
 
-// undecided starts the rule that takes a port's tracked packets to its policies.
-func undecided(bridges rule.Draft, mac model.MAC) rule.Draft {
+// awaitingPolicies starts a rule for the tracked packets of a port that have yet to meet its policies.
+func awaitingPolicies(bridges rule.Draft, mac model.MAC) rule.Draft {
 	return bridges.In(flow.TableGroupRules, priorityDivert).Matching(flow.Match{Metadata: withCluster(mac), Address: pending})
 }
 
@@ -95,7 +95,7 @@ func FailClosed(db state.View, p *model.Port) []flow.Rule {
 	set := rule.NewSet(db)
 	bridge := set.On(0) // the caller knows it
 	dropAll(bridge.Subject(uint64(handlers.SubjectOf(p.MAC))), priorityFailClosed)
-	undecided(bridge, p.MAC).Do(toFirewall) // cluster ingress passes neither drop
+	awaitingPolicies(bridge, p.MAC).Do(toFirewall) // cluster ingress passes neither drop
 	return set.Rules
 }
 
@@ -139,5 +139,5 @@ func (v *vm) firewall(bridges rule.Draft) {
 	}
 	write(bridges, parts.rules...)
 	v.profile.enter(v.db, bridges.Matching(flow.Match{Metadata: withCluster(v.MAC)}).IP())
-	undecided(bridges, v.MAC).IP().Do(toFirewall)
+	awaitingPolicies(bridges, v.MAC).IP().Do(toFirewall)
 }

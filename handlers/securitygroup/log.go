@@ -181,7 +181,8 @@ func (p *loggedPort) deciders(db state.View, bridge model.DPID, done map[loggedO
 		}
 	}
 	if p.logs&logsDenied != 0 {
-		refuse := flow.Rule{Table: flow.TableGroupRules, Match: flow.Match{Metadata: withCluster(p.mac), CTState: known}, Goto: flow.TableDrops}
+		port := flow.Match{Metadata: withCluster(p.mac), CTState: known}
+		refuse := flow.Rule{Table: flow.TableGroupRules, Match: port, Goto: flow.TableDrops}
 		out = append(out, decider{connlog.Decision{Verdict: connlog.Deny}, refuse, numberOfNoRule})
 	}
 	if settings, _ := policyOf(db); p.logs&logsAllowed != 0 && !settings.closed && len(p.groups) == 0 {

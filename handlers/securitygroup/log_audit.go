@@ -49,7 +49,7 @@ var isAuditGroup = state.NewFact(func(db state.View, id string) bool { return de
 
 func (p *loggedPort) isAudited() bool { return p.audit != nil && !p.isTarget }
 
-// auditRules writes those that serve both families.
+// auditRules writes those that serve both families. The set must be empty.
 func auditRules(db state.View, ports []loggedPort, set *rule.Set) {
 	for _, p := range ports {
 		if !p.isAudited() {

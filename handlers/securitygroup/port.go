@@ -191,7 +191,7 @@ func (v *vm) unboundFloods(bridge rule.Draft, a handlers.Attachment) {
 	}
 }
 
-// forwardsDHCP is about IPv4. See linkMessages for DHCPv6.
+// forwardsDHCP is about IPv4. See passLinkMessages for DHCPv6.
 func (v *vm) forwardsDHCP() bool {
 	return v.db.Family() == model.IPv4 && handlers.ForwardsDHCP(v.db, v.Port)
 }
