@@ -8,9 +8,5 @@ import (
 // HeadersToController hands the headers of a packet to the leader.
 var HeadersToController = flow.Output{Port: flow.Controller, MaxLen: 128}
 
-// Register 0 of a packet in a gateway's table 32 says whether it is done with the way by which
-// clients of a balancer come back to their own network (Lb-H1).
-var (
-	PastHairpin   = reg.PastHairpin.Load()
-	BeforeHairpin = reg.BeforeHairpin.Match()
-)
+// PastHairpin marks a packet on a gateway that needs no translation to return into its own network.
+var PastHairpin = reg.PastHairpin.Load()

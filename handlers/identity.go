@@ -2,14 +2,14 @@ package handlers
 
 import (
 	"encoding/binary"
-	"hash/fnv"
 
+	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
-// LoadMulticast sets RegMulticast from the destination MAC.
+// LoadMulticast sets reg.Multicast from the destination MAC.
 var LoadMulticast flow.Action = flow.Move{From: flow.FieldEthDst, FromBit: 40, Bits: 1, To: reg.Multicast.Field()}
 
 // LearnInterface has the switch remember the interface of an unbound sender, for as long as a hardware
@@ -51,19 +51,13 @@ func (s Subject) Match(m flow.Match) flow.Match {
 	return m
 }
 
-// portMeters bounds the meters of a bridge for packets to the controller.
-const portMeters = 1 << 12
-
 // ToController is the rule that sends frames of a port that match m to the controller. All such rules
 // of a port share a meter.
 func ToController(sw model.DPID, mac model.MAC, m flow.Match) flow.Rule {
-	const wholeFrame = 0xffff
-	h := fnv.New32a()
-	h.Write(mac[:])
 	m.EthSrc = mac
 	return flow.Rule{
 		Switch: sw, Table: flow.TableMetered, Priority: flow.PrioritySpecific, Match: SubjectOf(mac).Match(m),
-		Actions: []flow.Action{flow.Meter{ID: flow.MeterIDPorts + h.Sum32()%portMeters}, flow.Output{Port: flow.Controller, MaxLen: wholeFrame}},
+		Actions: []flow.Action{act.PortMeter(mac), act.ToLeader},
 	}
 }
 

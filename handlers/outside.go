@@ -197,6 +197,3 @@ var addressHolders = state.NewFact(func(db state.View, a externalAddress) (oldes
 
 // ICMPErrorTypes are the ICMP errors that quote a packet: unreachable, time exceeded and parameter problem.
 var ICMPErrorTypes = []uint8{3, 11, 12}
-
-// TCPOpening matches the flags of the packet that opens a TCP connection.
-var TCPOpening = flow.Masked16{Value: flow.TCPSyn, Mask: flow.TCPSyn | flow.TCPAck}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -58,8 +59,8 @@ type LearnedMAC struct {
 // ParseLearnedMAC reads a rule of that table.
 func ParseLearnedMAC(m flow.Match, actions []flow.Action) (entry LearnedMAC) {
 	registers := m.Registers.All()
-	key := binary.BigEndian.AppendUint32(nil, registers[RegMACHigh].Value)
-	key = binary.BigEndian.AppendUint32(key, registers[RegMACLow].Value)
+	key := binary.BigEndian.AppendUint32(nil, registers[reg.MACHigh].Value)
+	key = binary.BigEndian.AppendUint32(key, registers[reg.MACLow].Value)
 	entry.VLAN = binary.BigEndian.Uint16(key)
 	entry.MAC = model.MAC(key[2:])
 	for _, a := range actions {
@@ -73,6 +74,7 @@ func ParseLearnedMAC(m flow.Match, actions []flow.Action) (entry LearnedMAC) {
 // Rule returns the rule that a switch learns for the entry.
 func (e LearnedMAC) Rule(s Segment) flow.Rule {
 	high := uint32(e.VLAN)<<16 | uint32(binary.BigEndian.Uint16(e.MAC[:]))
-	key := s.Exactly().And(RegMACHigh, high, anyRegisterBit).And(RegMACLow, binary.BigEndian.Uint32(e.MAC[2:]), anyRegisterBit)
-	return flow.Rule{Table: flow.TablePlainMACs, Priority: 1, Match: flow.Match{Registers: key}, Actions: []flow.Action{Load(RegLocation, e.Location)}}
+	low := binary.BigEndian.Uint32(e.MAC[2:])
+	key := reg.MACLow.Is(low).And(reg.MACHigh.Is(high).And(s.Exactly()))
+	return flow.Rule{Table: flow.TablePlainMACs, Priority: 1, Match: flow.Match{Registers: key}, Actions: []flow.Action{reg.Location.Is(e.Location).Load()}}
 }

@@ -10,14 +10,6 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// RouterFlag matches packets on a gateway by one flag.
-func RouterFlag(flag uint32, set bool) flow.Registers {
-	if set {
-		return reg.RouterFlag(flag).Set().Match()
-	}
-	return reg.RouterFlag(flag).Unset().Match()
-}
-
 // SkipLengthCheck marks a packet that the controller has made to fit. Open vSwitch ends a list of actions
 // at a length check, so packets that are sent to several VMs need it too.
 var SkipLengthCheck flow.Action = reg.LengthChecked.Only().Load()
@@ -105,17 +97,4 @@ func AddressBits(ip netip.Addr) uint32 {
 		return low
 	}
 	return max(low^crc32.ChecksumIEEE(b[:12]), 1)
-}
-
-// Expired returns m for packets that a router must not forward, one match for each TTL. They are for IPv4, unless m has
-// the EtherType or an address of IPv6.
-func Expired(m flow.Match) []flow.Match {
-	if m.EthType == flow.EthTypeIPv6 || m.IPSrc.Addr().Is6() || m.IPDst.Addr().Is6() {
-		m.EthType = flow.EthTypeIPv6
-	} else {
-		m.EthType = flow.EthTypeIPv4
-	}
-	zero, one := m, m
-	zero.IPTTL, one.IPTTL = flow.Uint8(0), flow.Uint8(1)
-	return []flow.Match{zero, one}
 }

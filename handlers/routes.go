@@ -197,17 +197,6 @@ func (s Subnet) CheckLength(register int) flow.Action {
 	return flow.CheckLength{Max: s.MTU + ethernetHeader, Into: reg.Register(register).Field()}
 }
 
-// EntryRule returns a rule of a gateway's flow.TableGwEntry for the packets with a VLAN tag, or for 0 without one.
-// Its actions get them untagged.
-func EntryRule(priority uint16, m flow.Match, tag uint16, actions ...flow.Action) flow.Rule {
-	m.VLAN = flow.NoVLAN
-	if tag != 0 {
-		m.VLAN = flow.VLANID(tag)
-		actions = append([]flow.Action{flow.PopVLAN{}}, actions...)
-	}
-	return flow.Rule{Table: flow.TableGwEntry, Priority: priority, Match: m, Actions: actions}
-}
-
 // ToGateway are the actions of br-tun that leave a packet to the router's gateway.
 var ToGateway = []flow.Action{reg.ForGateway.Load(), flow.Resubmit{Table: flow.TableForward}}
 

@@ -25,12 +25,11 @@ const (
 	// segmentNamed marks a frame from an unbound interface that names a VM or a pod.
 	segmentNamed Segment = 1 << 28
 
-	segmentKind    = segmentTunnel | segmentLocal
-	tagBits        = 12
-	tagMask        = 1<<tagBits - 1
-	uplinkMask     = (1<<MaxUplinks - 1) << tagBits
-	tunnelIDBits   = 24
-	anyRegisterBit = 1<<32 - 1
+	segmentKind  = segmentTunnel | segmentLocal
+	tagBits      = 12
+	tagMask      = 1<<tagBits - 1
+	uplinkMask   = (1<<MaxUplinks - 1) << tagBits
+	tunnelIDBits = 24
 
 	// MaxUplinks is how many physical networks of a worker carry frames.
 	MaxUplinks = 16

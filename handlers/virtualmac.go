@@ -5,7 +5,6 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/southbound/flow"
 )
 
 // A virtual MAC is an allowed MAC that several ports of a network list. All may send from it, and only its holder gets
@@ -38,19 +37,6 @@ func PortAt(db state.View, network string, mac model.MAC) *model.Port {
 		return nil
 	}
 	return p
-}
-
-// AlsoFromOwnMAC adds a copy for the port's own MAC of each rule for frames from its LinkAddress. Linux receives
-// for a virtual address at the virtual MAC, but responds by whichever interface has the route.
-func AlsoFromOwnMAC(db state.View, p *model.Port, rules []flow.Rule) []flow.Rule {
-	allowed := LinkAddress(db, p)
-	for _, r := range rules {
-		if allowed != p.MAC && r.Match.EthSrc == allowed {
-			r.Match.EthSrc = p.MAC
-			rules = append(rules, r)
-		}
-	}
-	return rules
 }
 
 type macInNetwork struct {

@@ -68,7 +68,7 @@ func requests6(db state.View, set *rule.Set, p *model.Port, network advertising)
 		default:
 			continue
 		}
-		via.send(sent.IP(), p.MAC) // the leader's rule is handlers.IPv6ToController, which other handlers claim too
+		via.send(sent.IP(), p.MAC) // package virtualip claims the leader's rule too
 		if solicitsLAN && via.toAgent != nil {
 			// Only the leader repeats solicitations on the LAN, so it gets them too. This overrides the agent's rule for all of IPv6.
 			solicitation := sent.In(flow.TableMetered, flow.PrioritySpecific+1).FromMAC(p.MAC).ICMPType(flow.RouterSolicitation)

@@ -16,7 +16,7 @@ func unrouted(db state.View, r *model.Router, out *rule.Output) {
 	}
 	table := handlers.RoutingTableOf(db, r.Name)
 	set := out.Owner(db, name, r.Name, "unrouted")
-	set.Optional = true
+	set.OmitIfEmpty = true
 	for _, s := range table.Internal {
 		if !s.Tunnel || table.MAC.IsZero() {
 			continue

@@ -1,6 +1,8 @@
 package securitygroup
 
 import (
+	"net/netip"
+
 	"kvnet/handlers"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
@@ -12,15 +14,7 @@ import (
 
 // check lets the health checks of a balancer reach its member, and the responses leave it, whatever
 // its groups say. They also pass its firewall policies, unless it is quarantined.
-func check(db state.View, lb string, member model.Member, out *rule.Output) {
-	db = db.In(member.Family)
-	ip := handlers.MemberAddress(db, lb, member.Listed)
-	if ip != member.Listed {
-		if !ip.IsValid() {
-			return
-		}
-		out.CopyOf = member.Listed.String()
-	}
+func check(db state.View, lb string, ip netip.Addr, out *rule.Output) {
 	service, ok := loadbalancer.Checked(db, lb)
 	if _, on := policyOf(db); !ok || !on {
 		return

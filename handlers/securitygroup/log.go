@@ -233,7 +233,7 @@ func connectionLog(db state.View, n *model.Node, out *rule.Output) {
 		return
 	}
 	set := out.Owner(db, name, "node", n.Hostname, "log")
-	set.Optional = true
+	set.OmitIfEmpty = true
 	auditRules(db, ports, set)
 	stampRules(ports, set)
 	done := map[loggedObject]bool{}

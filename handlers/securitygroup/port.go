@@ -61,7 +61,7 @@ func ofVM(db state.View, p *model.Port, judged bool, out *rule.Output) {
 			v.firewall(set.On(bridges...))
 			// A team can make these too large for a switch, which must not hold up a policy.
 			ofGroups = out.Owner(db, name, "port", p.Key(), "groups")
-			ofGroups.Optional = true
+			ofGroups.OmitIfEmpty = true
 		}
 		v.groups(v.on(ofGroups.On(bridges...)))
 	}

@@ -3,6 +3,7 @@ package securitygroup
 import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -18,7 +19,7 @@ const name = "securitygroup"
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
 		rule.ForFamilies(node), rule.ForFamilies(group), rule.ForFamilies(port),
-		rule.ForEach((*model.LoadBalancer).MembersByFamily, check), rule.For(network),
+		shared.ForMembers(check), rule.For(network),
 		rule.ForFamilies(firewall), rule.For(longLists), rule.For(connectionLog),
 	}}
 }

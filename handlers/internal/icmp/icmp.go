@@ -53,7 +53,7 @@ func meters(gateway rule.Draft, site handlers.Site) {
 	toLeader.If(reg.Punt.Only()).Do(meter(flow.MeterIDErrors), act.ToLeader)
 	toLeader.If(reg.PuntBulk.Only()).Do(meter(flow.MeterIDFragments), act.ToLeader)
 
-	toAgent := toLeader.Priority(aboveOthers + 1).If(reg.AgentLease).IP() // each family has its record
+	toAgent := offload.WhileLeased(toLeader).IP() // each family has its record
 	toAgent.If(reg.Punt.Only()).Do(meter(flow.MeterIDErrors), offload.Send(offload.RoutersID, recordOf(site)))
 	toAgent.If(reg.PuntBulk.Only()).
 		Do(meter(flow.MeterIDAgentFragments), act.Resubmit(flow.TableGwFragmentLimit), offload.Send(offload.FragmentsID, recordOf(site)))

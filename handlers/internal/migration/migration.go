@@ -37,19 +37,3 @@ func DropWhileWaiting(bridge rule.Draft, port model.MAC, table uint8, packets ..
 		d.In(table, priorityLookUp).If(reg.MaybeMigrated).Do(lookUp...)
 	}
 }
-
-// DropUntilRunning returns the rules that drop the packets of some matches in a table, until the port's VM runs here.
-func DropUntilRunning(port model.MAC, table uint8, matches ...flow.Match) []flow.Rule {
-	lookUp := []flow.Action{
-		handlers.SubjectOf(port).Load(),
-		handlers.Load(handlers.RegMigrated, handlers.NotMigrated),
-		flow.Resubmit{Table: flow.TableRunning},
-		flow.Resubmit{Table: table},
-	}
-	rules := []flow.Rule{{Table: table, Priority: priorityDrop, Match: flow.Match{Registers: flow.Register(handlers.RegMigrated, handlers.NotMigrated)}}}
-	for _, m := range matches {
-		m.Registers = m.Registers.And(handlers.RegMigrated, 0, handlers.NotMigrated)
-		rules = append(rules, flow.Rule{Table: table, Priority: priorityLookUp, Match: m, Actions: lookUp})
-	}
-	return rules
-}

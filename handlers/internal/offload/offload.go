@@ -35,15 +35,6 @@ var LookUp flow.Action = flow.Resubmit{Table: flow.TableAgentLease}
 // WhileLeased starts a rule that takes the packets of the leader's rule while the agent holds its lease.
 func WhileLeased(leaders rule.Draft) rule.Draft { return leaders.Above().If(reg.AgentLease) }
 
-// Override returns a rule that takes the packets of the leader's rule while the agent holds its lease.
-func Override(leaders flow.Rule, actions ...flow.Action) flow.Rule {
-	r := leaders
-	r.Priority++
-	r.Match.Registers = reg.AgentLease.And(r.Match.Registers)
-	r.Actions = actions
-	return r
-}
-
 // Responder serves one connection of the agent. It is not safe for concurrent use.
 type Responder interface {
 	// React may keep and modify the packet's frame.

@@ -30,7 +30,7 @@ var (
 
 func node(db state.View, n *model.Node, out *rule.Output) {
 	set := out.Owner(db, Name, n.Hostname)
-	set.Optional = true
+	set.OmitIfEmpty = true
 	if n.IntegrationDPID() != 0 && n.HasRole() && severalGateways.Of(db, struct{}{}) {
 		if n.IsGateway() && len(n.PhysIntfs) > 0 {
 			probes(set.On(n.GatewayDPID())).ToMAC(probeMAC).Do(punt)

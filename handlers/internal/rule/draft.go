@@ -16,6 +16,8 @@ type Draft struct {
 	family   model.Family
 	rule     flow.Rule
 	switches []model.DPID
+	// single says that the rule has its only switch already, which saves an allocation.
+	single bool
 	// tags are those of UntagAny, with 0 for none. If it is not nil, the rule is written once for each.
 	tags []uint16
 }
@@ -72,6 +74,9 @@ func (d Draft) Goto(table uint8) {
 }
 
 func (d *Draft) write() {
+	if d.single {
+		d.set.Rules = append(d.set.Rules, d.rule)
+	}
 	for _, sw := range d.switches {
 		d.rule.Switch = sw
 		d.set.Rules = append(d.set.Rules, d.rule)

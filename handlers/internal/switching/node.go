@@ -74,7 +74,7 @@ func tunnelFloods(db state.View, network, worker string, out *rule.Output) {
 	}
 	segment, _ := handlers.SegmentOn(db, worker, network)
 	set := out.Owner(db, name, "network", network, worker)
-	set.Optional = true
+	set.OmitIfEmpty = true
 	for _, s := range handlers.SwitchesOf(db, network) {
 		if s.Worker != worker || s.Tenant == 0 && s.Learning {
 			continue

@@ -44,9 +44,9 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 		return
 	}
 	set := out.Owner(db, name, "router", r.Name)
-	set.Optional = true
+	set.OmitIfEmpty = true
 	subject := handlers.SubjectOf(site.MAC)
-	reported := reg.RouterFlags.Is(handlers.FlagUnheld)
+	reported := reg.Unheld.Only()
 	report := []flow.Action{flow.Clone{subject.Load(), reported.Load(), act.Resubmit(flow.TableGwMetered)}}
 	routed := set.On(site.Integration).FromMAC(site.MAC).IP()
 	for _, subnet := range handlers.RoutingTableOf(db, r.Name).Internal {

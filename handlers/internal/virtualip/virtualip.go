@@ -39,7 +39,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 func reportClaims(db state.View, sent rule.Draft, p *model.Port, prefixes []netip.Prefix) {
 	copies := sent.In(flow.TableMetered, flow.PrioritySpecific)
 	switch {
-	case db.Family() == model.IPv6: // this is handlers.IPv6ToController, which other handlers claim too
+	case db.Family() == model.IPv6: // package dhcp claims this rule too
 		copies = copies.IP()
 	case len(p.AllowedMACs) > 0: // the listener checks the source MAC
 		copies = copies.EthType(flow.EthTypeARP)
