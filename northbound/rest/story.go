@@ -24,7 +24,7 @@ const storyEvents = 10
 // @Tags        diagnosis
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy) extensions(x-example=router)
-// @Param       key  path string true "the name or id; for a port, its MAC" extensions(x-example=r1)
+// @Param       key  path string true "the name or id; for a port, its MAC or NAMESPACE/VM.INTERFACE" extensions(x-example=r1)
 // @Success     200 {object} api.Story "the description"
 // @Failure     400,404
 // @x-added     true
