@@ -146,7 +146,7 @@ func TestMakeRunServesTheREADMEAndTheRESTTask(t *testing.T) {
 	}
 	r.expect(r.run(check), `"name":"lb1"`)
 
-	for port, want := range map[string]string{"8181": "make run PORT=8182", "8282": "in use by another process", "http": "PORT must be a number"} {
+	for port, want := range map[string]string{"8181": "make run PORT=8282", "8282": "in use by another process", "http": "PORT must be a number"} {
 		out, err := r.command(r.makeRun(port)).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "Swagger") {
 			t.Errorf("a second server with PORT=%s ends with %v, and should only say %q:\n%s", port, err, want, out)
