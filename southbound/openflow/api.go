@@ -54,12 +54,14 @@ type Config struct {
 	// HandshakeTimeout is the time from the connection to the list of ports, and
 	// for the answer to a role request (10 s).
 	HandshakeTimeout time.Duration
-	// QueueLen bounds how many writes wait for a slow switch (1024).
+	// QueueLen bounds how many writes wait for a slow switch, and how many reports for
+	// a slow Observer (1024).
 	QueueLen int
 }
 
 // Events are called from a session's reader goroutine, in order per session.
-// Implementations must not block.
+// Implementations must not block. PacketIn and FlowRemoved may overtake the report of
+// a port to Observer.
 type Events interface {
 	// MasterUp says that the switch confirmed the role MASTER with the present
 	// generation, which it does after each SetRole. Its ports are known:

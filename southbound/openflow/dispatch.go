@@ -236,16 +236,16 @@ func (s *Session) handlePortStatus(msg []byte) error {
 	if st.Reason == wire.PortDeleted {
 		delete(s.ports, p.Number)
 		if tell {
-			s.cfg.Observer.SwitchPortRemoved(s.dpid, p.Name, p.Number)
+			s.report(func() { s.cfg.Observer.SwitchPortRemoved(s.dpid, p.Name, p.Number) })
 		}
 		return nil
 	}
 	if known && old.Name != p.Name && tell {
-		s.cfg.Observer.SwitchPortRemoved(s.dpid, old.Name, old.Number)
+		s.report(func() { s.cfg.Observer.SwitchPortRemoved(s.dpid, old.Name, old.Number) })
 	}
 	s.ports[p.Number] = p
 	if tell {
-		s.cfg.Observer.SwitchPortChanged(p)
+		s.report(func() { s.cfg.Observer.SwitchPortChanged(p) })
 	}
 	return nil
 }
@@ -282,7 +282,8 @@ func (s *Session) handleError(msg []byte) error {
 	}
 	s.log.Warn("the switch refused a message", "error", e.Text(), "message", fmt.Sprintf("%x", e.Data[:min(len(e.Data), 64)]))
 	if s.roles.announced {
-		s.cfg.Observer.SwitchChanged(s.dpid, func(sw *model.Switch) { sw.LastError = e.Text() })
+		text := e.Text()
+		s.report(func() { s.cfg.Observer.SwitchChanged(s.dpid, func(sw *model.Switch) { sw.LastError = text }) })
 	}
 	return nil
 }

@@ -98,6 +98,8 @@ func FuzzSession(f *testing.F) {
 		bundle := s.calls.newBundle(3)
 		s.calls.start(&call{typ: wire.TypeMultipartReply, multipart: wire.MultipartFlow, done: make(chan struct{})})
 		s.close(errors.New("nobody writes")) // so that the reader doesn't wait for the writer
+		go s.reportLoop()
+		defer close(s.reports.queue)
 		r := wire.NewReader(bytes.NewReader(b))
 		r.Check = s.check
 		for {

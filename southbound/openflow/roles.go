@@ -160,13 +160,16 @@ func (s *Session) deposed(st wire.RoleReply) {
 	}
 }
 
-// announce tells Observer of the switch, or of what changed.
+// announce tells Observer of the switch, or of what changed. It waits for that, because
+// the event that follows relies on the state.
 func (s *Session) announce(problem string) {
 	role, generation := s.Role()
 	foreign := s.Foreign() != ""
 	if s.roles.announced {
-		s.cfg.Observer.SwitchChanged(s.dpid, func(sw *model.Switch) {
-			sw.Role, sw.Generation, sw.LastError, sw.Foreign = role, generation, problem, foreign
+		s.reportAndWait(func() {
+			s.cfg.Observer.SwitchChanged(s.dpid, func(sw *model.Switch) {
+				sw.Role, sw.Generation, sw.LastError, sw.Foreign = role, generation, problem, foreign
+			})
 		})
 		return
 	}
@@ -175,5 +178,5 @@ func (s *Session) announce(problem string) {
 		DPID: s.dpid, Address: s.RemoteAddr(), TLS: s.overTLS(), Connected: true, Role: role, Generation: generation,
 		Since: time.Now(), LastError: problem, Foreign: foreign,
 	}
-	s.cfg.Observer.SwitchConnected(sw, s.portList())
+	s.reportAndWait(func() { s.cfg.Observer.SwitchConnected(sw, s.portList()) })
 }

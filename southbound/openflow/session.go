@@ -15,8 +15,8 @@ import (
 	"kvnet/southbound/openflow/wire"
 )
 
-// Session is the connection of a switch. One goroutine reads, and calls Observer
-// and Events; one writes. Its methods may be called from any goroutine.
+// Session is the connection of a switch. One goroutine reads, and calls Events;
+// one writes; one calls Observer. Its methods may be called from any goroutine.
 type Session struct {
 	srv  *Server
 	cfg  *Config
@@ -31,10 +31,12 @@ type Session struct {
 	inherited atomic.Bool
 
 	out      outbox
+	reports  reports
 	calls    calls
 	lastRead atomic.Int64 // Unix nanoseconds
 	// listening is when the reader began to wait for the next message, in Unix nanoseconds; 0: it is handling one.
 	listening atomic.Int64
+	silent    atomic.Bool // the switch counts as unresponsive
 
 	done    chan struct{} // closed when the session ends
 	gone    chan struct{} // closed after the last callback
@@ -61,6 +63,7 @@ func newSession(srv *Server, conn net.Conn) *Session {
 		done: make(chan struct{}), gone: make(chan struct{}),
 		ports: map[uint32]model.SwitchPort{},
 	}
+	s.reports = newReports(srv.cfg.QueueLen)
 	s.roles.role = model.RoleEqual
 	s.calls.waiting = map[uint32]*call{}
 	s.lastRead.Store(time.Now().UnixNano())
@@ -138,11 +141,14 @@ func (s *Session) closedErr() error {
 // run reads until the session ends and then tidies up.
 func (s *Session) run() {
 	defer close(s.gone)
-	var writer sync.WaitGroup
+	var writer, reporter sync.WaitGroup
 	writer.Go(s.writeLoop)
+	reporter.Go(s.reportLoop)
 	err := s.readLoop()
 	s.close(err)
 	writer.Wait()
+	close(s.reports.queue)
+	reporter.Wait()
 	if s.predecessorGone != nil {
 		// Even a session that has given up waiting stays registered, or the next one would not wait for the predecessor.
 		<-s.predecessorGone

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
-	"kvnet/model"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -19,7 +18,7 @@ type watch struct {
 	last     time.Time // the last check
 	awake    time.Time // the beginning of the silence, without this server's stalls
 	busy     time.Time // the last check that found the reader handling a message
-	silent   bool      // Observer was told so
+	kept     time.Time // the last keepalive
 	cutOff   bool      // only because its host acknowledges nothing
 	ack      ackTimer
 }
@@ -86,6 +85,10 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 			w.ack.start(w.s.conn, now)
 		}
 		return newMessage(wire.TypeEchoRequest, w.s.calls.newXID(), nil), nil
+	case w.busy.Equal(now) && now.Sub(w.kept) > w.s.cfg.EchoInterval/2:
+		// A busy reader answers no inactivity probe, so the switch would disconnect. Any message counts as a response.
+		w.kept = now
+		return newMessage(wire.TypeEchoRequest, w.s.calls.newXID(), nil), nil
 	}
 	return nil, nil
 }
@@ -110,16 +113,16 @@ func (w *watch) tell(now, read time.Time) {
 	// stopped. So this finds a host that is cut off, and takes no stalled process for one.
 	// Linux may delay that by up to 0.2 s, so a late acknowledgement ends the suspicion.
 	waiting := w.attended && read.Before(w.echo)
-	silent = silent || waiting && w.silent && !w.cutOff
+	silent = silent || waiting && w.s.silent.Load() && !w.cutOff
 	w.cutOff = !silent && waiting && (w.urgent || w.cutOff) && w.ack.expired(w.s.conn, now)
-	if silent = silent || w.cutOff; silent == w.silent {
+	if silent = silent || w.cutOff; silent == w.s.silent.Load() {
 		return
 	}
-	w.silent = silent
+	w.s.silent.Store(silent)
 	if silent {
 		w.s.log.Warn("switch is unresponsive", "for", now.Sub(read).Round(time.Millisecond))
 	} else {
 		w.s.log.Info("switch is responsive again")
 	}
-	w.s.cfg.Observer.SwitchChanged(w.s.dpid, func(sw *model.Switch) { sw.Silent = silent })
+	pause.Wake(w.s.reports.silence)
 }

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvnet/internal/testenv"
-	"kvnet/model/state"
 )
 
 // The switch never replies, as if its process were stalled. Its host first drops all packets, and then acknowledges them.
@@ -41,13 +40,13 @@ func TestALateAcknowledgementEndsTheSuspicionOfAHost(t *testing.T) {
 	}
 
 	read := time.Now()
-	session := &Session{cfg: &Config{Observer: state.New(), SilentAfter: time.Hour}, conn: conn, log: slog.New(slog.DiscardHandler)}
+	session := &Session{cfg: &Config{SilentAfter: time.Hour}, conn: conn, log: slog.New(slog.DiscardHandler)}
 	w := &watch{s: session, attended: true, urgent: true, echo: read.Add(time.Nanosecond)}
 	waitUntilSilent := func(want bool) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); w.silent != want; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); session.silent.Load() != want; time.Sleep(time.Millisecond) {
 			if w.tell(time.Now(), read); time.Now().After(deadline) {
-				t.Fatalf("silent is %t", w.silent)
+				t.Fatalf("silent is %t", !want)
 			}
 		}
 	}

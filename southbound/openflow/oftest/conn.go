@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvnet/internal/inactivity"
 	"kvnet/internal/pause"
 	"kvnet/southbound/openflow/wire"
 )
@@ -41,7 +42,7 @@ func (c *conn) run() error {
 	c.s.mu.Lock()
 	c.send(message(wire.TypeHello, 0, []byte{0, 1, 0, 8, 0, 0, 0, 1 << wire.Version}))
 	c.s.mu.Unlock()
-	r := wire.NewReader(c.nc)
+	r := wire.NewReader(inactivity.Reader{Conn: c.nc, Probe: c.probe})
 	for {
 		h, msg, err := r.Next()
 		if err != nil {
@@ -55,6 +56,14 @@ func (c *conn) run() error {
 			return err
 		}
 	}
+}
+
+// probe sends an inactivity probe. A frozen switch sends none, and so keeps its connection.
+func (c *conn) probe() {
+	c.s.awaitThaw(c.done)
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	c.send(message(wire.TypeEchoRequest, 0, nil))
 }
 
 // awaitThaw waits while s is frozen, or until done.

@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"kvnet/southbound/openflow/wire"
 )
@@ -65,6 +67,25 @@ func TestDumpEqualsMessagesAppliedOneByOne(t *testing.T) {
 			t.Fatalf("round %d: the rules differ: %d dumped, %d counted, want %d", round, len(got), s.Status().Rules, len(want))
 		}
 	}
+}
+
+func TestASwitchProbesAnIdleControllerAndDisconnects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn, idle := net.Pipe()
+		go NewSwitch(1).serve(t.Context(), conn)
+		began := time.Now()
+		var types []uint8
+		for r := wire.NewReader(idle); ; {
+			h, _, err := r.Next()
+			if err != nil {
+				break
+			}
+			types = append(types, h.Type)
+		}
+		if !slices.Equal(types, []uint8{wire.TypeHello, wire.TypeEchoRequest}) || time.Since(began) != 10*time.Second {
+			t.Errorf("the switch sent messages of the types %v, and disconnected after %s", types, time.Since(began))
+		}
+	})
 }
 
 func TestFormerMasterCannotWriteOrReturn(t *testing.T) {
