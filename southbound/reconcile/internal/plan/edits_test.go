@@ -174,6 +174,20 @@ func TestFailoversCutOffNoRouterWhileBlockedDestinationsChange(t *testing.T) {
 	}
 }
 
+func TestAFloatingIPFollowsItsVMAndItsRouter(t *testing.T) {
+	o := newOracle(t)
+	for version, withFailover := range []bool{false, true} {
+		for range 2 {
+			o.write(written(group("team", 1+version, openPort))) // this makes the migration's job long
+			o.write(nextStepOfMigration(o.db.Snapshot(), vmMAC(1, 0), device(0x10004-version)))
+			if withFailover {
+				o.write(nextFailover(o.db.Snapshot(), "team"))
+			}
+			o.finish()
+		}
+	}
+}
+
 func TestEachPublicationFollowsTheStatesSinceThePublishedPosition(t *testing.T) {
 	seed := testseed.Get(t)
 	for i := range *histories {

@@ -27,6 +27,9 @@ type oracle struct {
 	probes    []probe
 	allowed   map[int64][]bool // by revision, for each probe
 	checked   uint64           // the number of a publication
+
+	// The last revisions that moved the floating IP's router and its VM, and the last that left no job pending.
+	failedOver, migrated, settled int64
 }
 
 // newOracle has a large and a small team on two of three workers. Some objects are added or replaced.
@@ -53,7 +56,8 @@ func newOracle(t *testing.T, more ...model.Object) *oracle {
 		t.Fatal(err)
 	}
 	o := &oracle{wiring: newWiring(plannerOf(t, db, all.Handlers()...)), reference: newWiring(plannerOf(t, db, all.Handlers()...))}
-	o.addProbes(vmMAC(2, 0), vmMAC(2, 1))
+	o.probes = append(o.probes, newProbeFromOutside(o.snap.View, o.snap.FloatingIP("team"), servicePort))
+	o.addProbes(vmMAC(2, 1), vmMAC(2, 0)) // the sender has no floating IP, so it uses SNAT
 	for _, pair := range [][2]int{{0, 1}, {1, 13}, {20, 2}, {27, 39}} {
 		o.addProbes(vmMAC(1, pair[0]), vmMAC(1, pair[1]))
 	}
@@ -89,7 +93,14 @@ func (o *oracle) write(e state.Event) {
 	for o.reference.apply(e); o.reference.Busy(); {
 		o.reference.Step()
 	}
-	o.allowed[o.db.Snapshot().Revision()] = o.trace(o.reference)
+	revision := o.db.Snapshot().Revision()
+	o.allowed[revision] = o.trace(o.reference)
+	if e.Kind == model.KindRouterStatus && e.Key == "team" {
+		o.failedOver = revision
+	}
+	if st, ok := e.Object.(*model.PortStatus); ok && st.MAC == vmMAC(1, 0) {
+		o.migrated = revision
+	}
 }
 
 // update gives the planner the stored changes, and some further steps.
@@ -110,8 +121,13 @@ func (o *oracle) check() {
 		return
 	}
 	o.checked = number
+	if at.Revision == o.Taken().Revision {
+		o.settled = at.Revision
+	}
+	// A failover publishes a floating IP's rules with a pending migration, before the VM's next worker has its own.
+	mayLose := o.failedOver > o.settled && o.migrated > at.Revision
 	for i, arrived := range o.trace(o.wiring) {
-		explained := false
+		explained := mayLose && !arrived && o.probes[i].from == toOutside
 		for revision := at.Revision; revision <= o.Taken().Revision; revision++ {
 			explained = explained || o.allowed[revision][i] == arrived
 		}

@@ -91,7 +91,7 @@ func (w *wiring) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 	return trace.Hop{Packet: p}
 }
 
-// probe is a SYN from a VM's interface.
+// probe is a SYN from a VM's interface, or from toOutside.
 type probe struct {
 	from string
 	syn  trace.Packet
@@ -103,14 +103,22 @@ func newProbe(db state.View, from *model.Port, mac model.MAC, to netip.Addr, por
 	}}
 }
 
+// newProbeFromOutside returns a SYN from outsideHost to a floating IP.
+func newProbeFromOutside(db state.View, f *model.FloatingIP, port uint16) probe {
+	return probe{toOutside, trace.Packet{
+		EthSrc: db.RouterStatus(f.RouterName).PeerMAC, EthDst: db.PortOfFloatingIP(f).MAC, Src: outsideHost, Dst: f.FloatingIP,
+		Protocol: flow.ProtoTCP, SrcPort: 40000, DstPort: port, TCPFlags: flow.TCPSyn,
+	}}
+}
+
 func (p probe) String() string {
 	return fmt.Sprint("the SYN from ", p.from, " to ", netip.AddrPortFrom(p.syn.Dst, p.syn.DstPort))
 }
 
-// paths sends a probe on each worker, because its VM may be migrating.
+// paths sends a probe on each worker, because its VM may be migrating. Each gateway gets one from outside.
 func (w *wiring) paths(p probe) (paths []trace.Path) {
 	for _, n := range w.nodes {
-		if n.RunsVMs() {
+		if n.IsGateway() == (p.from == toOutside) {
 			hop := w.enter(n.IntegrationDPID(), p.from, p.syn)
 			paths = append(paths, trace.New(w).Trace(hop.Bridge, hop.In, p.syn)...)
 		}

@@ -60,6 +60,7 @@ func team(name string, number byte, vms, workers int) []model.Object {
 		&model.RouterStatus{Name: name, Life: 1, Gateway: "n0", PeerIP: nextHop, PeerMAC: model.MAC{0x52, 1}, Zone: uint16(number)},
 		&model.FloatingIP{
 			Meta: stored, ID: name, RouterName: name, NetworkName: name, FloatingIP: netip.AddrFrom4([4]byte{172, 16, 2, number}), FixedIP: address(10),
+			VMName: new("vm0"),
 		},
 	}
 	var members []netip.Addr
