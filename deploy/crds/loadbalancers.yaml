@@ -132,7 +132,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   type: array
                 sessionAffinity:
-                  description: 'The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. ONOS has no such field. Example: 600'
+                  description: 'The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. Each new client makes a switch check all its cached flows, so a steady stream of them slows down other tenants. ONOS has no such field. Example: 600'
                   x-kubernetes-int-or-string: true
                 sourceRanges:
                   description: 'The prefixes of the clients that may connect, at most 64. Absent: all. A family without a prefix in the list is closed. ONOS has no such field. Example: ["198.51.100.0/24","2001:db8:100::/48"]'

@@ -25,7 +25,7 @@ type LoadBalancer struct {
 	Members []string `json:"members,omitempty" validate:"dive,host" example:"192.0.2.11,192.0.2.12" format:"ip" teams:"selector"`
 	// The protocols and ports that are balanced.
 	Rules []LoadBalancerRule `json:"rules,omitempty" validate:"dive" teams:"ports"`
-	// The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. ONOS has no such field.
+	// The seconds after its last packet for which a client keeps its member. Absent or 0: each connection is balanced separately. Each new client makes a switch check all its cached flows, so a steady stream of them slows down other tenants. ONOS has no such field.
 	SessionAffinity *int32 `json:"sessionAffinity,omitempty" example:"600" minimum:"0" maximum:"65535" onos:"-" wide:"AFFINITY" unit:"s"`
 	// How the members are checked. Absent: they are not. ONOS has no such field.
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty" onos:"-"`
