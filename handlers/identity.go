@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -31,9 +32,7 @@ const (
 )
 
 // SubjectOf returns the subject of a port, which is its MAC.
-func SubjectOf(mac model.MAC) Subject {
-	return Subject(binary.BigEndian.Uint64(append([]byte{0, 0}, mac[:]...)))
-}
+func SubjectOf(mac model.MAC) Subject { return Subject(rule.SubjectOf(mac)) }
 
 // ClusterSubjectOf returns the subject of what passes between a port and its launcher pod. No rule about the port itself
 // matches it, so none admits that traffic by accident.

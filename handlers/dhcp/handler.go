@@ -32,7 +32,7 @@ func requests(db state.View, p *model.Port, out *rule.Output) {
 	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
 		via := pathOf(db, a, p)
-		request := set.On(a.DPID).Matching(handlers.DHCPRequest).Subject(uint64(handlers.SubjectOf(p.MAC)))
+		request := set.On(a.DPID).Matching(handlers.DHCPRequest).About(p.MAC)
 		via.divert(request.In(flow.TableServices, flow.PrioritySpecific))
 		via.send(request.FromMAC(p.MAC), p.MAC)
 	}
@@ -41,13 +41,12 @@ func requests(db state.View, p *model.Port, out *rule.Output) {
 // requests6 sends router solicitations and DHCPv6 to the controller. Its rules carry the port's advertisements, so a
 // guest gets them when it is attached and whenever they change.
 func requests6(db state.View, set *rule.Set, p *model.Port, network advertising) {
-	subject := uint64(handlers.SubjectOf(p.MAC))
 	forward := act.Resubmit(flow.TableEgress)
 	solicitsLAN := network.served && handlers.HasExternalRouter(db.In(model.IPv6), p.NetworkID)
 	attachments, _ := handlers.Attachments(db, p)
 	for _, a := range attachments {
 		via := path6Of(db, a, p)
-		sent := set.On(a.DPID).In(flow.TableServices, flow.PrioritySpecific).Subject(subject)
+		sent := set.On(a.DPID).In(flow.TableServices, flow.PrioritySpecific).About(p.MAC)
 		for i, m := range network.messages {
 			carrier := sent.Announce(announcement(a, p.MAC, m))
 			switch {
@@ -59,7 +58,7 @@ func requests6(db state.View, set *rule.Set, p *model.Port, network advertising)
 				via.divert(carrier.ICMPType(flow.RouterSolicitation))
 			}
 		}
-		request := sent.Matching(handlers.DHCPv6Request).Subject(subject)
+		request := sent.Matching(handlers.DHCPv6Request).About(p.MAC)
 		switch {
 		case network.served:
 			via.divert(request)

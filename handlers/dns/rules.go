@@ -90,7 +90,7 @@ func network(db state.View, n *model.Network, out *rule.Output) {
 			if missing != nil || !db.Family().Has(server) {
 				continue
 			}
-			queries := set.On(s.DPID).Registers(segment.Exactly()).Protocol(flow.ProtoUDP).ToIP(server).ToPorts(flow.ExactPort(Port))
+			queries := set.On(s.DPID).Registers(segment.Exactly()).UDP().ToIP(server).ToPorts(flow.ExactPort(Port))
 			queries.In(flow.TableServices, flow.PrioritySpecific).If(notLookedUp).After(lookUp...).Goto(flow.TableDNSDispatch)
 		}
 	}
@@ -107,7 +107,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 	for _, a := range attachments {
 		meter := flow.Meter{ID: handlers.DNSMeterOf(db, p, a.Worker)}
 		zone := flow.SetIP{Field: flow.FieldAddress, IP: netip.AddrFrom16(localdns.ZoneOf(p.NetworkID))}
-		sent := set.On(a.DPID).Subject(uint64(handlers.SubjectOf(p.MAC)))
+		sent := set.On(a.DPID).About(p.MAC)
 		sent.In(flow.TableDNSMeter, flow.PrioritySpecific).If(heldByEither).Do(meter, zone, reg.DNSMetered.Load())
 	}
 }

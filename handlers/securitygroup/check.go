@@ -28,7 +28,7 @@ func check(db state.View, lb string, ip netip.Addr, out *rule.Output) {
 	if p == nil {
 		return
 	}
-	port := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC)))
+	port := set.On(handlers.BridgesOf(db, p)...).About(p.MAC)
 	checks := port.Original().FromIP(source.IP).ToIP(ip).Protocol(service.IPProto).FromPorts(service.TPSrc).ToPorts(service.TPDst)
 	if service.IPProto == flow.ProtoICMP {
 		checks = checks.FromPorts(echoRequest[db.Family()])

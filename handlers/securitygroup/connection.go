@@ -96,7 +96,7 @@ func related(port rule.Draft, ip netip.Addr, outbound bool) flow.Match {
 // relatedUDP is related for a port whose address is not known. Only TFTP expects UDP, and always from the server, so
 // the direction of the transfer tells which end has opened the control connection.
 func relatedUDP(port rule.Draft, outbound bool) []flow.Match {
-	requests, replies := sides(port.Protocol(flow.ProtoUDP), !outbound)
+	requests, replies := sides(port.UDP(), !outbound)
 	return []flow.Match{requests.Tracked(flow.CTRel).Match(), replies.Tracked(flow.CTRel).Match()}
 }
 

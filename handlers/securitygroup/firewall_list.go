@@ -298,7 +298,7 @@ func (l *firewallList) sides(bridge rule.Draft) []flow.Match {
 			requests.TCP().State(began).Match(),
 			requests.Tracked(flow.CTRel).Match(),
 			related.TCP().Match(),
-			related.Protocol(flow.ProtoUDP).Match(),
+			related.UDP().Match(),
 		}
 	}
 	return []flow.Match{requests.Not(flow.CTRel).Match(), replies.Not(flow.CTRel).Match(), related.ICMP().Match()}

@@ -94,7 +94,7 @@ func FailClosed(db state.View, p *model.Port) []flow.Rule {
 	}
 	set := rule.NewSet(db)
 	bridge := set.On(0) // the caller knows it
-	dropAll(bridge.Subject(uint64(handlers.SubjectOf(p.MAC))), priorityFailClosed)
+	dropAll(bridge.About(p.MAC), priorityFailClosed)
 	awaitingPolicies(bridge, p.MAC).Do(toFirewall) // cluster ingress passes neither drop
 	return set.Rules
 }
@@ -133,7 +133,7 @@ func (v *vm) firewall(bridges rule.Draft) {
 	for _, p := range v.profile.policies {
 		for _, l := range p.listsIn(v.db.Family()) {
 			if l.coversHelper() {
-				parts.addPart(l.priority, l.clause(firewallSides), v.expected(v.on(bridges), l.egress)...)
+				parts.addPart(l.priority, l.clause(firewallSides), v.expected(bridges.About(v.MAC), l.egress)...)
 			}
 		}
 	}

@@ -73,7 +73,7 @@ func auditRules(db state.View, ports []loggedPort, set *rule.Set) {
 // floodRules leave out the port's own floods, which pass its ingress groups too. Unbound ports get a flood
 // together, so the first one's meter serves all.
 func (p *loggedPort) floodRules(db state.View, bridge rule.Draft) {
-	floods := bridge.In(flow.TableLog, flow.PriorityException).Subject(uint64(handlers.SubjectOf(p.mac))).If(reg.Stateless)
+	floods := bridge.In(flow.TableLog, flow.PriorityException).About(p.mac).If(reg.Stateless)
 	for _, mac := range p.audit.macs {
 		floods.FromMAC(mac).Drop()
 	}

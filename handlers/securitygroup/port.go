@@ -63,18 +63,13 @@ func ofVM(db state.View, p *model.Port, judged bool, out *rule.Output) {
 			ofGroups = out.Owner(db, name, "port", p.Key(), "groups")
 			ofGroups.OmitIfEmpty = true
 		}
-		v.groups(v.on(ofGroups.On(bridges...)))
+		v.groups(ofGroups.On(bridges...).About(v.MAC))
 	}
 	for _, a := range attachments {
 		if floodedAsUnbound(a) {
 			v.unboundFloods(set.On(a.DPID), a)
 		}
 	}
-}
-
-// on narrows a rule to the packets for which the port is evaluated.
-func (v *vm) on(packets rule.Draft) rule.Draft {
-	return packets.Subject(uint64(handlers.SubjectOf(v.MAC)))
 }
 
 func (v *vm) problems() (waiting []*model.Problem) {
@@ -94,7 +89,7 @@ func (v *vm) problems() (waiting []*model.Problem) {
 
 // connections writes the rules that need no list. settled says that the VM is on one known bridge.
 func (v *vm) connections(bridges rule.Draft, settled bool) {
-	port := v.on(bridges)
+	port := bridges.About(v.MAC)
 	v.tracked(port)
 	if v.ip.IsValid() {
 		v.ownConnections(port)
@@ -105,9 +100,9 @@ func (v *vm) connections(bridges rule.Draft, settled bool) {
 	if v.forwardsDHCP() {
 		requests, responses := forwardedDHCP(v.Port, v.network())
 		for _, m := range requests {
-			bypassEgress(v.on(bridges.Matching(m)))
+			bypassEgress(bridges.Matching(m).About(v.MAC))
 		}
-		v.admitDHCP(v.on(bridges.Matching(responses)), !v.profile.isEmpty())
+		v.admitDHCP(bridges.Matching(responses).About(v.MAC), !v.profile.isEmpty())
 	}
 	withoutGroups := port.In(flow.TableGroupRules, priorityWithoutGroups).IP()
 	if !v.judged {

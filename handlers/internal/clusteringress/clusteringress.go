@@ -58,7 +58,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 
 // reserve keeps everybody but the pod from using its prefix with a port.
 func reserve(bridge rule.Draft, mac model.MAC) {
-	port := bridge.Subject(uint64(handlers.SubjectOf(mac)))
+	port := bridge.About(mac)
 	port.In(flow.TableServices, priorityClosed).To(model.ClusterIngressPrefix).Drop()
 	port.In(flow.TableIngress, priorityForged).From(model.ClusterIngressPrefix).Drop()
 }
@@ -85,7 +85,7 @@ func resolvePod(a handlers.Attachment, mac model.MAC) flow.Rule {
 // responses take the VM's packets whatever their destination MAC: a guest sends them to its gateway, unless its lease has
 // given it a route on the link.
 func responses(bridge rule.Draft, a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) {
-	fromVM := bridge.Subject(uint64(handlers.SubjectOf(mac))).FromIP(ip)
+	fromVM := bridge.About(mac).FromIP(ip)
 	fromVM.In(flow.TableServices, priorityResponse).ToIP(model.ClusterIngressSource).Do(track...)
 
 	allowed := bridge.In(flow.TableForward, flow.PriorityException).Subject(uint64(handlers.ClusterSubjectOf(mac))).IP()

@@ -105,7 +105,7 @@ var clearRegisters = func() (actions []flow.Action) {
 // outputs send a packet to the uplink, or back into the gateway as if it had come from there.
 func (w *writer) outputs() {
 	patch, tag := flow.NamedPort(w.Patch), handlers.PushTag(w.ExternalTag)
-	w.gateway.In(flow.TableGwExternal, flow.PrioritySpecific).Subject(uint64(handlers.SubjectOf(w.MAC))).
+	w.gateway.In(flow.TableGwExternal, flow.PrioritySpecific).About(w.MAC).
 		After(tag...).Do(flow.FromNowhere, act.Output(patch)) // one uplink may carry both sides
 	w.gateway.In(flow.TableGwReenter, flow.PrioritySpecific).If(w.network).
 		After(clearRegisters...).After(tag...).Do(flow.ResubmitFrom{Port: patch, Table: flow.TableGwEntry})

@@ -141,7 +141,7 @@ func (l *Lab) Lines(owner string) (lines []string) {
 	return lines
 }
 
-// Want compares Lines with want, lines in any order, blank ones passed over.
+// Want compares Lines with want, lines in any order, blank ones passed over. step names the check in a failure.
 func (l *Lab) Want(step, owner, want string) {
 	l.T.Helper()
 	var w []string

@@ -17,7 +17,7 @@
 //
 //	switches  Set.On
 //	table     In
-//	packets   InPort, FromMAC, ToIP, TCP, ToPorts, Tracked, If (a register), ...
+//	packets   About (a port), InPort, ToIP, TCP, ToPorts, Tracked, If (a register), ...
 //	actions   After, with those of the packages act, reg and flow
 //	the end   Do, Goto or Drop
 //
@@ -28,7 +28,7 @@
 //
 // # Address families
 //
-// [ForFamilies] calls the function a second time, with a view of the state that has the IPv6 addresses. A draft has
-// the family of its set's view, and a method that matches a field of IP also matches that family's EtherType.
-// Actions are not translated: package act has those that depend on the family.
+// [ForFamilies] calls the function a second time, with a view of the state that has the IPv6 addresses, if the object
+// is dual-stack. The owner's name stays the same in the code. A draft has the family of its set's view, and a method that
+// matches a field of IP also matches that family's EtherType. Package act has the actions that depend on the family.
 package rule

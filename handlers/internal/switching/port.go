@@ -181,7 +181,7 @@ func (a *attachment) forward(mac model.MAC, elsewhere bool) {
 // deliver writes the output rules of the port, and its bandwidth limits.
 func (a *attachment) deliver(set *rule.Set) {
 	if !a.Learning {
-		a.output(a.bridge.In(flow.TableOutput, flow.PrioritySpecific).Subject(uint64(a.subject)))
+		a.output(a.bridge.In(flow.TableOutput, flow.PrioritySpecific).About(a.port.MAC))
 	}
 	a.limit(set)
 }
@@ -222,7 +222,7 @@ func directARP(set *rule.Set, p *model.Port, attachments []handlers.Attachment) 
 	}
 	request := shared.NetworkBridges.On(set, p.NetworkID).Registers(segment.Exactly()).ToMAC(group).Solicitation(ip)
 	for _, a := range attachments {
-		own := set.On(a.DPID).Matching(request.Match()).Subject(uint64(handlers.SubjectOf(p.MAC)))
+		own := set.On(a.DPID).Matching(request.Match()).About(p.MAC)
 		own.In(flow.TableServices, flow.PrioritySpecific).Goto(flow.TableEgress)
 	}
 	request.In(flow.TableServices, flow.PriorityGeneral).After(act.SetEthDst(p.MAC)).Goto(flow.TableEgress)

@@ -34,7 +34,7 @@ func macReports(db state.View, p *model.Port, out *rule.Output) {
 	}
 	set := out.Owner(db, name, "mac", p.Key())
 	set.OmitIfEmpty = true
-	copies := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC))).ToMAC(p.MAC)
+	copies := set.On(handlers.BridgesOf(db, p)...).About(p.MAC).ToMAC(p.MAC)
 	for _, mac := range macs {
 		copies.In(flow.TableMetered, flow.PriorityException).FromMAC(mac).Do(act.PortMeter(p.MAC), act.ToLeader)
 	}

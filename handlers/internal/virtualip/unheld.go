@@ -45,9 +45,8 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 	}
 	set := out.Owner(db, name, "router", r.Name)
 	set.OmitIfEmpty = true
-	subject := handlers.SubjectOf(site.MAC)
 	reported := reg.Unheld.Only()
-	report := []flow.Action{flow.Clone{subject.Load(), reported.Load(), act.Resubmit(flow.TableGwMetered)}}
+	report := []flow.Action{flow.Clone{handlers.SubjectOf(site.MAC).Load(), reported.Load(), act.Resubmit(flow.TableGwMetered)}}
 	routed := set.On(site.Integration).FromMAC(site.MAC).IP()
 	for _, subnet := range handlers.RoutingTableOf(db, r.Name).Internal {
 		for _, a := range allowedIn.Of(db, subnet.ID) {
@@ -64,5 +63,5 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 		return
 	}
 	set.Distinct()
-	routed.In(flow.TableMetered, belowPunts).Subject(uint64(subject)).If(reported).Do(act.PortMeter(site.MAC), act.ToLeader)
+	routed.In(flow.TableMetered, belowPunts).About(site.MAC).If(reported).Do(act.PortMeter(site.MAC), act.ToLeader)
 }

@@ -27,7 +27,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 		return
 	}
 	set := out.Owner(db, name, "port", p.Key())
-	sent := set.On(handlers.BridgesOf(db, p)...).Subject(uint64(handlers.SubjectOf(p.MAC)))
+	sent := set.On(handlers.BridgesOf(db, p)...).About(p.MAC)
 	if kept, ok := quarantinedAddresses(db, p); ok {
 		dropClaims(db, sent, prefixes, kept)
 	} else {
