@@ -5,7 +5,7 @@ import (
 	"kvnet/southbound/flow"
 )
 
-// AppendOn appends copies of rules for a switch. Handlers that run for each port prefer it to On, which copies them once more.
+// AppendOn appends copies of rules for a switch.
 func AppendOn(to []flow.Rule, sw model.DPID, rules ...flow.Rule) []flow.Rule {
 	to = append(to, rules...)
 	for i := len(to) - len(rules); i < len(to); i++ {

@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -83,11 +84,10 @@ func (s Site) EchoRules(ip netip.Addr) []flow.Rule {
 	if !s.Combined {
 		return []flow.Rule{responder}
 	}
-	f := model.FamilyOf(ip)
 	recirculate := flow.CT{Zone: flow.ZoneEmpty, Table: flow.TableGwTracked}
 	respond := append(act.EchoReply(s.MAC, ip), recirculate)
 	request := responder.Match
-	reply := icmpMatch(f, icmpEchoReply[f])
+	reply := rule.Draft{}.Family(model.FamilyOf(ip)).EchoReply().Match()
 	return On(s.Integration,
 		flow.Rule{Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: request, Actions: []flow.Action{recirculate}},
 		flow.Rule{Table: flow.TableGwTracked, Priority: flow.PriorityICMP, Match: request, Actions: respond},

@@ -62,10 +62,5 @@ func ToController(sw model.DPID, mac model.MAC, m flow.Match) flow.Rule {
 
 // On returns copies of rules for a switch.
 func On(sw model.DPID, rules ...flow.Rule) []flow.Rule {
-	out := make([]flow.Rule, len(rules))
-	for i, r := range rules {
-		r.Switch = sw
-		out[i] = r
-	}
-	return out
+	return AppendOn(make([]flow.Rule, 0, len(rules)), sw, rules...)
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -26,8 +27,7 @@ func (a ARPResponder) Rule() flow.Rule {
 	if a.IP.Is6() {
 		return a.neighbourRule()
 	}
-	m := a.From
-	m.EthType, m.ARPOp, m.ARPTPA = flow.EthTypeARP, flow.ARPRequest, flow.Host(a.IP)
+	m := rule.Draft{}.Matching(a.From).Solicitation(a.IP).Match()
 	actions := []flow.Action{
 		flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst},
 		flow.Move{From: flow.FieldARPSHA, To: flow.FieldARPTHA},
@@ -51,9 +51,7 @@ func (a ARPResponder) Rule() flow.Rule {
 // neighbourRule writes what differs between responders, and leaves the rest to package neighbour. It wins over the
 // rules of a VIP, because a solicitation may be sent to the address itself.
 func (a ARPResponder) neighbourRule() flow.Rule {
-	m := a.From
-	m.EthType, m.IPProto, m.ICMPType, m.NDTarget = flow.EthTypeIPv6, flow.ProtoICMPv6, flow.Uint8(flow.NeighbourSolicitation), flow.Host(a.IP)
-	m.ICMPCode = flow.Uint8(0) // see ICMPv6
+	m := rule.Draft{}.Family(model.IPv6).Matching(a.From).Solicitation(a.IP).Match()
 	return flow.Rule{Switch: a.Switch, Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m, Actions: []flow.Action{
 		flow.Move{From: flow.FieldEthSrc, To: flow.FieldEthDst},
 		flow.SetMAC{Field: flow.FieldEthSrc, MAC: a.MAC},
@@ -63,29 +61,11 @@ func (a ARPResponder) neighbourRule() flow.Rule {
 	}}
 }
 
-// The ICMP types of ping, by family.
-var (
-	icmpEchoRequest = [...]uint8{model.IPv4: 8, model.IPv6: 128}
-	icmpEchoReply   = [...]uint8{model.IPv4: 0, model.IPv6: 129}
-)
-
-// icmpMatch matches the ICMP messages of a family that have a type.
-func icmpMatch(f model.Family, icmpType uint8) flow.Match {
-	if f == model.IPv6 {
-		return ICMPv6(icmpType)
-	}
-	return flow.Match{EthType: flow.EthTypeIPv4, IPProto: flow.ProtoICMP, ICMPType: flow.Uint8(icmpType)}
-}
-
 // EchoResponder is the rule by which a gateway itself answers pings of an address that
 // come to a router's MAC. It is the MAC, not a port or tag, that keeps equal addresses
 // of two routers apart, because VMs of the router's other networks may ping it too.
 func EchoResponder(sw model.DPID, mac model.MAC, ip netip.Addr) flow.Rule {
-	f := model.FamilyOf(ip)
-	m := icmpMatch(f, icmpEchoRequest[f])
-	m.ICMPCode = flow.Uint8(0)
-	m.EthDst = mac
-	m.IPDst = flow.Host(ip)
+	m := rule.Draft{}.Family(model.FamilyOf(ip)).EchoRequest().ICMPCode(0).ToMAC(mac).ToIP(ip).Match()
 	return flow.Rule{
 		Switch: sw, Table: flow.TableGwEntry, Priority: flow.PriorityICMP, Match: m,
 		Actions: append(act.EchoReply(mac, ip), act.Output(flow.InPort)),

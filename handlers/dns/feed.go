@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/connlog"
 	"kvnet/internal/dedup"
 	"kvnet/internal/localdns"
@@ -210,9 +211,7 @@ func (f *Feed) switches() (out []model.DPID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, v := range f.nodes {
-		for _, s := range v.switches {
-			out = append(out, s.DPID)
-		}
+		out = append(out, shared.DPIDs(v.switches)...)
 	}
 	return out
 }

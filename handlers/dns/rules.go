@@ -14,6 +14,7 @@ import (
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/localdns"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -114,10 +115,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 
 // node sends queries to the holder of a lease.
 func node(db state.View, n *model.Node, out *rule.Output) {
-	var switches []model.DPID
-	for _, s := range switchesOn(db, n.Hostname) {
-		switches = append(switches, s.DPID)
-	}
+	switches := shared.DPIDs(switchesOn(db, n.Hostname))
 	if len(switches) == 0 {
 		return
 	}

@@ -57,11 +57,6 @@ func distributed(db state.View, r *model.Router, out *rule.Output) {
 	set.Distinct()
 }
 
-// distinctBridges keeps the first of the workers that name one bridge.
-func distinctBridges(workers []handlers.Endpoint) []handlers.Endpoint {
-	return dedup.By(slices.Clone(workers), func(w handlers.Endpoint) model.DPID { return w.DPID })
-}
-
 // defaults writes the rules that all routers on a worker share.
 func defaults(workers rule.Draft, f model.Family) {
 	workers.In(flow.TableRouteDestination, 0).Do(handlers.ToGateway...)
@@ -170,7 +165,7 @@ func staticOnWorkers(set *rule.Set, table handlers.RoutingTable, workers []handl
 	}
 	db := set.View()
 	tunnels, hops := table.Tunnels(), nextHops(db, table)
-	for _, w := range distinctBridges(workers) {
+	for _, w := range dedup.By(slices.Clone(workers), func(w handlers.Endpoint) model.DPID { return w.DPID }) { // two may name one bridge
 		toRouter := set.On(w.DPID).In(flow.TableRoute, 0).ToMAC(table.MAC)
 		for _, s := range tunnels { // an address that no port has there
 			toPrefix(toRouter, s.Prefix).Do(handlers.ToGateway...)

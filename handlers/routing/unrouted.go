@@ -22,12 +22,10 @@ func unrouted(db state.View, r *model.Router, out *rule.Output) {
 			continue
 		}
 		segment := handlers.TunnelSegment(handlers.TunnelOf(db, s.ID).Segment)
-		workers := shared.Bridges(handlers.EndpointsOf(db, s.ID))
-		toRouter := set.On(workers...).In(flow.TableForward, flow.PriorityFallback).Registers(segment.Exactly()).ToMAC(table.MAC)
+		workers := set.On(shared.Bridges(handlers.EndpointsOf(db, s.ID))...)
+		toRouter := workers.In(flow.TableForward, flow.PriorityFallback).Registers(segment.Exactly()).ToMAC(table.MAC)
 		toRouter.After(handlers.AdmittedBy(table.MAC).Load()).Goto(flow.TableDrops)
-		for _, sw := range workers {
-			set.Rules = handlers.AppendOn(set.Rules, sw, handlers.CountUnrouted(db.Family(), table.MAC))
-		}
+		workers.Add(handlers.CountUnrouted(db.Family(), table.MAC))
 	}
 	set.Distinct()
 }

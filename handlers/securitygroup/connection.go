@@ -34,10 +34,7 @@ const (
 
 var (
 	began      = flow.Masked32{Value: flow.CTTrk | flow.CTNew, Mask: flow.CTTrk | flow.CTNew}
-	expected   = flow.Masked32{Value: flow.CTTrk | flow.CTNew | flow.CTRel, Mask: flow.CTTrk | flow.CTNew | flow.CTRel}
-	reply      = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl}
 	plainReply = flow.Masked32{Value: flow.CTTrk | flow.CTRpl, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
-	request    = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTRpl | flow.CTRel}
 
 	errorAboutReply = flow.Masked32{Value: flow.CTTrk | flow.CTRel, Mask: flow.CTTrk | flow.CTRel | flow.CTNew | flow.CTRpl | flow.CTInv}
 
@@ -53,14 +50,14 @@ func connections(bridge rule.Draft) {
 	egress.Do(forward)
 	egress.Priority(priorityNew).State(began).Goto(flow.TableGroupCommit)
 	// A connection that a helper expects has the mark of its control connection before it is committed.
-	egress.Priority(priorityExpected).State(expected).Goto(flow.TableGroupCommit)
+	egress.Priority(priorityExpected).Tracked(flow.CTNew | flow.CTRel).Goto(flow.TableGroupCommit)
 	bridge.In(flow.TableGroupCommit, 0).Do(commit, reg.NoPendingMark.Load(), forward)
 
 	ingress := allowed.If(reg.Ingress)
 	ingress.After(commit).Goto(flow.TableOutput)
 	ingress.Priority(priorityKnown).If(reg.NoPendingMark).Goto(flow.TableOutput)
 	ingress.Priority(priorityNew).If(reg.NoPendingMark).State(began).After(commit).Goto(flow.TableOutput)
-	ingress.Priority(priorityOwnMark).State(reply).Mark(0).Goto(flow.TableOutput)
+	ingress.Priority(priorityOwnMark).Tracked(flow.CTRpl).Mark(0).Goto(flow.TableOutput)
 
 	allowed.If(reg.Stateless).Goto(flow.TableOutput)
 }
@@ -129,10 +126,10 @@ func (v *vm) ownConnections(port rule.Draft) {
 
 	egress := allowed.If(reg.Egress)
 	egress.Mark(mark).Do(forward)
-	egress.Priority(priorityOtherMark).State(request).FromIP(v.ip).After(reg.PendingMark.Is(mark).Load()).Goto(flow.TableGroupCommit)
+	egress.Priority(priorityOtherMark).Tracked(0).Not(flow.CTRpl | flow.CTRel).FromIP(v.ip).After(reg.PendingMark.Is(mark).Load()).Goto(flow.TableGroupCommit)
 
 	ingress := allowed.If(reg.Ingress)
-	ingress.State(reply).Mark(mark).Goto(flow.TableOutput)
+	ingress.Tracked(flow.CTRpl).Mark(mark).Goto(flow.TableOutput)
 	ingress.Priority(priorityOtherMark).State(plainReply).ToIP(v.ip).Do(v.profile.track(flow.ZoneEmpty, reg.Stateless.Load())...)
 }
 

@@ -166,13 +166,13 @@ func (s selected) policyRules(family model.Family, bridge rule.Draft) {
 			}
 		}
 	}
-	write(bridge, parts.rules...)
+	bridge.Add(parts.rules...)
 }
 
 // denySimultaneousOpen drops a SYN that conntrack takes for a reply. Otherwise one packet with the server's address and port as
 // its source, which allowedAddresses permit, would put a denied connection under the rules of the other direction.
 func denySimultaneousOpen(ports rule.Draft) {
-	syn := ports.Opening().State(reply).If(reg.Unicast)
+	syn := ports.Opening().Tracked(flow.CTRpl).If(reg.Unicast)
 	syn.If(reg.Egress).After(reg.DeniedEgress.Load()).Goto(flow.TableDrops)
 	syn.If(reg.Ingress).After(reg.DeniedIngress.Load()).Goto(flow.TableDrops)
 }

@@ -346,7 +346,7 @@ func (p *firewallPolicy) verdict(l *firewallList) flow.Rule {
 
 // verdicts writes the rules for all packets that one of the policy's lists matches.
 func (p *firewallPolicy) verdicts(l *firewallList, bridge rule.Draft) {
-	write(bridge, p.verdict(l))
+	bridge.Add(p.verdict(l))
 	table := bridge.In(firewallTable(l.family), l.priority)
 	switch {
 	case p.denies: // a flood is not counted, because its later receivers need the register of the direction

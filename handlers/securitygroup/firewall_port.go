@@ -137,7 +137,7 @@ func (v *vm) firewall(bridges rule.Draft) {
 			}
 		}
 	}
-	write(bridges, parts.rules...)
+	bridges.Add(parts.rules...)
 	v.profile.enter(v.db, bridges.Matching(flow.Match{Metadata: withCluster(v.MAC)}).IP())
 	awaitingPolicies(bridges, v.MAC).IP().Do(toFirewall)
 }

@@ -6,6 +6,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -24,11 +25,7 @@ func link(db state.View, n *model.Network, out *rule.Output) {
 	if t := handlers.TunnelOf(db, n.ID); t != (handlers.Tunnel{}) {
 		segment = handlers.TunnelSegment(t.Segment).Exactly()
 	}
-	var dpids []model.DPID
-	for _, s := range handlers.SwitchesOf(db, n.ID) {
-		dpids = append(dpids, s.DPID)
-	}
-	bridges := out.Owner(db, name, "network", n.ID).On(dpids...)
+	bridges := out.Owner(db, name, "network", n.ID).On(shared.DPIDs(handlers.SwitchesOf(db, n.ID))...)
 	trackFloods(bridges.Registers(segment))
 	passLinkMessages(db, n.ID, bridges.In(flow.TableGroupRules, priorityWithoutGroups), flow.TableGroupAllowed)
 }

@@ -246,20 +246,13 @@ func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
 	bridges = slices.Compact(bridges)
 	set := out.Owner(db, name, "group", g.ID)
 	set.Rules = slices.Grow(set.Rules, len(bridges)*(len(accept)+len(parts.rules))+len(uses))
-	write(set.On(bridges...), accept...)
-	write(set.On(bridges...), parts.rules...)
+	set.On(bridges...).Add(accept...)
+	set.On(bridges...).Add(parts.rules...)
 	for _, u := range uses {
 		if ends := vmEndsOf.Of(db, g.ID); u.unbound && len(ends.ingress) > 0 {
 			floods := unboundPorts(set.On(u.bridge), u.zone).IP().State(original)
 			floods.In(flow.TableGroupRules, ends.priority).Do(ends.ingress...)
 		}
-	}
-}
-
-// write puts rules on some bridges. It is for those that are values first, because they are merged or repeated.
-func write(bridges rule.Draft, rules ...flow.Rule) {
-	for _, r := range rules {
-		bridges.In(r.Table, r.Priority).Matching(r.Match).After(r.Actions...).Goto(r.Goto)
 	}
 }
 

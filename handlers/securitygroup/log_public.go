@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/connlog"
-	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )
@@ -52,20 +52,12 @@ var loggedAddresses = state.NewFact(func(db state.View, network string) map[neti
 		if logsOf(db, p)&logsAllowed == 0 {
 			continue
 		}
-		for _, ip := range heldAddresses(db, p) {
+		for _, ip := range shared.HeldAddresses(db, p) {
 			out[ip] = connlog.PortName{Namespace: p.Origin.Namespace, VM: p.VMName, Network: network, MAC: p.Key()}
 		}
 	}
 	return out
 })
-
-func heldAddresses(db state.View, p *model.Port) []netip.Addr {
-	held := handlers.VirtualAddresses(db, p)
-	if own := handlers.OwnAddress(db, p); own.IsValid() {
-		held = append(held, own)
-	}
-	return held
-}
 
 var routesOf = state.NewFact(func(db state.View, router string) (routes connlog.Routes) {
 	table := handlers.RoutingTableOf(db, router)
@@ -89,14 +81,14 @@ func (p *loggedPort) floatingIPs(db state.View) *[]connlog.FloatingIP {
 	}
 	var out []connlog.FloatingIP
 	for r := range db.RoutersByInternal(p.network) {
-		for _, ip := range heldAddresses(db, db.Port(p.mac)) {
+		for _, ip := range shared.HeldAddresses(db, db.Port(p.mac)) {
 			for f := range db.FloatingIPsByTarget(r.Name, ip) {
 				holder := db.PortOfFloatingIP(f)
 				if holder == nil || holder.MAC != p.mac || handlers.CheckFloatingAddress(db, f) != nil || handlers.FirstFloatingIP(db, f) != nil {
 					continue
 				}
 				balanced := len(slices.Collect(db.LoadBalancersByMember(p.network, ip))) > 0
-				routed := slices.ContainsFunc(handlers.RoutingTableOf(db, r.Name).Routed, func(s handlers.Subnet) bool { return s.Prefix.Contains(ip) })
+				_, routed := handlers.RoutingTableOf(db, r.Name).RoutedWith(ip)
 				out = append(out, connlog.FloatingIP{Fixed: ip, Public: f.FloatingIP, Routes: routesOf.Of(db, r.Name), EgressOnly: balanced || routed})
 			}
 		}

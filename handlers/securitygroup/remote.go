@@ -53,7 +53,7 @@ func asRemote(db state.View, p *model.Port, set *rule.Set) {
 		}
 	}
 	for _, u := range users {
-		write(userBridges.On(set, u), byUser[u].rules...)
+		userBridges.On(set, u).Add(byUser[u].rules...)
 	}
 	if len(users) > 1 && !db.SharesRules() {
 		set.Rules = mergeClauses(set.Rules)

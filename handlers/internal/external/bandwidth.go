@@ -22,8 +22,7 @@ func (w *writer) meters() {
 		w.set.WaitFor(handlers.RequireZone(w.Site))
 		return
 	}
-	limits := handlers.LimitRules(handlers.SubjectOf(w.MAC), w.rates, flow.MeterIDRouterBandwidth+2*number)
-	w.set.Rules = handlers.AppendOn(w.set.Rules, w.Integration, limits...)
+	w.gateway.Add(handlers.LimitRules(handlers.SubjectOf(w.MAC), w.rates, flow.MeterIDRouterBandwidth+2*number)...)
 }
 
 // limitEgress applies the egress limit to packets that leave the router.

@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -55,13 +56,9 @@ func KeepSourceMAC(punt []flow.Action) []flow.Action {
 	}, punt...)
 }
 
-// FromAgent turns m into a match for the "fragmentation needed" that the agent sends as if a VM had. It does not know the VM's MAC,
+// FromAgent narrows d to the "fragmentation needed" that the agent sends as if a VM had. It does not know the VM's MAC,
 // so rules that match one need a second one.
-func FromAgent(m flow.Match) flow.Match {
+func FromAgent(d rule.Draft) rule.Draft {
 	const unreachable = 3
-	m.InPort = flow.Controller
-	m.EthSrc = model.MAC{}
-	m.IPProto = flow.ProtoICMP
-	m.ICMPType = flow.Uint8(unreachable)
-	return m
+	return d.InPort(flow.Controller).ICMPType(unreachable)
 }

@@ -29,7 +29,7 @@ func New() handlers.Handler {
 type attachment struct {
 	internal  *model.Network // nil: it is the external network
 	tag       uint16
-	arrivals  []flow.Match
+	arrivals  []flow.Match // only their input ports count
 	addresses []netip.Addr
 }
 
@@ -39,10 +39,7 @@ func attachmentsOf(db state.View, r *model.Router, site handlers.Site) (out []at
 		return nil
 	}
 	if len(site.Check(handlers.RequireSNATIP, handlers.RequirePatch, handlers.RequireExternalTag)) == 0 {
-		from := flow.Match{InPort: flow.NamedPort(site.Patch), VLAN: flow.NoVLAN}
-		if site.ExternalTag != 0 {
-			from.VLAN = flow.VLANID(site.ExternalTag)
-		}
+		from := flow.Match{InPort: flow.NamedPort(site.Patch)}
 		out = append(out, attachment{tag: site.ExternalTag, arrivals: []flow.Match{from}, addresses: []netip.Addr{site.SNATIP}})
 	}
 	for _, s := range handlers.RoutingTableOf(db, r.Name).Internal {

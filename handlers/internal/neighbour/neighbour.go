@@ -10,6 +10,7 @@ import (
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -25,10 +26,7 @@ func New() handlers.Handler {
 
 func node(db state.View, n *model.Node, out *rule.Output) {
 	db = db.In(model.IPv6)
-	var bridges []model.DPID
-	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
-		bridges = append(bridges, s.DPID)
-	}
+	bridges := shared.DPIDs(handlers.SwitchesOn(db, n.Hostname))
 	fallback := out.Owner(db, name, n.Hostname, "fallback")
 	if n.IsGateway() && n.IntegrationDPID() != 0 && handlers.HostsRouters(db, n.Hostname) {
 		bridges = append(bridges, n.GatewayDPID())

@@ -41,7 +41,7 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 	}
 	peers := peersOf.Of(db, n.Hostname)
 	// No VM can send a tunnel probe: its frames have the key of their network, or no tunnel source.
-	tunnel := probes(set.On(n.TunnelDPID())).TunnelID(0)
+	tunnel := probes(set.On(n.TunnelDPID()).Matching(flow.Match{TunID: flow.Uint64(0)}))
 	if len(peers.workers) > 0 {
 		probe := tunnel.ToMAC(probeMAC)
 		for _, s := range peers.workers {

@@ -73,6 +73,13 @@ func (d Draft) Goto(table uint8) {
 	}
 }
 
+// Add writes finished rules on the switches of a draft that has nothing else yet.
+func (d Draft) Add(rules ...flow.Rule) {
+	for _, r := range rules {
+		d.In(r.Table, r.Priority).Matching(r.Match).Announce(r.Announce).After(r.Actions...).Goto(r.Goto)
+	}
+}
+
 func (d *Draft) write() {
 	if d.single {
 		d.set.Rules = append(d.set.Rules, d.rule)

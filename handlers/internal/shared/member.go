@@ -25,3 +25,12 @@ func ForMembers(f MemberFunc) handlers.Each {
 		}
 	})
 }
+
+// HeldAddresses returns the virtual addresses that a port holds, and then its own if it can use that.
+func HeldAddresses(db state.View, p *model.Port) []netip.Addr {
+	addresses := handlers.VirtualAddresses(db, p)
+	if ip := handlers.OwnAddress(db, p); ip.IsValid() {
+		addresses = append(addresses, ip)
+	}
+	return addresses
+}

@@ -62,7 +62,7 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 			on:       set.On(s.DPID),
 		}
 		b.providers()
-		b.tunnels(set)
+		b.tunnels()
 		b.unboundInterfaces()
 	}
 }
@@ -114,11 +114,11 @@ func (b bridge) flood(segment handlers.Segment, m flow.Registers, networks []mem
 }
 
 // tunnels connect br-int to br-tun, if a tunnel network has a port there.
-func (b bridge) tunnels(set *rule.Set) {
+func (b bridge) tunnels() {
 	if b.Tenant != 0 || b.Learning || !slices.ContainsFunc(b.networks, func(m members) bool { return m.segment.IsTunnel() }) {
 		return
 	}
-	set.Add(handlers.SegmentFromAcross(b.DPID, flow.PortIntToTun))
+	b.on.Add(handlers.SegmentFromAcross(b.DPID, flow.PortIntToTun))
 	b.on.In(flow.TableUplink, flow.PrioritySpecific).Registers(handlers.InTunnelNetwork).If(reg.FromVM).
 		Do(handlers.SegmentAcross(flow.PortIntToTun))
 }

@@ -16,8 +16,6 @@ import (
 	"kvnet/southbound/packet"
 )
 
-var broadcast = model.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-
 // attachment writes the rules of a port on one bridge.
 type attachment struct {
 	handlers.Attachment
@@ -31,7 +29,7 @@ type attachment struct {
 func port(db state.View, p *model.Port, out *rule.Output) {
 	set := out.Owner(db, name, "port", p.Key())
 	if handlers.IsPlain(db, p.NetworkID) {
-		plainPort(set, p)
+		plainPort(db, set, p)
 		return
 	}
 	attachments, missing := handlers.Attachments(db, p)
@@ -52,8 +50,8 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 		for _, mac := range held {
 			a.forward(mac, anywhere || len(attachments) > 1)
 		}
-		a.deliver(set)
-		set.Add(handlers.On(a.DPID, securitygroup.FailClosed(db, p)...)...)
+		a.deliver(db)
+		a.bridge.Add(securitygroup.FailClosed(db, p)...)
 	}
 	if len(attachments) == 0 {
 		return
@@ -66,14 +64,14 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 }
 
 // plainPort connects the interfaces of a port in a plain network, which is always bound. Package plain decides which frames they get.
-func plainPort(set *rule.Set, p *model.Port) {
-	attachments, missing := handlers.AllAttachments(set.View(), p)
+func plainPort(db state.View, set *rule.Set, p *model.Port) {
+	attachments, missing := handlers.AllAttachments(db, p)
 	set.WaitFor(missing)
-	rates := handlers.RatesOf(set.View(), p)
+	rates := handlers.RatesOf(db, p)
 	for _, at := range attachments {
 		a := attachment{at, p, handlers.SubjectOf(p.MAC), rates, set.On(at.DPID)}
 		a.fromInterface().Goto(flow.TablePortSecurity)
-		a.deliver(set)
+		a.deliver(db)
 	}
 }
 
@@ -179,11 +177,11 @@ func (a *attachment) forward(mac model.MAC, elsewhere bool) {
 }
 
 // deliver writes the output rules of the port, and its bandwidth limits.
-func (a *attachment) deliver(set *rule.Set) {
+func (a *attachment) deliver(db state.View) {
 	if !a.Learning {
 		a.output(a.bridge.In(flow.TableOutput, flow.PrioritySpecific).About(a.port.MAC))
 	}
-	a.limit(set)
+	a.limit(db)
 }
 
 // output sends frames to the port's interface. A migration target gets nothing until the switch has seen the VM run there:
@@ -216,7 +214,7 @@ func directARP(set *rule.Set, p *model.Port, attachments []handlers.Attachment) 
 	if !segment.IsTunnel() || !ip.IsValid() {
 		return
 	}
-	group := broadcast
+	group := packet.Broadcast
 	if ip.Is6() {
 		group = packet.MulticastMAC(packet.SolicitedNode(ip))
 	}
