@@ -64,3 +64,12 @@ func ToController(sw model.DPID, mac model.MAC, m flow.Match) flow.Rule {
 func On(sw model.DPID, rules ...flow.Rule) []flow.Rule {
 	return AppendOn(make([]flow.Rule, 0, len(rules)), sw, rules...)
 }
+
+// AppendOn appends copies of rules for a switch.
+func AppendOn(to []flow.Rule, sw model.DPID, rules ...flow.Rule) []flow.Rule {
+	to = append(to, rules...)
+	for i := len(to) - len(rules); i < len(to); i++ {
+		to[i].Switch = sw
+	}
+	return to
+}

@@ -50,3 +50,9 @@ var Counters = []handlers.Counter{
 		return len(r.Actions) == 0 && r.Goto == 0
 	}},
 }
+
+// Tracks reports whether a port's packets pass conntrack in the zone of its network.
+func Tracks(db state.View, p *model.Port) bool {
+	settings, on := policyOf(db)
+	return on && !handlers.IsPlain(db, p.NetworkID) && (settings.closed || len(p.SecurityGroups) > 0 || len(db.FirewallPolicyNames(p)) > 0)
+}
