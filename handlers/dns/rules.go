@@ -119,7 +119,9 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 	if len(switches) == 0 {
 		return
 	}
-	bridges := out.Owner(db, Name, "node", n.Hostname).On(switches...)
+	set := out.Owner(db, Name, "node", n.Hostname)
+	set.Rules = make([]flow.Rule, 0, 3*len(switches))
+	bridges := set.On(switches...)
 	metered := bridges.In(flow.TableDNSDispatch, flow.PrioritySpecific).If(reg.DNSMetered)
 	metered.If(heldByAgent).Do(flow.ToControllerID{ID: AgentID})
 	metered.If(heldByLeader).Do(act.ToLeader)
