@@ -32,6 +32,8 @@ type edit struct {
 	file string
 	// opened has the objects as they were when the editor started, by key.
 	opened map[string]any
+	// warnings are about the choice of objects.
+	warnings []string
 }
 
 // Edit has the user change some objects in a temporary file, which editor opens, and applies the result. An
@@ -65,6 +67,9 @@ func (e *edit) open(ctx context.Context, names []string) (string, error) {
 	if len(rows) == 0 {
 		return "", fmt.Errorf("there are no %s%s", e.kind.Plural, e.scope(e.kind))
 	}
+	if err := e.warnOfNamesakes(ctx, names); err != nil {
+		return "", err
+	}
 	e.opened = map[string]any{}
 	var documents []string
 	for _, r := range rows {
@@ -80,8 +85,23 @@ func (e *edit) open(ctx context.Context, names []string) (string, error) {
 	return strings.Join(documents, "---\n"), nil
 }
 
+func (e *edit) warnOfNamesakes(ctx context.Context, names []string) error {
+	all, err := e.rows(ctx, e.kind)
+	if err != nil {
+		return err
+	}
+	e.warnings, err = e.namesakeWarnings(ctx, e.kind, all, names)
+	for _, w := range e.warnings {
+		e.notef("Warning: %s\n", w)
+	}
+	return err
+}
+
 func (e *edit) run(ctx context.Context, original string, editor func(file string) error) error {
 	body, note := original, fmt.Sprintf("'kvnet explain %s' describes the fields.", e.kind.Singular)
+	if len(e.warnings) > 0 { // the editor hides the terminal until it is too late
+		note = "Warning: " + strings.Join(e.warnings, ". ")
+	}
 	var invalid error
 	for {
 		if err := os.WriteFile(e.file, fmt.Appendf(nil, editHeader+"%s", note, body), 0o600); err != nil {

@@ -63,6 +63,10 @@ type row struct {
 	cells   []string
 	value   any
 	sortKey string
+	// inherited is the namespace of an object whose id has none. See inheritNamespaces.
+	inherited string
+	// local is the key without the session's namespace, if it has that.
+	local string
 }
 
 // Writable reports whether clients write objects of the kind.
@@ -104,15 +108,21 @@ func kindNamed(word string) *Kind {
 // rows lists a kind.
 func (s Session) rows(ctx context.Context, k *Kind) ([]row, error) {
 	rows, err := k.list(ctx, s)
+	if err == nil && (s.Namespace != "" || s.AllNamespaces) {
+		err = s.inheritNamespaces(ctx, rows)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", k.Plural, err)
 	}
 	return s.inNamespace(k, rows), nil
 }
 
-// named returns the rows that a name means. A key goes before all aliases. A MAC may have any form that
-// files accept.
+// named returns the rows that a name means. A key goes before all aliases, and one with the session's namespace
+// before one without. A MAC may have any form that files accept.
 func named(rows []row, name string) (out []row) {
+	if i := slices.IndexFunc(rows, func(r row) bool { return r.local == name }); i >= 0 && name != "" {
+		return []row{rows[i]}
+	}
 	for _, r := range rows {
 		if r.key == name {
 			return []row{r}

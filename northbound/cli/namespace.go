@@ -2,12 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/defaults"
@@ -27,13 +29,88 @@ func (r row) namespace() string {
 		return defaults.Namespace(v.Network)
 	case api.PastEvent:
 		if v.Kind != model.KindPort {
-			return defaults.Namespace(v.Key)
+			return cmp.Or(defaults.Namespace(v.Key), r.inherited)
 		}
-		var p api.Port
-		_, _ = json.Unmarshal(v.Old, &p), json.Unmarshal(v.New, &p) // one of the two may be absent
-		return portNamespace(p)
+		return portNamespace(objectOf[api.Port](v))
 	}
-	return defaults.Namespace(r.key)
+	return cmp.Or(defaults.Namespace(r.key), r.inherited)
+}
+
+// objectOf returns the object that an event is about.
+func objectOf[T any](e api.PastEvent) (o T) {
+	_, _ = json.Unmarshal(e.Old, &o), json.Unmarshal(e.New, &o) // one of the two may be absent
+	return o
+}
+
+// inheritNamespaces puts a floating IP whose id has no namespace into that of its router, and such a load balancer into
+// that of its network. Their events follow them. A router inherits none, because tenants may share it.
+func (s Session) inheritNamespaces(ctx context.Context, rows []row) (err error) {
+	p := s.planner(ctx, Manifest{})
+	for i, r := range rows {
+		key, value := r.key, r.value
+		if e, ok := value.(api.PastEvent); ok && e.Kind == model.KindFloatingIP {
+			key, value = e.Key, objectOf[api.FloatingIP](e)
+		} else if ok && e.Kind == model.KindLoadBalancer {
+			key, value = e.Key, objectOf[api.LoadBalancer](e)
+		}
+		if strings.Contains(key, "/") {
+			continue
+		}
+		switch v := value.(type) {
+		case api.LoadBalancer:
+			rows[i].inherited = defaults.Namespace(text(v.NetworkID))
+		case api.FloatingIP:
+			fixed, _ := netip.ParseAddr(text(v.FixedIP)) // it may have none
+			rows[i].inherited, _, err = p.namespaceOf(&model.FloatingIP{RouterName: text(v.RouterName), FixedIP: fixed})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// namesakeWarnings says whose object a name means if another namespace has one of that name, because the user may
+// have forgotten -n.
+func (s Session) namesakeWarnings(ctx context.Context, k *Kind, rows []row, names []string) (warnings []string, err error) {
+	if s.Namespace != "" || !k.Namespaced() {
+		return nil, nil
+	}
+	for _, name := range dedup.List(names) {
+		meant := named(rows, name)
+		others := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.key != qualifiedID(defaults.Namespace(r.key), name) })
+		if len(meant) != 1 || meant[0].key != name || len(others) == 0 {
+			continue
+		}
+		if err := s.inheritNamespaces(ctx, meant); err != nil {
+			return nil, err
+		}
+		namespace := meant[0].namespace()
+		var keys []string
+		for _, r := range others {
+			if r.namespace() != namespace {
+				keys = append(keys, printable(model.Shown(r.key)))
+			}
+		}
+		if len(keys) == 0 {
+			continue
+		}
+		owner := "no namespace"
+		if namespace != "" {
+			owner = "namespace " + printable(model.Shown(namespace))
+		}
+		warnings = append(warnings, fmt.Sprintf("%s belongs to %s; for another of that name, use -n or its id: %s",
+			objectID{k, name}, owner, firstNames(keys)))
+	}
+	return warnings, nil
+}
+
+// firstNames joins some names, and counts the rest if that is shorter.
+func firstNames(names []string) string {
+	if more := len(names) - maxNamed; more > 1 {
+		names = append(names[:maxNamed:maxNamed], fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(names, ", ")
 }
 
 func portNamespace(p api.Port) string {
@@ -49,6 +126,7 @@ func (s Session) inNamespace(k *Kind, rows []row) []row {
 	for i, r := range rows {
 		if name, ok := strings.CutPrefix(r.key, s.Namespace+"/"); ok {
 			rows[i].aliases = slices.Concat([]string{name}, r.aliases)
+			rows[i].local = name
 		}
 	}
 	return rows

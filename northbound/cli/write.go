@@ -125,11 +125,19 @@ func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 			ids = append(ids, objectID{k, rows[0].key})
 		}
 	}
+	warnings, err := s.namesakeWarnings(ctx, k, all, names)
+	if err != nil {
+		return err
+	}
+	for _, w := range warnings {
+		s.notef("Warning: %s\n", w)
+	}
 	return s.deleteEach(ctx, ids)
 }
 
 // DeleteKinds deletes all objects of some kinds, those that refer to others first. Objects in a namespace
-// are deleted only if the session names it, or asks for all namespaces.
+// are deleted only if the session names it, or asks for all namespaces. Those that only inherit one need neither, so that
+// older scripts keep working.
 func (s Session) DeleteKinds(ctx context.Context, kinds []*Kind) error {
 	var ids []objectID
 	for _, k := range slices.Backward(Kinds) {
