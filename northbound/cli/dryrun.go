@@ -39,6 +39,7 @@ func (s Session) try(ctx context.Context, changes []change) error {
 	for i, r := range results {
 		c, refusal := tried[i], &client.Refusal{Status: r.Status, Message: r.Message}
 		if r.Status >= http.StatusMultipleChoices && !s.ignores(c, refusal) {
+			c.failure = refusal
 			return s.refused(ctx, c, refusal)
 		}
 		if c.addressOf == "" { // otherwise the request lacked the address, and the warnings say so

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 
 	"kvnet/internal/document"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/client"
 	"kvnet/northbound/internal/defaults"
 )
 
@@ -27,8 +29,14 @@ func (o object) withID(id string) object {
 	n.Fields = slices.DeleteFunc(slices.Clone(n.Fields), func(f document.Field) bool { return f.Name == "id" })
 	n.Fields = append(n.Fields, document.Field{Name: "id", Line: n.Line, Value: &document.Node{Kind: document.Scalar, Line: n.Line, Text: id}})
 	o.node = &n
+	o.shortID = o.key
 	o.key = id
 	return o
+}
+
+// mayHaveLostID reports whether a new floating IP was refused as it is when somebody else has taken its default id.
+func (c change) mayHaveLostID() bool {
+	return c.shortID != "" && c.result == created && client.Refused(c.failure, http.StatusConflict)
 }
 
 // floatingIP returns a floating IP as it is written, without the defaults that need a server.

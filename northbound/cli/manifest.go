@@ -58,6 +58,8 @@ type object struct {
 	file     string
 	node     *document.Node
 	warnings []string
+	// shortID is the default id of a floating IP whose file gives none, once its key is chosen.
+	shortID string
 }
 
 var errNoObjects = errors.New("it has no objects")
@@ -73,11 +75,18 @@ func ReadManifest(files []string, stdin io.Reader, kind *Kind) (m Manifest, err 
 	return m, nil
 }
 
-func nothingChanged(err error) error {
-	if e, ok := errors.AsType[*document.Error](err); ok && e.Question != "" {
-		return fmt.Errorf("%w (nothing was changed)", err)
+func nothingChanged(err error) error { return unchangedError{err} }
+
+// unchangedError is an error before the first write.
+type unchangedError struct{ cause error }
+
+func (u unchangedError) Unwrap() error { return u.cause }
+
+func (u unchangedError) Error() string {
+	if e, ok := errors.AsType[*document.Error](u.cause); ok && e.Question != "" {
+		return u.cause.Error() + " (nothing was changed)"
 	}
-	return fmt.Errorf("%w; nothing was changed", err)
+	return u.cause.Error() + "; nothing was changed"
 }
 
 func (m *Manifest) readPath(path string, stdin io.Reader, kind *Kind) error {

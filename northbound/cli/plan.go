@@ -37,6 +37,10 @@ type change struct {
 	addressOf string
 	// deletedToo has all objects that the same command deletes.
 	deletedToo map[objectID]bool
+	// done says that carryOut has finished it.
+	done bool
+	// failure is the error of its write, or of the trial of that.
+	failure error
 }
 
 // failed says which change an error is about.

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -51,11 +53,44 @@ func (s Session) Apply(ctx context.Context, m Manifest) error {
 		}
 		return nil
 	}
-	changes, err := s.plan(ctx, m)
-	if err != nil {
-		return err
+	return s.planAndWrite(ctx, m)
+}
+
+const (
+	maxPlans = 5
+	// replanDelay grows with each plan. It lets the server catch up with the write that came first.
+	replanDelay = 50 * time.Millisecond
+)
+
+// planAndWrite applies a manifest. If another client takes the default id of a floating IP first, it plans the rest again.
+func (s Session) planAndWrite(ctx context.Context, m Manifest) error {
+	done := map[objectID]bool{}
+	written := false
+	for plans := 1; ; plans++ {
+		changes, err := s.plan(ctx, m)
+		if err == nil {
+			changes = slices.DeleteFunc(changes, func(c change) bool { return done[c.objectID] })
+			err = s.carryOut(ctx, changes, "Applied")
+		}
+		if u, ok := errors.AsType[unchangedError](err); ok && written {
+			err = u.cause
+		}
+		lost := slices.IndexFunc(changes, change.mayHaveLostID)
+		if lost < 0 {
+			return err
+		}
+		if plans == maxPlans || !pause.For(ctx, time.Duration(plans)*replanDelay) {
+			// The conflict may have another cause, such as a full pool. Then err says enough.
+			if other, _ := client.FloatingIPs.Get(ctx, s.Client, changes[lost].key); other != nil {
+				return fmt.Errorf("%w\nAnother client took that id at the same time: apply the file again", err)
+			}
+			return err
+		}
+		for _, c := range changes {
+			done[c.objectID] = c.done
+			written = written || c.done && c.request != nil && s.DryRun == ""
+		}
 	}
-	return s.carryOut(ctx, changes, "Applied")
 }
 
 // carryOut has the server try some changes, and then writes and reports them one by one.
@@ -72,6 +107,7 @@ func (s Session) carryOut(ctx context.Context, changes []change, verb string) er
 		if c.request != nil && s.DryRun == "" {
 			var err error
 			warnings, err = s.write(ctx, c)
+			c.failure = err
 			refusal, refused := errors.AsType[*client.Refusal](err)
 			switch {
 			case s.ignores(c, err):
@@ -92,6 +128,7 @@ func (s Session) carryOut(ctx context.Context, changes []change, verb string) er
 		if err := s.report(c.object, c.result, warnings); err != nil {
 			return err
 		}
+		c.done = true
 		progress.show(i+1, len(changes))
 	}
 	return nil
