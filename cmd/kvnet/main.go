@@ -40,7 +40,7 @@ func execute() int {
 		return 0
 	}
 	if !errors.Is(err, usage.ErrReported) {
-		fmt.Fprintln(os.Stderr, "kvnet: "+usage.ErrorText(err))
+		fmt.Fprintln(os.Stderr, usage.ErrorLine("kvnet", err))
 	}
 	return usage.ExitCode(err)
 }

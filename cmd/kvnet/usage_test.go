@@ -18,7 +18,7 @@ func TestMistakesInACallAreNamed(t *testing.T) {
 		{"", []string{"needs a subcommand", "server", "cluster", "adopt"}},
 		{"servr", []string{`no subcommand "servr"`, "server"}},
 		{"cluster", []string{"kvnet cluster needs a subcommand", "members", "restore"}},
-		{"cluster membrs", []string{`kvnet cluster has no subcommand "membrs"`, "members", "raise-epoch"}},
+		{"cluster membrs", []string{`kvnet cluster has no subcommand "membrs"`, "did you mean members?"}},
 		{"gateway drain", []string{"NODE"}},
 		{"completion", []string{"needs a subcommand", "bash"}},
 		{"cluster members --colour", []string{"unknown flag: --colour"}},
@@ -99,9 +99,17 @@ func TestAnUnknownSubcommandIsNamedAtEveryLevel(t *testing.T) {
 		if !cmd.HasSubCommands() {
 			return
 		}
-		for _, form := range []string{"%s aply", "%s aply -f x", "%s aply --help", "%s aply --version", "%s -h aply", "help %s aply"} {
+		missing := cmd.CommandPath() + ` has no subcommand "aply"`
+		if !cmd.HasParent() {
+			missing = `there is no subcommand "aply"`
+		}
+		for _, form := range []string{"%s aply", "%s aply -f x", "%s aply --help", "%s aply --version", "%s -h aply", "help %s aply",
+			"%s -n red aply -f x", "%s --namespace=red -nred aply -f x"} {
+			if strings.Contains(form, "red") && cmd.Annotations["group"] == "" {
+				continue // it runs by itself, so the flag may be the mistake
+			}
 			out, err := run(fmt.Sprintf(form, path))
-			if usage.ExitCode(err) != 2 || out != "" || !strings.HasPrefix(err.Error(), cmd.CommandPath()+` has no subcommand "aply"`) {
+			if usage.ExitCode(err) != 2 || out != "" || !strings.Contains(err.Error(), missing) {
 				t.Errorf(form+": %v\n%s", path, err, out)
 			}
 		}
@@ -113,6 +121,21 @@ func TestAnUnknownSubcommandIsNamedAtEveryLevel(t *testing.T) {
 	for call, want := range map[string]string{"__complete app": "apply", "help --help": "Usage", "--version": version} {
 		if out, err := run(call); err != nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v\n%s", call, err, out)
+		}
+	}
+}
+
+func TestAMistakeGetsOneShortLine(t *testing.T) {
+	for call, want := range map[string]string{
+		"aply -f x":        `kvnet: there is no subcommand "aply"; did you mean apply?`,
+		"-n red aply -f x": `kvnet: there is no subcommand "aply"; did you mean apply?`,
+		"cluster zzz":      `kvnet: cluster has no subcommand "zzz"; there are: backup, `,
+		"cluster remove":   "kvnet: cluster remove needs NAME",
+		"-A get ports":     "kvnet: unknown shorthand flag: 'A'",
+	} {
+		err := runCommand(t.Context(), root(), strings.Fields(call))
+		if usage.ExitCode(err) != 2 || !strings.HasPrefix(usage.ErrorLine("kvnet", err), want) {
+			t.Errorf("%s: got %v, want %s", call, err, want)
 		}
 	}
 }

@@ -44,6 +44,15 @@ func ErrorText(err error) string {
 	return text
 }
 
+// ErrorLine returns ErrorText behind the name of the program, which a message about a command does not repeat.
+func ErrorLine(program string, err error) string {
+	text := ErrorText(err)
+	if _, ok := errors.AsType[usageError](err); ok {
+		text = strings.TrimPrefix(text, program+" ")
+	}
+	return program + ": " + text
+}
+
 // ExitCode is 2 for a mistake in the call, 1 for a failure.
 func ExitCode(err error) int {
 	var u usageError
@@ -55,6 +64,9 @@ func ExitCode(err error) int {
 	}
 	return 1
 }
+
+// groupAnnotation marks a command that only has subcommands.
+const groupAnnotation = "group"
 
 // RefuseMistakes makes every mistake in a call of cmd or of a command below it a usageError.
 // Of itself cobra answers a wrong subcommand of a group with the group's help, as a
@@ -70,6 +82,7 @@ func RefuseMistakes(cmd *cobra.Command) {
 	if !cmd.Runnable() {
 		cmd.Args = cobra.ArbitraryArgs // which RunE refuses
 		cmd.RunE = refuseSubcommand
+		cmd.Annotations = map[string]string{groupAnnotation: "true"}
 	}
 	for _, sub := range cmd.Commands() {
 		RefuseMistakes(sub)
@@ -87,10 +100,31 @@ func CheckSubcommand(root *cobra.Command, args []string) error {
 		args = args[1:]
 	}
 	cmd, rest, _ := root.Find(args) // running the command reports an error
+	if cmd.Annotations[groupAnnotation] != "" {
+		rest = skipFlags(cmd, rest)
+	}
 	if !cmd.HasSubCommands() || len(rest) == 0 || strings.HasPrefix(rest[0], "-") {
 		return nil
 	}
 	return refuseSubcommand(cmd, rest)
+}
+
+// skipFlags returns the arguments from the one that cobra takes for a subcommand. Like cobra, it assumes that an
+// unknown flag has a value. If that value is a subcommand, the flag is the mistake and stays.
+func skipFlags(cmd *cobra.Command, args []string) []string {
+	for len(args) > 1 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
+		name, isLong := strings.CutPrefix(args[0], "--")
+		known := cmd.Flag(name)
+		switch {
+		case strings.Contains(name, "="), !isLong && len(name) != len("-n"), known != nil && known.NoOptDefVal != "":
+			args = args[1:]
+		case slices.ContainsFunc(cmd.Commands(), func(sub *cobra.Command) bool { return sub.Name() == args[1] }):
+			return args
+		default:
+			args = args[2:]
+		}
+	}
+	return args
 }
 
 // refuseSubcommand is what a group of commands does when none of them was called.
@@ -101,10 +135,22 @@ func refuseSubcommand(cmd *cobra.Command, args []string) error {
 			known = append(known, sub.Name())
 		}
 	}
-	if len(args) == 0 {
-		return Errorf("%s needs a subcommand: %s", cmd.CommandPath(), strings.Join(known, ", "))
+	subject := cmd.CommandPath()
+	if !cmd.HasParent() {
+		subject = "this program"
 	}
-	return Errorf("%s has no subcommand %q; there are: %s", cmd.CommandPath(), args[0], strings.Join(known, ", "))
+	if len(args) == 0 {
+		return Errorf("%s needs a subcommand: %s", subject, strings.Join(known, ", "))
+	}
+	missing := fmt.Sprintf("%s has no subcommand %q", subject, args[0])
+	if !cmd.HasParent() {
+		missing = fmt.Sprintf("there is no subcommand %q", args[0])
+	}
+	cmd.SuggestionsMinimumDistance = 2 // cobra sets this default only for its own message
+	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 && args[0] != "" {
+		return Errorf("%s; did you mean %s?", missing, strings.Join(near, " or "))
+	}
+	return Errorf("%s; there are: %s", missing, strings.Join(known, ", "))
 }
 
 // Arguments wants one argument for each of the names.
