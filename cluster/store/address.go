@@ -67,7 +67,7 @@ func freeAddress(db state.View, p *model.Port, a Allocation) (netip.Addr, error)
 		return netip.Addr{}, &NoAddressError{Network: p.NetworkID, Reason: "there is no such network"}
 	}
 	if n.Plain {
-		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "it is plain, so its ports have none"}
+		return netip.Addr{}, &NoAddressError{Network: n.ID, Reason: "it is plain, so its ports have none; remove ipAddress"}
 	}
 	place := fnv.New64a()
 	_, _ = place.Write(p.MAC[:])

@@ -25,7 +25,7 @@ func TestAPortLosesItsChosenAddressInAPlainNetwork(t *testing.T) {
 	l.expect(port("networkId: app, ipAddress: auto"), "created")
 	l.expect(port("networkId: db"), "configured")
 	hasAddress(true)
-	l.expect(port("networkId: lab, ipAddress: auto"), "^error: .*ipAddress: .*it is plain")
+	l.expect(port("networkId: lab, ipAddress: auto"), "^error: .*ipAddress: .*it is plain.*; remove ipAddress")
 	l.expect(dryRun(DryRunServer, port("networkId: lab")), `configured \(dry run\)\n$`)
 	l.expect(port("networkId: lab"), "configured\n$")
 	hasAddress(false)
@@ -36,6 +36,19 @@ func TestAPortLosesItsChosenAddressInAPlainNetwork(t *testing.T) {
 	l.expect(l.apply("networks: [{name: app, plain: true}]"), "created")
 	l.expect(port("networkId: app"), "configured\n$")
 	hasAddress(false)
+}
+
+func TestAPortInAPlainNetworkIsNotToldToKeepFieldsWithoutEffect(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	const port = `ports: [{vmName: vm, macAddress: "02:00:00:00:00:01", networkId: %s}]`
+	l.expect(l.apply(`networks: [{name: app, cidr: 10.0.0.0/24, cidr6: "fd00::/64"}, {name: lab, plain: true}]
+security-groups: [{name: g}]`), "created")
+	l.expect(l.apply(fmt.Sprintf(port, `app, ipAddress: auto, ipAddress6: "fd00::7", securityGroups: [g],
+  allowedAddresses: [10.0.0.9], bandwidth: {egressKbps: 1000}`)), "created")
+	if out := l.output(fmt.Sprintf(port, "lab")); strings.Count(out, "is now removed") != 1 || !strings.Contains(out, "bandwidth") {
+		t.Errorf("only the limit still has an effect, but got\n%s", out)
+	}
 }
 
 func TestWritesBeyondThePortsOfAPlainNetworkNameTheLimit(t *testing.T) {

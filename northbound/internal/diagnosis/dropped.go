@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 
 	"kvnet/model"
@@ -20,6 +21,9 @@ func droppedFields(w Write) (out lint.Findings) {
 	if p, ok := w.New.(*model.FirewallPolicy); ok {
 		return droppedFromPolicy(w.Old.(*model.FirewallPolicy), p)
 	}
+	if p, ok := w.New.(*model.Port); ok && w.After.Network(p.NetworkID).IsPlain() {
+		w.Old = withoutFieldsThatPlainIgnores(*w.Old.(*model.Port))
+	}
 	for _, text := range api.LiftedRestrictions(w.Old, w.New) {
 		out.Add("%s", text)
 	}
@@ -35,6 +39,17 @@ func droppedFields(w Write) (out lint.Findings) {
 		}
 	}
 	return out.Bounded()
+}
+
+// withoutFieldsThatPlainIgnores returns a port without the fields that it is right to drop in a plain network.
+func withoutFieldsThatPlainIgnores(p model.Port) *model.Port {
+	p.IP = netip.Addr{}
+	p.IP6 = netip.Addr{}
+	p.IPGiven = false
+	p.SecurityGroups = nil
+	p.AllowedAddresses = nil
+	p.AllowedMACs = nil
+	return &p
 }
 
 // hasLiftWarning are the fields that api.LiftedRestrictions reports although they lack the tag restricts.
