@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -48,6 +49,13 @@ var addresses = &Kind{
 		}
 		return rows, nil
 	},
+}
+
+// isAddressName reports whether a name ends with an address or a range, and so is not that of a network.
+func isAddressName(name string) bool {
+	first, _, _ := strings.Cut(path.Base(name), "-")
+	_, err := netip.ParseAddr(first)
+	return err == nil
 }
 
 // holders is a copy of the server's address index.

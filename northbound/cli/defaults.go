@@ -20,6 +20,8 @@ type references interface {
 	network(id string) (*api.Network, error)
 	router(name string) (*api.Router, error)
 	portsOf(vm string) ([]*api.Port, error)
+	// referenceHint may be called once network or router has looked for the name.
+	referenceHint(k *Kind, name string) string
 }
 
 // clearAuto turns "auto" into an absent field, which keeps its stored value or has one allocated or derived.
@@ -153,7 +155,7 @@ func fillRouter(r, stored *api.Router, refs references) error {
 func poolNetwork(refs references, path, id string) (*api.Network, error) {
 	n, err := refs.network(id)
 	if n == nil && err == nil {
-		err = fmt.Errorf("%s: there is no network %q to take an address from", path, model.Shown(id))
+		err = fmt.Errorf("%s: there is no network %q to take an address from%s", path, model.Shown(id), refs.referenceHint(networks, id))
 	}
 	if n != nil && n.IsPlain() {
 		err = fmt.Errorf("%s: network %q is plain, so it has no addresses", path, model.Shown(id))
@@ -186,7 +188,8 @@ func fillFloatingIP(f, stored *api.FloatingIP, refs references) (err error) {
 			return err
 		}
 		if f.NetworkName = externalOf(*cmp.Or(r, &api.Router{})).Network; f.NetworkName == nil {
-			return fmt.Errorf("routerName: there is no router %q with an external network, so networkName has no default", model.Shown(text(f.RouterName)))
+			return fmt.Errorf("routerName: there is no router %q with an external network, so networkName has no default%s",
+				model.Shown(text(f.RouterName)), refs.referenceHint(routers, text(f.RouterName)))
 		}
 	}
 	if stored != nil && text(stored.NetworkName) == *f.NetworkName {

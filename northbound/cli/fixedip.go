@@ -31,7 +31,7 @@ func resolveFixedIP(f, stored *api.FloatingIP, refs references) (pending string,
 		return "", err
 	}
 	if r == nil {
-		return "", fmt.Errorf("fixedIp is auto, but there is no router %q to find VM %q behind", name, vm)
+		return "", fmt.Errorf("fixedIp is auto, but there is no router %q to find VM %q behind%s", name, vm, refs.referenceHint(routers, text(f.RouterName)))
 	}
 	all, err := refs.portsOf(text(f.VMName))
 	if err != nil {

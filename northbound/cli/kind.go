@@ -167,7 +167,11 @@ func notFound(k *Kind, name string) error { return fmt.Errorf("there is no %s", 
 
 // notFound is the error for a name that means none of some rows.
 func (s Session) notFound(k *Kind, name string, rows []row) error {
-	return fmt.Errorf("%w%s%s", notFound(k, name), s.scope(k), namespaceHint(rows, name))
+	missing := notFound(k, name)
+	if k == addresses && !isAddressName(name) {
+		missing = fmt.Errorf("%w with addresses", notFound(networks, name)) // it may be plain
+	}
+	return fmt.Errorf("%w%s%s", missing, s.scope(k), namespaceHint(rows, name))
 }
 
 func ambiguous(k *Kind, name string, rows []row) error {

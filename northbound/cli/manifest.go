@@ -62,6 +62,9 @@ type object struct {
 	shortID string
 }
 
+// String names the object in an error as its file does, and not by an id that was chosen for it.
+func (o object) String() string { return objectID{o.kind, cmp.Or(o.shortID, o.key)}.String() }
+
 var errNoObjects = errors.New("it has no objects")
 
 // ReadManifest reads files, of which "-" is stdin. A directory stands for the .yaml, .yml and .json

@@ -79,3 +79,28 @@ func TestAPortIsFoundByItsNameInKubernetes(t *testing.T) {
 	l.expect(func(s Session) error { return s.Delete(t.Context(), ports, []string{"vm1.app"}) },
 		"^error: vm1.app matches 2 ports; use one of these names: default/vm1.app,red/vm1.app$")
 }
+
+func TestAddressesOfAMissingNetworkNameTheNetwork(t *testing.T) {
+	l := startTenants(t)
+	for name, want := range map[string]string{
+		"app":      `network "app" with addresses; use one of these names: blue/app, red/app`,
+		"10.9.0.1": `address "10.9.0.1"`, "red/app/10.9.0.1-10.9.0.2": `address "red/app/10.9.0.1-10.9.0.2"`,
+	} {
+		l.expect(within("", l.get(addresses, Table, name)), "^error: there is no "+want+"$")
+	}
+}
+
+func TestAReferenceWithoutItsNamespaceGetsTheCandidates(t *testing.T) {
+	l := startTenants(t)
+	l.expect(l.apply(webBehind("blue/edge")), "created")
+	const edges, apps = "blue/edge, red/edge", "blue/app, red/app"
+	for file, candidates := range map[string]string{
+		"floating-ips: [{vmName: web, routerName: edge, fixedIp: 10.1.0.5}]":               edges,
+		"floating-ips: [{vmName: web, routerName: edge, networkName: out, fixedIp: auto}]": edges,
+		"floating-ips: [{vmName: web, routerName: red/edge, networkName: app}]":            apps,
+		"loadbalancers: [{name: web, networkId: app}]":                                     apps,
+		"routers: [{name: web, external: app}]":                                            apps,
+	} {
+		l.expect(l.apply(file), `^error: .*line 1: \S+ "web": .*; write it with its namespace: `+candidates+"; nothing was changed$")
+	}
+}

@@ -143,7 +143,33 @@ func (s Session) scope(k *Kind) string {
 // namespaceHint ends the error for a name that some rows have only behind a namespace. A command never picks one of
 // them, because the name may be meant for an object that is gone.
 func namespaceHint(rows []row, name string) string {
-	var candidates []string
+	candidates := qualifiedNames(rows, name)
+	switch len(candidates) {
+	case 0:
+		return ""
+	case 1:
+		return "; did you mean " + candidates[0] + "?"
+	}
+	return "; use one of these names: " + firstNames(candidates)
+}
+
+// referenceHint ends the error for a reference to a missing object, if some namespaces have one of that name.
+func (p *planner) referenceHint(k *Kind, name string) string {
+	if p.objects[k][name] != nil {
+		return ""
+	}
+	var rows []row
+	for key := range p.objects[k] {
+		rows = append(rows, row{key: key})
+	}
+	if candidates := qualifiedNames(rows, name); len(candidates) > 0 {
+		return "; write it with its namespace: " + firstNames(candidates)
+	}
+	return ""
+}
+
+// qualifiedNames returns the names of the form NAMESPACE/name that some rows have, sorted.
+func qualifiedNames(rows []row, name string) (candidates []string) {
 	for _, r := range rows {
 		for _, full := range append([]string{r.key}, r.aliases...) {
 			if _, short, ok := strings.Cut(full, "/"); ok && short == name {
@@ -152,17 +178,7 @@ func namespaceHint(rows []row, name string) string {
 		}
 	}
 	slices.Sort(candidates)
-	candidates = slices.Compact(candidates)
-	if more := len(candidates) - maxNamed; more > 0 {
-		candidates = append(candidates[:maxNamed], fmt.Sprintf("%d more", more))
-	}
-	switch len(candidates) {
-	case 0:
-		return ""
-	case 1:
-		return "; did you mean " + candidates[0] + "?"
-	}
-	return "; use one of these names: " + strings.Join(candidates, ", ")
+	return slices.Compact(candidates)
 }
 
 // lines is Kind.lines, with a first column for the namespace if the session asks for all of them.
