@@ -103,11 +103,7 @@ func waitingRows(story api.Story) (rows [][]string) {
 		owners[w.For] = append(owners[w.For], w.Owner)
 	}
 	for _, what := range dedup.List(awaited) {
-		names := dedup.List(owners[what])
-		if more := len(names) - maxNamed; more > 0 {
-			names = append(names[:maxNamed], fmt.Sprintf("%d more", more))
-		}
-		rows = append(rows, []string{what, "(" + strings.Join(names, ", ") + ")"})
+		rows = append(rows, []string{what, "(" + firstNames(dedup.List(owners[what])) + ")"})
 	}
 	return rows
 }

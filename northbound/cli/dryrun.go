@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -111,11 +110,8 @@ func (s Session) explain(ctx context.Context, c *change, err error) error {
 			users = append(users, id.String())
 		}
 	}
-	if more := len(users) - maxNamed; more > 0 {
-		users = append(users[:maxNamed], fmt.Sprintf("%d more", more))
-	}
 	if len(users) == 0 {
 		return c.failed(err)
 	}
-	return fmt.Errorf("%w: first delete %s", c.failed(err), strings.Join(users, ", "))
+	return fmt.Errorf("%w: first delete %s", c.failed(err), firstNames(users))
 }

@@ -35,7 +35,7 @@ func UnreachableNodes(db state.Snapshot) string {
 			names = append(names, n.Hostname)
 		}
 	}
-	if len(names) > shown {
+	if len(names) > shown+1 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 	}
 	return strings.Join(names, ", ")

@@ -47,8 +47,9 @@ func listing(text string, names []string) lint.Findings {
 	return lint.Found("%s%s", text, joinFirst(names, lint.MaxShown, ", "))
 }
 
+// joinFirst joins the first names and counts the rest, unless that is a single one.
 func joinFirst(names []string, most int, separator string) string {
-	if more := len(names) - most; more > 0 {
+	if more := len(names) - most; more > 1 {
 		names = append(names[:most:most], fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(names, separator)
