@@ -137,7 +137,7 @@ ports:
 	const namesake = "{vmName: cache, networkId: other, macAddress: 02:00:00:00:00:01}"
 	u.expect(1, namesake, "apply -f - --dry-run", `ipAddress: .*"other"`)
 	u.expect(0, "{name: other, cidr: 10.2.0.0/24}", "apply -f -", "created")
-	u.expect(0, namesake, "apply -f - --dry-run", `Warning: .* belongs to VM "cache" in network "n": .* meant to move to network "other"`)
+	u.expect(0, namesake, "apply -f - --dry-run", `Warning: .* the port of VM "cache" moves from network "n" to "other"; if you meant to add a port`)
 	u.expect(1, namesake, "delete -f -", `line 1: .* belongs to VM "cache" in network "n"; .*kvnet delete port 02:00:00:00:00:01; nothing was changed`)
 	u.expect(0, "", "get port cache", "02:00:00:00:00:01")
 

@@ -45,9 +45,19 @@ func firstValue(body []byte) (json.RawMessage, error) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil, invalid("the body is not valid JSON: it ends too early")
 		}
-		return nil, invalid("the body is not valid JSON: %s", err.Error())
+		where := ""
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+			where = " at " + position(body[:max(syntax.Offset-1, 0)])
+		}
+		return nil, invalid("the body is not valid JSON: %s%s", err.Error(), where)
 	}
 	return raw, nil
+}
+
+// position names the place of the character that follows a text.
+func position(before []byte) string {
+	line := before[bytes.LastIndexByte(before, '\n')+1:]
+	return fmt.Sprintf("line %d, column %d", bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(line)+1)
 }
 
 // tooDeep reports whether the brackets outside of texts are nested too deeply. It

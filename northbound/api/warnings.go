@@ -122,12 +122,12 @@ func (p *Port) TakeoverWarning(stored *Port) string {
 	if stored == nil || p.SameVM(stored) {
 		return ""
 	}
-	intent := "this is a rename"
 	if text(stored.VMName) == text(p.VMName) {
-		intent = fmt.Sprintf("that VM is meant to move to network %q", model.Shown(text(p.NetworkID)))
+		return fmt.Sprintf("macAddress %s: the port of VM %q moves from network %q to %q; if you meant to add a port, give that one another MAC",
+			p.Key(), model.Shown(stored.QualifiedVMName()), model.Shown(text(stored.NetworkID)), model.Shown(text(p.NetworkID)))
 	}
-	return fmt.Sprintf("macAddress %s belongs to VM %q in network %q: that port is replaced, and the VM loses it; give VM %q another MAC unless %s",
-		p.Key(), model.Shown(stored.QualifiedVMName()), model.Shown(text(stored.NetworkID)), model.Shown(text(p.VMName)), intent)
+	return fmt.Sprintf("macAddress %s belongs to VM %q in network %q: that port is replaced, and the VM loses it; give VM %q another MAC unless this is a rename",
+		p.Key(), model.Shown(stored.QualifiedVMName()), model.Shown(text(stored.NetworkID)), model.Shown(text(p.VMName)))
 }
 
 // SameVM reports whether two ports name the same VM in the same network.

@@ -184,10 +184,10 @@ func (g causeGraph) rootsOf(f *finding) []*finding {
 
 func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
-// some joins the first few items of a list.
+// some joins the first few items of a list, and counts the rest unless that is a single one.
 func some(list []string) string {
 	const most = 4
-	if len(list) > most {
+	if len(list) > most+1 {
 		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
 	}
 	return strings.Join(list, ", ")

@@ -46,3 +46,12 @@ func TestLostPacketsAreLocated(t *testing.T) {
 		}
 	}
 }
+
+func TestASingleNameIsNotCounted(t *testing.T) {
+	names := []string{"a", "b", "c", "d", "e", "f"}
+	for count, want := range map[int]string{5: "a, b, c, d, e", 6: "a, b, c, d and 2 more"} {
+		if got := some(names[:count]); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

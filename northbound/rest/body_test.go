@@ -114,3 +114,15 @@ func TestBindingsShowTheNodeOfEachPort(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestInvalidJSONIsRefusedWithItsPosition(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	for body, want := range map[string]string{
+		"x": "line 1, column 1", `{"a":1,}`: "line 1, column 8", "\n{\"a\": 1,\n \"é\" 2}": "line 3, column 6",
+	} {
+		if got := l.must(400, "POST", networksPath, body).body; !strings.Contains(string(got), want) {
+			t.Errorf("%q: got %s, want %s", body, got, want)
+		}
+	}
+}
