@@ -73,6 +73,10 @@ func (s *Service) serveNames(w http.ResponseWriter, r *http.Request) {
 			}
 			verified = time.Now()
 		}
+		select {
+		case <-sub.Changed(): // this line has that change too, so the next one would be empty
+		default:
+		}
 		update, bridges, _ = sub.Take()
 	}
 }
