@@ -66,6 +66,9 @@ type Announcement struct {
 	// learn its port again, and packets still in flight from the old place can undo
 	// that. So the frame is repeated.
 	Roams bool
+	// VM, if set, is the MAC of the port that the frame speaks for. The frame is then not sent with the rule, but only
+	// after a change of an uplink among Ports, and only while that VM is known to run behind the switch.
+	VM model.MAC
 }
 
 // Equal reports whether a and o are the same announcement; both may be nil.
@@ -73,7 +76,7 @@ func (a *Announcement) Equal(o *Announcement) bool {
 	if a == nil || o == nil {
 		return a == o
 	}
-	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Refresh == o.Refresh && a.Roams == o.Roams &&
+	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Refresh == o.Refresh && a.Roams == o.Roams && a.VM == o.VM &&
 		slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Actions, o.Actions) && slices.Equal(a.Zones, o.Zones)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
@@ -88,6 +89,9 @@ type Engine struct {
 	zones   *zones.Registry
 	// latest is the last state that the planner has taken, and awaited the next one to become the progress.
 	latest, awaited takenState
+	uplinks         *decide.UplinkWatcher
+	// changedUplinks wait until the planner has published an update.
+	changedUplinks map[decide.UplinkChange]uint64
 
 	progress atomic.Pointer[holddown.Plan] // nil until the engine leads
 
@@ -113,7 +117,8 @@ const (
 func New(c Config) *Engine {
 	c.defaults()
 	m := c.Metrics
-	e := &Engine{cfg: c, announcer: announce.New(c.Logger), targets: map[model.DPID]*target{}}
+	e := &Engine{cfg: c, announcer: announce.New(c.Logger, c.runsAt), targets: map[model.DPID]*target{}}
+	e.changedUplinks = map[decide.UplinkChange]uint64{}
 	e.planner = plan.New(plan.Config{Handlers: c.Handlers, ShareRules: c.ShareRules, Logger: c.Logger, Computed: m.recomputed, Differences: m.differences})
 	e.syncers = switchsync.Config{
 		Logger: c.Logger, Budget: switchsync.NewBudget(),
@@ -190,6 +195,7 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 	for sw := range snap.Switches() {
 		e.announcer.SetUnresponsive(sw.DPID, sw.Silent)
 	}
+	e.uplinks = decide.NewUplinkWatcher(snap)
 	e.planner.Start(snap)
 	e.latest = takenState{snap, e.planner.Taken().Update}
 	for leads := false; ; {
@@ -292,6 +298,7 @@ func (e *Engine) update(ctx context.Context, sub *state.Subscription) {
 			e.announcer.SetUnresponsive(now.DPID, now.Silent)
 		}
 	}
+	e.noteUplinks(snap, changes)
 	e.distribute(ctx, published)
 	for _, c := range changes {
 		e.notify(snap, c)
@@ -354,6 +361,7 @@ func (e *Engine) distribute(ctx context.Context, p plan.Publication) {
 		t := e.target(d)
 		t.Submit(t.Version(), false, actions...)
 	}
+	e.announceUplinks(published.Update)
 	if wave {
 		e.waves.Add(ctx, p.Number, targets)
 	}

@@ -1,5 +1,5 @@
 // Package announce builds the gratuitous ARP and unsolicited neighbour advertisements for the addresses that a router has in
-// its internal networks. Guests cache a MAC for minutes, so they must be told when it changes.
+// its internal networks. Guests cache a MAC for minutes, so they must be told when it changes. It also builds the RARP for VMs' MACs.
 package announce
 
 import (

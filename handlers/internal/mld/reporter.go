@@ -10,6 +10,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
@@ -84,6 +85,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 	defer sub.Close()
 	routers := state.NewFollower[[]membership](state.Objects(model.KindRouter))
 	r.follow(routers, routers.Renew(snap.View))
+	uplinks := decide.NewUplinkWatcher(snap)
 	refresh := time.NewTicker(refreshInterval)
 	defer refresh.Stop()
 	var paused <-chan time.Time
@@ -96,6 +98,9 @@ func (r *Reporter) Run(ctx context.Context) error {
 		case <-sub.C():
 			next, changes := sub.Take()
 			r.follow(routers, routers.Update(next.View, changes))
+			for _, c := range uplinks.Update(next, changes) {
+				r.reportUplink(next.SwitchPort(c.Switch, c.Port))
+			}
 		case q := <-r.queries:
 			for m := range r.joined[q.link] {
 				if q.group.IsUnspecified() || q.group == m.group {
@@ -139,6 +144,18 @@ func (r *Reporter) follow(routers *state.Follower[[]membership], changed []*stat
 			if len(r.joined[m.link]) == 0 {
 				delete(r.joined, m.link)
 			}
+		}
+	}
+}
+
+// reportUplink reports the groups behind a port again, because switches have them on the uplink's former cable. The port may be nil.
+func (r *Reporter) reportUplink(port *model.SwitchPort) {
+	for l, members := range r.joined {
+		if port == nil || l.sw != port.DPID || l.port != port.Number {
+			continue
+		}
+		for m := range members {
+			r.plan(m, robustness, version1, version2)
 		}
 	}
 }

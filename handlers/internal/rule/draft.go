@@ -37,7 +37,7 @@ func (d Draft) Priority(p uint16) Draft {
 // Above raises the priority by one, for an exception to the rule that the draft would become.
 func (d Draft) Above() Draft { return d.Priority(d.rule.Priority + 1) }
 
-// Announce sets the frame that the switch sends when it gets the rule.
+// Announce sets the frame that the switch sends when it gets the rule, and after a change of the frame's uplink.
 func (d Draft) Announce(a *flow.Announcement) Draft {
 	d.rule.Announce = a
 	return d

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/announce"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
@@ -48,7 +49,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 			}
 		}
 		for _, mac := range held {
-			a.forward(mac, anywhere || len(attachments) > 1)
+			a.forward(db, mac, anywhere || len(attachments) > 1)
 		}
 		a.deliver(db)
 		a.bridge.Add(securitygroup.FailClosed(db, p)...)
@@ -162,8 +163,8 @@ var openSwitches = state.NewFact(func(db state.View, network string) (out []hand
 
 // forward makes the port the destination of frames for one of its MACs. If the VM may be elsewhere, what local VMs
 // send goes there too.
-func (a *attachment) forward(mac model.MAC, elsewhere bool) {
-	toMAC := a.bridge.In(flow.TableForward, flow.PrioritySpecific).ToMAC(mac)
+func (a *attachment) forward(db state.View, mac model.MAC, elsewhere bool) {
+	toMAC := a.bridge.In(flow.TableForward, flow.PrioritySpecific).ToMAC(mac).Announce(announce.OnUplinks(db, a.Attachment, a.port, mac))
 	if a.Learning && a.Tenant == 0 { // NORMAL keeps VLANs apart, and finds the uplink
 		toMAC.After(a.subject.Load()).Goto(flow.TableIngress)
 		return
@@ -173,6 +174,7 @@ func (a *attachment) forward(mac model.MAC, elsewhere bool) {
 	}
 	for _, segment := range a.Segment.Overlapping() {
 		toMAC.Registers(segment).After(a.subject.Load()).Goto(flow.TableIngress)
+		toMAC = toMAC.Announce(nil) // it leaves by all uplinks
 	}
 }
 

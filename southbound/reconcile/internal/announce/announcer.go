@@ -1,7 +1,7 @@
 // Package announce decides when switches send gratuitous ARP and its IPv6 counterparts.
 //
 // An announcement belongs to a responder, which is the rule that responds for an address. It is sent when a switch has confirmed
-// that rule, and all others have confirmed that theirs are gone.
+// that rule, and all others have confirmed that theirs are gone. It is sent again when its uplink has changed.
 package announce
 
 import (
@@ -17,7 +17,8 @@ import (
 
 // Announcer tracks which switches respond for each address.
 type Announcer struct {
-	log *slog.Logger
+	log    *slog.Logger
+	runsAt RunsAt
 
 	mu         sync.Mutex // also guards all switches
 	responders map[address]map[*responder]struct{}
@@ -26,6 +27,9 @@ type Announcer struct {
 	// postponed has the addresses of unresponsive switches that another switch has lost meanwhile.
 	postponed map[model.DPID]map[address]struct{}
 }
+
+// RunsAt reports whether the VM of a port is known to run behind a switch. It must not block.
+type RunsAt func(port model.MAC, bridge model.DPID) bool
 
 type address struct {
 	ip    netip.Addr
@@ -42,12 +46,14 @@ type responder struct {
 	schedule          []transmission
 	queued            *list.Element // in the switch's refreshQueue, or nil
 	refreshAt         time.Time
+	uplinkDeadline    time.Time // zero unless it is in the switch's uplinkQueue
 }
 
 // New returns an announcer without switches.
-func New(log *slog.Logger) *Announcer {
+func New(log *slog.Logger, runsAt RunsAt) *Announcer {
 	return &Announcer{
 		log:          log,
+		runsAt:       runsAt,
 		responders:   map[address]map[*responder]struct{}{},
 		unresponsive: map[model.DPID]bool{},
 		postponed:    map[model.DPID]map[address]struct{}{},
@@ -94,6 +100,19 @@ func (a *Announcer) elsewhere(addr address, s *Switch) bool {
 	return false
 }
 
+// isHereAlone reports whether the responder is installed, and its address or VM is nowhere else. An unresponsive
+// switch would send a frame late, when the address may have moved.
+func (r *responder) isHereAlone() bool {
+	all := r.on.all
+	if r.installed == nil || r.wanted == nil || all.unresponsive[r.on.dpid] || all.elsewhere(addressOf(r.wanted), r.on) {
+		return false
+	}
+	return r.wanted.VM.IsZero() || all.runsAt(r.wanted.VM, r.on.dpid)
+}
+
+// comesWithRule reports whether an announcement is sent when its rule arrives. It may be nil.
+func comesWithRule(a *flow.Announcement) bool { return a != nil && a.VM.IsZero() }
+
 // mustWait reports whether a responder would be new for an address that another switch still has.
 func (a *Announcer) mustWait(r *responder, next *flow.Announcement) bool {
 	known := r.installed != nil && addressOf(r.installed) == addressOf(next)
@@ -134,8 +153,10 @@ func (a *Announcer) announceRemaining(addr address, left *Switch) {
 		}
 	}
 	for _, r := range remaining {
-		r.repeat()
-		r.plan(gratuitous, 0)
+		if comesWithRule(r.installed) {
+			r.repeat()
+			r.plan(gratuitous, 0)
+		}
 	}
 }
 
@@ -173,6 +194,7 @@ const (
 	probe                 // asks whether somebody else responds
 	defence               // somebody else does
 	refresh               // for an upstream router that has missed the others
+	newUplink             // like gratuitous, but only while the address is nowhere else
 )
 
 // repeat replaces the schedule of a responder that has just been announced.

@@ -24,7 +24,7 @@ func TestAnAddressIsAnnouncedWhenItsFormerSwitchHasLostIt(t *testing.T) {
 			s.Installed(f, true)
 		},
 	} {
-		a := New(slog.New(slog.DiscardHandler))
+		a := New(slog.New(slog.DiscardHandler), nil)
 		add := func(d model.DPID, packets int) *Switch {
 			s := a.NewSwitch(d, func() {})
 			s.Read(nil, false)
@@ -51,7 +51,7 @@ func TestAnAddressIsAnnouncedWhenItsFormerSwitchHasLostIt(t *testing.T) {
 // A gateway that has returned confirms bundles before its silence is known to have ended.
 func TestAnAddressThatMovesToAnUnresponsiveSwitchIsAnnouncedWhenThatResponds(t *testing.T) {
 	f := flowOf(flow.Rule{Announce: &flow.Announcement{Ports: []flow.Port{flow.Local}, Frame: "frame"}})
-	a := New(slog.New(slog.DiscardHandler))
+	a := New(slog.New(slog.DiscardHandler), nil)
 	add := func(d model.DPID) *Switch {
 		s := a.NewSwitch(d, func() {})
 		s.Read(nil, false)

@@ -87,7 +87,7 @@ func (s *Switch) Defend() {
 func (s *Switch) defend() {
 	s.conflict.defended = time.Now()
 	for _, r := range s.bySlot {
-		if r.installed != nil {
+		if comesWithRule(r.installed) {
 			r.plan(defence, defences...)
 		}
 	}

@@ -44,20 +44,10 @@ func (q *refreshQueue) takeDue(now time.Time) (due []duePacket, next time.Time) 
 		}
 		r.refreshAt = now.Add(refreshInterval)
 		q.responders.MoveToBack(r.queued)
-		if r.mayRefresh() {
+		if r.isHereAlone() && r.wanted.Refresh != "" {
 			q.lastSent = now
 			due = append(due, duePacket{announcement: r.wanted, kind: refresh})
 		}
 	}
 	return nil, time.Time{}
-}
-
-// mayRefresh reports whether the address is on this switch alone. An unresponsive switch would send the
-// frame late, when the address may have moved.
-func (r *responder) mayRefresh() bool {
-	if r.installed == nil || r.wanted == nil || r.wanted.Refresh == "" {
-		return false
-	}
-	all := r.on.all
-	return !all.unresponsive[r.on.dpid] && !all.elsewhere(addressOf(r.wanted), r.on)
 }

@@ -49,7 +49,7 @@ func refreshesDuring(s *Switch, d time.Duration) map[string]int {
 func TestAddressesTakeTurnsAtABoundedRate(t *testing.T) {
 	for addresses, want := range map[int]int{1: 20, 300: 20, 3000: 2} {
 		synctest.Test(t, func(t *testing.T) {
-			s := switchWithAddresses(New(slog.New(slog.DiscardHandler)), 1, addresses)
+			s := switchWithAddresses(New(slog.New(slog.DiscardHandler), nil), 1, addresses)
 			sent := refreshesDuring(s, refreshInterval+10*time.Minute)
 			for i := range addresses {
 				if got := sent[fmt.Sprint(i)]; got != want {
@@ -70,7 +70,7 @@ func TestOnlyTheSwitchThatServesAnAddressRefreshesIt(t *testing.T) {
 		"another switch responds":   func(s *Switch) { switchWithAddresses(s.all, 2, 1) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := switchWithAddresses(New(slog.New(slog.DiscardHandler)), 1, 1)
+			s := switchWithAddresses(New(slog.New(slog.DiscardHandler), nil), 1, 1)
 			change(s)
 			if sent := refreshesDuring(s, time.Hour); len(sent) > 0 {
 				t.Errorf("%s: the switch sends %v", name, sent)
@@ -86,7 +86,7 @@ func TestOnlyTheSwitchThatServesAnAddressRefreshesIt(t *testing.T) {
 
 func TestAChangedRuleKeepsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := switchWithAddresses(New(slog.New(slog.DiscardHandler)), 1, 1)
+		s := switchWithAddresses(New(slog.New(slog.DiscardHandler), nil), 1, 1)
 		time.Sleep(refreshInterval - time.Second)
 		s.Wanted(refreshedFlow(0), false)
 		s.Wanted(flowOf(flow.Rule{Announce: &flow.Announcement{Refresh: "changed"}}), true)

@@ -27,6 +27,7 @@ type Switch struct {
 	active    bool // it has been read in this session, and may be written to
 	conflict  conflictState
 	refreshes refreshQueue
+	uplinks   uplinkQueue
 }
 
 // NewSwitch returns a switch that calls wake when Due has news. wake must not block.
@@ -74,7 +75,7 @@ func (s *Switch) Wanted(f *ruleset.Flow, wanted bool) {
 func (s *Switch) Sending(f *ruleset.Flow, ports ruleset.Ports) []openflow.Message {
 	var announce *flow.Announcement
 	s.update(f, func(r *responder, a *flow.Announcement) {
-		r.arriving = a != nil && (r.installed == nil || addressOf(r.installed) != addressOf(a) || r.installed.Frame != a.Frame)
+		r.arriving = comesWithRule(a) && (r.installed == nil || addressOf(r.installed) != addressOf(a) || r.installed.Frame != a.Frame)
 		if r.arriving && !s.all.mustWait(r, a) {
 			announce = a
 		}
@@ -96,7 +97,7 @@ func (s *Switch) Installed(f *ruleset.Flow, installed bool) {
 }
 
 func (s *Switch) confirm(r *responder, a *flow.Announcement, repeat bool) {
-	repeat = repeat && a != nil && !s.all.mustWait(r, a)
+	repeat = repeat && comesWithRule(a) && !s.all.mustWait(r, a)
 	r.arriving = false
 	s.all.install(r, a)
 	if repeat {
@@ -151,15 +152,22 @@ func (s *Switch) takeDue(now time.Time) (due []duePacket, next time.Time) {
 	s.all.mu.Lock()
 	defer s.all.mu.Unlock()
 	due, next = s.refreshes.takeDue(now)
+	wakeAt := func(at time.Time) {
+		if next.IsZero() || !at.IsZero() && at.Before(next) {
+			next = at
+		}
+	}
+	s.uplinks.enqueue(s, now)
+	s.uplinks.startBatch(now)
+	wakeAt(s.uplinks.nextBatch(now))
 	for r := range s.scheduled {
 		r.schedule = slices.DeleteFunc(r.schedule, func(t transmission) bool {
 			switch {
 			case t.at.After(now):
-				if next.IsZero() || t.at.Before(next) {
-					next = t.at
-				}
+				wakeAt(t.at)
 				return false
 			case r.installed == nil || r.wanted == nil:
+			case t.kind == newUplink && !r.isHereAlone():
 			case t.kind == probe && r.wanted.Roams && s.conflict.known(now): // see internalProbeDelay
 			default:
 				due = append(due, duePacket{r.wanted, t.kind, s.conflict.probeSource})
