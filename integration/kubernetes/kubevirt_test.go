@@ -212,6 +212,7 @@ spec: {physicalNetwork: flt, cidr: 198.51.100.0/24, namespaceSelector: {}}`)
 		{"source-first", aSourceThatEndsFirstRefusesNoConnection}, {"never-ready", aTargetThatNeverGetsReadyLeavesItsService},
 		{"no-domain", anUnreportedInterfaceRefusesNoConnection},
 		{"rename", aChangedNetworkNameAppliesOnAFormerNode}, {"handover", aSilentGuestIsFoundInAnotherNamespace}, {"mac", aReceiverIsInNoMACConflict},
+		{"uplink", aVMDoesNotMigrateToANodeWithoutItsUplink},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(k.newTenant(ctx, t, c.name)) })
 	}
@@ -407,6 +408,42 @@ func aSilentGuestIsFoundInAnotherNamespace(n tenant) {
 	through(n.ctx, n.t, migration, kubevirt.Scheduled)
 	n.withoutLeader(func() { through(n.ctx, n.t, migration, kubevirt.Ready) })
 	n.eventually("after the hypervisor's RARP was dropped", ping)
+}
+
+func aVMDoesNotMigrateToANodeWithoutItsUplink(n tenant) {
+	setUplink := func(network string) {
+		n.kubectl(fmt.Sprintf(`annotate --overwrite node w2 'sonaproject.github.io/physnet-config=[{"network":%q,"interface":%q}]'`, network, lab.IntfFlat))
+		n.has("the bridges of w2", func() (string, error) { return n.Node("w2").Shell(n.ctx, "ovs-vsctl port-to-br "+lab.IntfFlat) }, "br-"+network)
+	}
+	hasEvent := func(vm, text string) {
+		n.has("the events of "+vm, func() (string, error) {
+			return n.Sh(n.ctx, "kubectl -n "+n.namespace+" get events --field-selector involvedObject.name="+vm)
+		}, text, "[NoUplink]")
+	}
+	host, err := n.AddLANHost(n.ctx, lab.HostConfig{Name: "client", MAC: "02:00:00:00:fe:02", Address: "198.51.100.251/24"})
+	requireNil(n.t, err)
+	v := n.create("web-1", "lan", "", "Always")
+	n.run(v.Start("w1"))
+	ip := n.serve(v)
+	ping := func() error { return probe.Ping(harness.Context(n.t, time.Second), host.NS, ip) }
+	n.eventually("before the migration", ping)
+
+	setUplink("storage")
+	migration := v.Migrate("w2")
+	through(n.ctx, n.t, migration, kubevirt.PodListed)
+	const reason = "node w2 does not have the uplink flt"
+	if _, err := migration.Next(n.ctx); err == nil || !strings.Contains(err.Error(), reason) {
+		n.t.Errorf("ADD on the target: got %v, want %q", err, reason)
+	}
+	hasEvent("web-1", reason)
+	n.eventually("after the refusal", ping)
+
+	n.run(n.create("web-2", "lan", "", "Always").Start("w2"))
+	hasEvent("web-2", "the VM reaches only VMs on that worker")
+
+	setUplink("flt")
+	n.run(migration)
+	n.eventually("after the migration", ping)
 }
 
 func aReceiverIsInNoMACConflict(n tenant) {

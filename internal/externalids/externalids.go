@@ -31,6 +31,8 @@ const (
 	MACRequest = "kvnet-mac-request"
 	// MACResponse is the MAC that the leader has for the interface, or NoMAC.
 	MACResponse = "kvnet-mac"
+	// MACRefusal says why the ADD must fail. It comes instead of a MACResponse, so a plugin that does not know it times out.
+	MACRefusal = "kvnet-mac-refusal"
 	// ClusterIngress names the interface by which the pod forwards to the VM. That one has ClusterIngressOf, which names this one.
 	ClusterIngress   = "kvnet-cluster-ingress"
 	ClusterIngressOf = "kvnet-cluster-ingress-of"

@@ -106,8 +106,12 @@ func (m *Manager) macOf(i vswitch.Interface) (mac model.MAC, known bool) {
 	if m.c.MACOf == nil {
 		return mac, true
 	}
+	return m.c.MACOf(podNamespace(i), i.ID)
+}
+
+func podNamespace(i vswitch.Interface) string {
 	namespace, _, _ := strings.Cut(i.Pod, "/")
-	return m.c.MACOf(namespace, i.ID)
+	return namespace
 }
 
 // start begins with a new Keeper, which reads everything again, when the former one has

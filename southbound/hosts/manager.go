@@ -15,6 +15,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
+	"kvnet/southbound/vswitch"
 )
 
 // Controllers knows where the servers of the cluster take the connections of switches.
@@ -40,6 +41,8 @@ type Config struct {
 	Dial func(node string) func(context.Context, ovsdb.Remote, ovsdb.Config) (*ovsdb.Session, error)
 	// MACOf is vswitch.Config.MACOf, by the namespace of the pod and the ID of the interface. It may be nil.
 	MACOf func(namespace, id string) (mac model.MAC, known bool)
+	// RefusalOf is vswitch.Config.RefusalOf, with the node of the interface. It may be nil.
+	RefusalOf func(node, namespace, id string) (reason string, known bool)
 	// IPOf is vswitch.Config.IPOf. It may be nil.
 	IPOf func(*model.Interface) (response string, known bool)
 	// Adopted is vswitch.Config.Adopted for the host of a node. It may be nil.
@@ -304,6 +307,9 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		h.node, h.request, h.leaving = n.Hostname, n.InitRequest, false
 		if m.c.Adopted != nil {
 			h.config.Adopted = func(generation uint64) bool { return m.c.Adopted(n.Hostname, generation) }
+		}
+		if m.c.RefusalOf != nil {
+			h.config.RefusalOf = func(i vswitch.Interface) (string, bool) { return m.c.RefusalOf(n.Hostname, podNamespace(i), i.ID) }
 		}
 		if m.c.Dial != nil {
 			h.config.OVSDB.Dial = m.c.Dial(n.Hostname)

@@ -32,6 +32,8 @@ type Config struct {
 	// MACOf returns the MAC for an interface whose CNI plugin asks for one, or zero if any will do. It is called
 	// until that is known, and must not block. If it is nil, any will do.
 	MACOf func(Interface) (mac model.MAC, known bool)
+	// RefusalOf is called when MACOf knows the MAC, and returns why the plugin must fail instead, or "". It may be nil.
+	RefusalOf func(Interface) (reason string, known bool)
 	// IPOf is MACOf for the addresses of a pod, and returns the value of the key kvnet-ip. If it is nil, pods get none.
 	IPOf func(Interface) (response string, known bool)
 	// Adopted reports whether a host that a leader of another cluster has managed is this cluster's now. It may be nil.

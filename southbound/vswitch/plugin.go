@@ -3,6 +3,7 @@ package vswitch
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"kvnet/internal/externalids"
@@ -15,11 +16,12 @@ const responseRetry = 100 * time.Millisecond
 
 // pluginRequests are the keys by which the CNI plugin asks the leader.
 var pluginRequests = []struct {
-	request, response string
-	respond           func(k *Keeper, name string) (value string, known bool)
+	request   string
+	responses []string // any of which ends the request
+	respond   func(k *Keeper, name string) (key, value string, known bool)
 }{
-	{externalids.MACRequest, externalids.MACResponse, (*Keeper).macResponse},
-	{externalids.IPRequest, externalids.IPResponse, (*Keeper).ipResponse},
+	{externalids.MACRequest, []string{externalids.MACResponse, externalids.MACRefusal}, (*Keeper).macResponse},
+	{externalids.IPRequest, []string{externalids.IPResponse}, (*Keeper).ipResponse},
 }
 
 // respondToPlugins responds to the CNI plugin's requests, and reports whether some must wait. It needs no fence: it replaces
@@ -28,15 +30,15 @@ func (k *Keeper) respondToPlugins(ctx context.Context, s *ovsdb.Session, tables 
 	var ops []ovsdb.Operation
 	for row := range tables.All(tableInterface) {
 		for _, r := range pluginRequests {
-			if !row.HasExternalID(r.request) || row.HasExternalID(r.response) {
+			if !row.HasExternalID(r.request) || slices.ContainsFunc(r.responses, row.HasExternalID) {
 				continue
 			}
-			value, known := r.respond(k, name(row))
+			key, value, known := r.respond(k, name(row))
 			if !known {
 				pending = true
 				continue
 			}
-			ops = append(ops, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{insertIDs(map[string]string{r.response: value})}, ovsdb.IsRow(row.ID)))
+			ops = append(ops, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{insertIDs(map[string]string{key: value})}, ovsdb.IsRow(row.ID)))
 		}
 	}
 	if len(ops) > 0 {
@@ -45,17 +47,24 @@ func (k *Keeper) respondToPlugins(ctx context.Context, s *ovsdb.Session, tables 
 	return pending, err
 }
 
-func (k *Keeper) macResponse(name string) (value string, known bool) {
+func (k *Keeper) macResponse(name string) (key, value string, known bool) {
 	mac, known := askAbout(k, name, k.cfg.MACOf)
-	if mac.IsZero() {
-		return externalids.NoMAC, known
+	if !known {
+		return "", "", false
 	}
-	return mac.String(), known
+	reason, known := askAbout(k, name, k.cfg.RefusalOf)
+	switch {
+	case reason != "":
+		return externalids.MACRefusal, reason, known
+	case mac.IsZero():
+		return externalids.MACResponse, externalids.NoMAC, known
+	}
+	return externalids.MACResponse, mac.String(), known
 }
 
-func (k *Keeper) ipResponse(name string) (value string, known bool) {
+func (k *Keeper) ipResponse(name string) (key, value string, known bool) {
 	value, known = askAbout(k, name, k.cfg.IPOf)
-	return cmp.Or(value, externalids.IPConfig{}.Encode()), known
+	return externalids.IPResponse, cmp.Or(value, externalids.IPConfig{}.Encode()), known
 }
 
 // askAbout calls a function of Config, which may be nil, for the interface with a name.

@@ -1,6 +1,7 @@
 package vswitch
 
 import (
+	"encoding/json"
 	"net/netip"
 	"os"
 	"testing"
@@ -54,4 +55,39 @@ func TestTheLeaderReadsTheAddressesOfPodsInFormat1(t *testing.T) {
 		s.Close()
 	}
 	testsample.RequireAllFields(t, samples...)
+}
+
+// A released plugin would take any value of kvnet-mac for its MAC, or ignore it if it has one of its own.
+func TestARefusalOfFormat1ComesInsteadOfTheMAC(t *testing.T) {
+	var want map[string]string
+	if err := json.Unmarshal(testsample.Read(t, "../../internal/externalids/testdata/format-1-mac-refusal.json"), &want); err != nil {
+		t.Fatal(err)
+	}
+	const intf = "kvdf61f2f8d2f0b"
+	s := openSample(t, "../../cmd/internal/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
+	s.transact(ovsdb.Mutate(tableInterface, []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of("kvnet-mac")}}))
+	for _, step := range []struct {
+		name, reason   string
+		known, pending bool
+		stored         string
+	}{
+		{name: "undecided", pending: true},
+		{name: "refused", reason: want["kvnet-mac-refusal"], known: true, stored: want["kvnet-mac-refusal"]},
+		{name: "a later leader", known: true, stored: want["kvnet-mac-refusal"]},
+	} {
+		k := New(Config{
+			MACOf:     func(Interface) (model.MAC, bool) { return model.MAC{2, 0, 0, 0, 0, 1}, true },
+			RefusalOf: func(Interface) (string, bool) { return step.reason, step.known },
+		})
+		k.host.Interfaces = s.view().list()
+		pending, err := k.respondToPlugins(t.Context(), s.session, s.replica.Tables())
+		if err != nil {
+			t.Fatal(err)
+		}
+		row := s.view().interfaces[intf]
+		stored, _ := row.Key("external_ids", "kvnet-mac-refusal")
+		if hasMAC := row.HasExternalID("kvnet-mac"); hasMAC || pending != step.pending || stored != step.stored {
+			t.Errorf("%s: pending is %t, the refusal is %q, and there is a MAC: %t", step.name, pending, stored, hasMAC)
+		}
+	}
 }

@@ -43,8 +43,9 @@ type switchPort struct {
 	// number is the OpenFlow port number: 0 until ovs-vswitchd has seen the port, -1 if it has failed.
 	number  int64
 	failure string
-	// macResponse is empty until the leader has responded.
+	// macResponse and macRefusal are empty until the leader has responded with one of them.
 	macResponse  string
+	macRefusal   string
 	macRequested bool
 	// ipResponse is the same for the addresses of a pod.
 	ipResponse string
@@ -121,6 +122,7 @@ func (d *database) portsWith(key, value string) (out []switchPort) {
 		port.containerID, _ = i.Key("external_ids", externalids.ContainerID)
 		port.ifName, _ = i.Key("external_ids", externalids.IfName)
 		port.macResponse, _ = i.Key("external_ids", externalids.MACResponse)
+		port.macRefusal, _ = i.Key("external_ids", externalids.MACRefusal)
 		port.macRequested = i.HasExternalID(externalids.MACRequest)
 		port.isIngress = i.HasExternalID(externalids.ClusterIngressOf)
 		out = append(out, port)

@@ -40,13 +40,17 @@ func setMAC(ctx context.Context, db *database, s *sandbox, r *request, container
 	return err
 }
 
-// waitMAC returns the switch port once the leader has responded, or is known not to.
+// waitMAC returns the switch port once the leader has responded, or is known not to. A refusal is an error.
 func (d *database) waitMAC(ctx context.Context, a attachment) (switchPort, error) {
 	missing := errorf(types.ErrTryAgainLater, "the kvnet leader has sent no MAC for interface %s: "+
 		"it must reach this node's OVSDB, and find the pod in a VirtualMachineInstance; see kvnet check", a.ifName)
-	return d.awaitResponse(ctx, a, responseGrace, missing, func(p switchPort) bool {
-		return !p.macRequested || p.macResponse != "" || !d.leaderAssignsMACs()
+	port, err := d.awaitResponse(ctx, a, responseGrace, missing, func(p switchPort) bool {
+		return !p.macRequested || p.macResponse != "" || p.macRefusal != "" || !d.leaderAssignsMACs()
 	})
+	if port.macRefusal != "" {
+		return port, errorf(types.ErrTryAgainLater, "%s", port.macRefusal)
+	}
+	return port, err
 }
 
 func (d *database) leaderAssignsMACs() bool {

@@ -1,6 +1,8 @@
 package cni
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -11,6 +13,7 @@ import (
 
 	"kvnet/internal/pause"
 	"kvnet/internal/testenv"
+	"kvnet/internal/testsample"
 )
 
 const leaderAssignsMACs = "ovs-vsctl set open_vswitch . external_ids:kvnet-term=7 external_ids:kvnet-mac-term=7"
@@ -40,6 +43,33 @@ func TestALauncherGetsTheMACThatTheLeaderSends(t *testing.T) {
 			}
 		}
 		w.run("DEL", c)
+	}
+}
+
+func TestALauncherFailsWithARefusalOfFormat1(t *testing.T) {
+	var ids map[string]string
+	w := newWorker(t)
+	w.must(json.Unmarshal(testsample.Read(t, "../../../internal/externalids/testdata/format-1-mac-refusal.json"), &ids))
+	w.sh(leaderAssignsMACs)
+	for i, args := range []string{"", ";MAC=02:00:00:00:00:07"} {
+		c := w.newPod(fmt.Sprint("virt-launcher-", i))
+		c.Args += args
+		var err error
+		var adding sync.WaitGroup
+		adding.Go(func() { _, err = w.CNI(w.ctx, "ADD", c) })
+		const find = "ovs-vsctl --bare --columns=name find interface external_ids:kvnet-mac-request=true"
+		testenv.Until(t, "the request", func() bool { return w.sh(find) != "" })
+		command := "ovs-vsctl --no-wait set interface $(" + find + ")"
+		for key, value := range ids {
+			command += fmt.Sprintf(" 'external_ids:%s=%q'", key, value)
+		}
+		w.sh(command)
+		adding.Wait()
+		failure, ok := errors.AsType[*types.Error](err)
+		if !ok || failure.Code != types.ErrTryAgainLater || !strings.Contains(failure.Msg, "node w2 does not have the uplink lan") {
+			t.Errorf("got %v, want code 11 and the leader's reason", err)
+		}
+		w.expectPorts("after the refusal")
 	}
 }
 

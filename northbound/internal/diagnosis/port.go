@@ -202,7 +202,8 @@ func workerWithoutUplink(db state.Snapshot, p *model.Port) lint.Findings {
 	if n == nil || n.Type.IsTunnel() {
 		return nil
 	}
-	if node := db.Node(handlers.PlaceOf(db.View, p).Worker); node != nil && lacksUplink(node, n) {
+	node := db.Node(handlers.PlaceOf(db.View, p).Worker)
+	if node != nil && (lacksUplink(node, n) || n.PhysicalNetwork != "" && hasNoUplink(db.View, node)) {
 		return lint.Found("worker %s does not have {physicalNetwork} %s of network %s in its {phyIntfs}: the VM reaches only VMs on that worker",
 			model.Shown(node.Hostname), model.Shown(n.PhysicalNetwork), model.Shown(n.ID)).At("networkId")
 	}

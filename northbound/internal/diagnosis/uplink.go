@@ -163,6 +163,50 @@ func lacksUplink(node *model.Node, n *model.Network) bool {
 	return n != nil && !n.Type.IsTunnel() && n.PhysicalNetwork != "" && len(node.PhysIntfs) > 0 && len(node.UplinksFor(n)) == 0
 }
 
+// hasNoUplink reports whether a worker is known to have no uplink at all. An interface that names no VM may be a hand-made one.
+func hasNoUplink(db state.View, node *model.Node) bool {
+	return node.RunsVMs() && len(node.PhysIntfs) == 0 && onlyVMInterfaces.Of(db, node.Hostname)
+}
+
+// onlyVMInterfaces spares a node's VMs the other changes of its status.
+var onlyVMInterfaces = state.NewFact(func(db state.View, hostname string) bool {
+	st := db.NodeStatus(hostname)
+	return isRead(st) && !slices.ContainsFunc(st.Unbound, func(i model.UnboundInterface) bool {
+		return i.Bridge == model.BridgeIntegration && i.Anonymous()
+	})
+})
+
+// isRead reports whether a status, which may be nil, comes from the node's OVSDB.
+func isRead(st *model.NodeStatus) bool { return st != nil && st.InterfacesKnown && !st.Unconfirmed }
+
+// workingUplinks returns the physical networks that carry a network on a node, without those that are known to be down.
+func workingUplinks(db state.View, node *model.Node, n *model.Network) (names []string) {
+	named := node.UplinksFor(n)
+	for _, p := range node.PhysIntfs {
+		if i := db.Interface(node.Hostname, p.Intf); slices.Contains(named, p.Network) && (i == nil || i.Up) {
+			names = append(names, p.Network)
+		}
+	}
+	return names
+}
+
+// LostUplink says why a VM would lose a network by moving from one node to another, or returns "". Each argument may be nil.
+func LostUplink(db state.View, n *model.Network, from, to *model.Node) string {
+	if n == nil || n.Type.IsTunnel() || from == nil || to == nil || !isRead(db.NodeStatus(to.Hostname)) {
+		return ""
+	}
+	used := workingUplinks(db, from, n)
+	switch named := to.UplinksFor(n); {
+	case len(used) == 0, len(workingUplinks(db, to, n)) > 0:
+		return ""
+	case len(named) > 0:
+		return fmt.Sprintf("the uplink %s of network %s is down on node %s", list(named), model.Shown(n.ID), model.Shown(to.Hostname))
+	case len(to.PhysIntfs) > 0, hasNoUplink(db, to):
+		return fmt.Sprintf("node %s does not have the uplink %s of network %s", model.Shown(to.Hostname), list(used), model.Shown(n.ID))
+	}
+	return ""
+}
+
 // gatewayUplinkWarnings names the networks that a router's gateway has no uplink to. Before a gateway is
 // elected, it names those that no gateway has one to.
 func gatewayUplinkWarnings(db state.Snapshot, r *model.Router) (out lint.Findings) {

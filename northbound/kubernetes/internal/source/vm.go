@@ -31,6 +31,8 @@ type VM struct {
 	ignoredChecks string
 	// Node runs the VM; empty: none, or it isn't known yet.
 	Node string
+	// source is the node from which the VM migrates, or last migrated.
+	source string
 	// target is the node to which the VM migrates, or last migrated.
 	target string
 	// Migrating says that a migration has a target, and has neither completed nor failed.
@@ -87,6 +89,14 @@ func (v *VM) Hosts() []string {
 	all = append(all, v.Node)
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(node string) bool { return node == "" })
+}
+
+// GuestNode returns the node on which the guest runs. For a receiver that is the node of the VM that it waits for.
+func (v *VM) GuestNode() string {
+	if v.Receiver {
+		return v.source
+	}
+	return v.Node
 }
 
 // RunsIn reports whether the VM runs in a pod that the interface ids of a stored port name. It runs in the youngest pod
@@ -290,6 +300,7 @@ func (v *VM) readStatus(s *vmStatus) {
 	if m == nil {
 		return
 	}
+	v.source = m.SourceNode
 	v.target, v.Migrating = m.TargetNode, m.TargetNode != "" && !m.Completed && !m.Failed
 	receives := m.TargetState.UID == v.uid && v.uid != "" || m.SourceState.UID != "" && m.SourceState.UID != v.uid
 	switch {
