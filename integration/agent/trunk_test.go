@@ -72,11 +72,49 @@ func TestAPhysicalTrunkSharesTheUplink(t *testing.T) {
 	check := func() string { return s.Request(http.MethodGet, "/kvnet/v1/check", nil).Body }
 	s.Create(s.Ctx, "network", testbed.Network{ID: "later", CIDR: "203.0.113.0/24", Type: model.NetworkVLAN, Segment: 200}.Body())
 	s.Eventually("the warning of a missing VLAN", func() error { return testsite.Contains(check(), "drops VLAN 200", remedy) })
-	s.Shell(w1, remedy)
+	s.Shell(w1, "bridge vlan add dev eth1 vid 200")
 	s.Eventually("the end of that warning", func() error {
 		if findings := check(); strings.Contains(findings, "filters VLANs") {
 			return errors.New(findings)
 		}
 		return nil
 	})
+}
+
+func TestVLANsOutlastARestartOfTheHostsNetwork(t *testing.T) {
+	if !ovs.InKernel() {
+		t.Skip("only the kernel of make test-shipped is sure to filter VLANs")
+	}
+	s := newHosts(t, lab.BareConfig{Workers: 2})
+	const build = "ip link add br0 up type bridge vlan_filtering 1; ip link set eth1 master br0; bridge vlan add dev eth1 vid 100"
+	s.Shell(w1, build)
+	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "br0"}, false)
+	s.StartAgentsOn(s.Nodes())
+	first := s.addPair(testbed.Network{ID: "first", CIDR: "198.51.100.0/24", Type: model.NetworkVLAN, Segment: 100})
+	s.Shell(w1, "bridge vlan add dev eth1 vid 101")
+	second := s.addPair(testbed.Network{ID: "second", CIDR: "203.0.113.0/24", Type: model.NetworkVLAN, Segment: 101})
+
+	s.Shell(w1, "ip link del br0; "+build)
+	s.ping(first)
+	s.Agents[w1].Kill()
+	s.Shell(w1, "bridge vlan add dev eth1 vid 101")
+	s.Agents[w1].Start()
+	s.ping(second)
+
+	// The agent has seen the change when it reports the port's VLANs.
+	s.Shell(w1, "bridge vlan del dev kvv1-br0 vid 101; bridge vlan add dev eth1 vid 102")
+	s.WaitOutput(w1, "ovs-vsctl get open_vswitch . external_ids:kvnet-agent-uplinks | tr -d '\\\\\"'", "[{first:100,last:100}]")
+	wire := s.WatchUplink(w1, lab.SegmentProvider)
+	for _, c := range []struct {
+		pair
+		want int
+	}{{first, 1}, {second, 0}} {
+		token := s.NewToken()
+		s.sendUDP(c.vms[0].NS, "255.255.255.255:9", token)
+		ovs.WaitForUpcalls()
+		s.ping(first)
+		if got := len(wire.Received(token)); got != c.want {
+			t.Errorf("%d datagrams of %s leave the node, want %d", got, c.addresses[0], c.want)
+		}
+	}
 }

@@ -29,7 +29,7 @@ func (c *checker) missingVLANs(node string, uplink model.PhysicalIntf, allowed u
 			continue
 		}
 		c.addFor(warning, "vlan", nodeRef(node), fmt.Sprintf("uplink %s filters VLANs, and drops VLAN %d", uplink.Intf, n.VLAN()),
-			"give the bridge's NIC that VLAN in the host's network configuration; then "+
+			"give the bridge's NIC that VLAN in the host's network configuration; if this warning stays, "+
 				on(node, "bridge vlan add dev %s vid %d", uplinks.Veth(uplink.Intf).Outer, n.VLAN())).
 			affects("network " + n.ID)
 	}

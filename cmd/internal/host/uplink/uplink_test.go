@@ -329,26 +329,3 @@ func TestLinuxBridgeThatIsAPortAlreadyStaysOne(t *testing.T) {
 		t.Errorf("it is reported as %+v, and the host has\n%s", r, run(t, "ip link"))
 	}
 }
-
-func TestAFilteringBridgeGivesKvnetTheTaggedVLANsOfItsNICOnce(t *testing.T) {
-	newHost(t)
-	run(t, "ip link add br0 type bridge vlan_filtering 1; ip link set eth0 master br0")
-	for _, step := range []struct{ script, want string }{
-		{"bridge vlan add dev eth0 vid 7 untagged", "[]"},
-		{"for ids in 1 5 10-4094; do bridge vlan add dev eth0 vid $ids; done", "[{5 5} {10 4094}]"},
-		{"bridge vlan del dev kvv1-br0 vid 20-4094", "[{5 5} {10 19}]"},
-	} {
-		run(t, step.script)
-		host, err := ReadHost(Switch{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		reports, err := host.Prepare([]string{"br0"})
-		if got := fmt.Sprint(reports["br0"].VLANs); err != nil || got != step.want {
-			t.Errorf("after %q the port has %s, want %s (error: %v)", step.script, got, step.want, err)
-		}
-	}
-	if got := findings(t, "br0", Switch{}); got != "" {
-		t.Errorf("findings %q, want none", got)
-	}
-}
