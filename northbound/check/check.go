@@ -77,6 +77,7 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 		}
 	}
 	c.filteredVLANs()
+	c.narrowUplinks()
 	c.nodes()
 	c.contestedPorts()
 	c.connectionCopies()

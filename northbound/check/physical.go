@@ -9,52 +9,95 @@ import (
 	"strings"
 
 	"kvnet/handlers"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/tap"
 	"kvnet/southbound/trace"
 )
 
-// physical sends a packet with the tag of each provider network around the nodes that need the network.
-func (c *checker) physical(ctx context.Context) error {
-	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
-	var ways []path
-	var networks []*model.Network
-	for n := range c.DB.Networks() {
-		ring := c.endpointsOf(n)
-		tag, _ := handlers.VLANTag(c.DB.View, n.ID)
-		for i, from := range ring {
-			to, nobody := ring[(i+1)%len(ring)], netip.IPv4Unspecified()
-			if to == from {
-				break
-			}
-			p := trace.Packet{EthSrc: probeMAC(len(ways) + 1), EthDst: floodedMAC(len(ways)), VLAN: tag, Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}
-			frame, err := tap.Frame(p, nil)
-			if err != nil {
-				return err
-			}
-			probe := tap.Probe{Switch: from.dpid(), Frame: frame}
-			for _, port := range c.uplinks(from, n) {
-				probe.Actions = append(probe.Actions, flow.Output{Port: flow.NumberedPort(port.Number)})
-			}
-			arrival := flow.Match{EthDst: p.EthDst, VLAN: matchVLAN(tag)}
-			if ports := c.uplinks(to, n); len(ports) == 1 {
-				arrival.InPort = flow.NumberedPort(ports[0].Number)
-			}
-			x.Probes, x.Taps = append(x.Probes, probe), append(x.Taps, flow.Rule{Switch: to.dpid(), Match: arrival})
-			ways, networks = append(ways, path{from.node.Hostname, to.node.Hostname}), append(networks, n)
+// physicalProbe is a test packet of a provider network, with its length from the IP header on.
+type physicalProbe struct {
+	network  *model.Network
+	from, to endpoint
+	length   int
+}
+
+func (p physicalProbe) path() path { return path{p.from.node.Hostname, p.to.node.Hostname} }
+
+func (p physicalProbe) withLength(length int) physicalProbe {
+	p.length = length
+	return p
+}
+
+// ring returns short probes from each endpoint to the next few.
+func ring(n *model.Network, ends []endpoint, peers int) (probes []physicalProbe) {
+	for i, from := range ends {
+		for step := range min(peers, len(ends)-1) {
+			probes = append(probes, physicalProbe{n, from, ends[(i+step+1)%len(ends)], shortest})
 		}
 	}
-	seen, err := c.run(ctx, x)
-	results := map[*model.Network]map[path]bool{}
-	for i, frames := range seen {
-		if results[networks[i]] == nil {
-			results[networks[i]] = map[path]bool{}
+	return probes
+}
+
+// physical sends packets with the tag of each provider network around the nodes that need the network: a short one,
+// and one with the network's MTU.
+func (c *checker) physical(ctx context.Context) error {
+	var short, forMTU []physicalProbe
+	for n := range c.DB.Networks() {
+		short = append(short, ring(n, c.endpointsOf(n), 1)...)
+		for _, p := range ring(n, c.mtuEndpoints(n, minRing), 1) {
+			forMTU = append(forMTU, p, p.withLength(probeLength(n)))
 		}
-		results[networks[i]][ways[i]] = len(frames) > 0
+	}
+	arrived, err := c.sendOnUplinks(ctx, slices.Concat(short, forMTU))
+	if err != nil {
+		return err
+	}
+	results := map[*model.Network]map[path]bool{}
+	for _, p := range short {
+		if results[p.network] == nil {
+			results[p.network] = map[path]bool{}
+		}
+		results[p.network][p.path()] = arrived[p]
 	}
 	c.brokenSegments(results)
-	return err
+	return c.physicalMTU(ctx, arrived)
+}
+
+// sendOnUplinks returns for each probe whether it has arrived.
+func (c *checker) sendOnUplinks(ctx context.Context, probes []physicalProbe) (map[physicalProbe]bool, error) {
+	probes = dedup.List(probes)
+	x := tap.Experiment{Wait: crossingWait, Enough: allSeen}
+	sources := map[endpoint]model.MAC{} // one for each, because a physical switch may limit the MACs of a port
+	for i, p := range probes {
+		if sources[p.from].IsZero() {
+			sources[p.from] = probeMAC(len(sources) + 1)
+		}
+		tag, _ := handlers.VLANTag(c.DB.View, p.network.ID)
+		nobody := netip.IPv4Unspecified()
+		packet := trace.Packet{EthSrc: sources[p.from], EthDst: floodedMAC(i), VLAN: tag, Protocol: flow.ProtoUDP, Src: nobody, Dst: nobody}
+		frame, err := tap.Frame(packet, make([]byte, p.length-headersLen))
+		if err != nil {
+			return nil, err
+		}
+		probe := tap.Probe{Switch: p.from.dpid(), Frame: frame}
+		for _, port := range c.uplinks(p.from, p.network) {
+			probe.Actions = append(probe.Actions, flow.Output{Port: flow.NumberedPort(port.Number)})
+		}
+		arrival := flow.Match{EthDst: packet.EthDst, VLAN: matchVLAN(tag)}
+		if ports := c.uplinks(p.to, p.network); len(ports) == 1 {
+			arrival.InPort = flow.NumberedPort(ports[0].Number)
+		}
+		x.Probes = append(x.Probes, probe)
+		x.Taps = append(x.Taps, flow.Rule{Switch: p.to.dpid(), Match: arrival})
+	}
+	seen, err := c.run(ctx, x)
+	arrived := map[physicalProbe]bool{}
+	for i, frames := range seen {
+		arrived[probes[i]] = len(frames) > 0
+	}
+	return arrived, err
 }
 
 // brokenSegments reports where each physical network loses frames, with all VLANs that this concerns.
@@ -101,6 +144,8 @@ func (c *checker) lacksCarrier(node *model.Node, n *model.Network) bool {
 type endpoint struct {
 	node    *model.Node
 	gateway bool
+	// external says that the network is outside of the routers.
+	external bool
 }
 
 func (e endpoint) dpid() model.DPID {
@@ -126,12 +171,12 @@ func (c *checker) endpointsOf(n *model.Network) (ends []endpoint) {
 	found := map[endpoint]bool{}
 	for p := range c.DB.PortsByNetwork(n.ID) {
 		if node := c.DB.Node(handlers.PlaceOf(c.DB.View, p).Worker); node != nil {
-			found[endpoint{node, node.IsDedicatedGateway()}] = true
+			found[endpoint{node: node, gateway: node.IsDedicatedGateway()}] = true
 		}
 	}
 	for r := range c.DB.RoutersByInternal(n.ID) {
 		if node := c.DB.Node(handlers.SiteOf(c.DB.View, r.Name).Hostname); node != nil {
-			found[endpoint{node, node.IsGateway()}] = true
+			found[endpoint{node: node, gateway: node.IsGateway()}] = true
 		}
 	}
 	for e := range found {
@@ -150,11 +195,14 @@ func (c *checker) endpointsOf(n *model.Network) (ends []endpoint) {
 func (c *checker) uplinks(e endpoint, n *model.Network) []*model.SwitchPort {
 	var named []flow.Port
 	prefix, tunnel := model.PatchPortPrefix, flow.PortIntToTun
-	if e.gateway {
+	switch {
+	case e.external:
+		named = append(named, flow.NamedPort(handlers.ExternalPatch(c.DB.View, e.node, n.ID)))
+	case e.gateway:
 		site := handlers.Site{Gateway: handlers.GatewayOf(e.node), Patch: e.node.ExternalPatchPort()}
 		named = site.PortsTo(c.DB.View, n)
 		prefix, tunnel = e.node.GatewayPatchPort(""), e.node.GatewayTunnelPort()
-	} else {
+	default:
 		for _, name := range handlers.UplinksOf(c.DB.View, e.node.Hostname, n.ID).Names {
 			named = append(named, flow.NamedPort(model.PatchPort(name)))
 		}

@@ -14,6 +14,7 @@ import (
 	"kvnet/cmd/internal/host/preflight"
 	"kvnet/cmd/internal/localswitch"
 	"kvnet/internal/externalids"
+	"kvnet/internal/uplinks"
 )
 
 var keys = []string{
@@ -59,7 +60,7 @@ func (d *Duty) reportLinks(h preflight.Host) (map[string]string, error) {
 		if attrs.Index == data.linkIndex {
 			dataInterface = attrs.Name
 		}
-		if attrs.Index == data.linkIndex || slices.Contains(s.Uplinks, attrs.Name) {
+		if attrs.Index == data.linkIndex || slices.Contains(s.Uplinks, attrs.Name) || isUplinkVeth(s.Uplinks, attrs.Name) {
 			mtus = append(mtus, fmt.Sprintf("%s=%d", attrs.Name, attrs.MTU))
 		}
 		if port := preflight.ForeignTunnelPort(link); port != 0 {
@@ -80,4 +81,9 @@ func (d *Duty) reportLinks(h preflight.Host) (map[string]string, error) {
 		report[externalids.AgentTunnelSource] = source
 	}
 	return report, nil
+}
+
+// isUplinkVeth reports whether a link joins Open vSwitch to one of some Linux bridges.
+func isUplinkVeth(bridges []string, link string) bool {
+	return uplinks.IsVeth(link) && slices.ContainsFunc(bridges, func(bridge string) bool { return uplinks.Veth(bridge).Inner == link })
 }
