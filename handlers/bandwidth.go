@@ -62,26 +62,35 @@ func DNSMeterOf(db state.View, p *model.Port, worker string) uint32 {
 }
 
 func slotOn(db state.View, p *model.Port, worker string) uint32 {
-	if slot, displaced := displacedSlots.Of(db, worker)[p.Key()]; displaced {
-		return slot
-	}
-	return meterSlot(p.Key())
+	return slotRange{worker, meterSlots}.slotOf(db, p)
 }
 
-func meterSlot(port string) uint32 {
+// slotRange is a number of slots that the ports of a worker divide. The worker is empty for the ports that name none.
+type slotRange struct {
+	worker string
+	size   uint32
+}
+
+func (r slotRange) slotOf(db state.View, p *model.Port) uint32 {
+	if slot, displaced := displacedSlots.Of(db, r)[p.Key()]; displaced {
+		return slot
+	}
+	return r.meterSlot(p.Key())
+}
+
+func (r slotRange) meterSlot(port string) uint32 {
 	h := fnv.New32a()
 	h.Write([]byte(port))
-	return h.Sum32() % meterSlots
+	return h.Sum32() % r.size
 }
 
 // displacedSlots are the slots of those ports whose own meterSlot another port has: a tenant chooses its MACs, and
-// must not share another's meter. There are hardly ever any, so a new port recomputes no other. The key is a worker,
-// or empty for the ports that name none.
-var displacedSlots = state.NewFact(func(db state.View, worker string) map[string]uint32 {
+// must not share another's meter. There are hardly ever any, so a new port recomputes no other.
+var displacedSlots = state.NewFact(func(db state.View, r slotRange) map[string]uint32 {
 	holders, displaced := map[uint32]string{}, map[string]uint32{}
-	for _, ports := range portsSharingMeters(db, worker) {
+	for _, ports := range portsSharingMeters(db, r.worker) {
 		for port := range ports {
-			slot := meterSlot(port)
+			slot := r.meterSlot(port)
 			if other, taken := holders[slot]; taken && other != port {
 				port, displaced[max(port, other)] = min(port, other), 0
 			}
@@ -89,9 +98,9 @@ var displacedSlots = state.NewFact(func(db state.View, worker string) map[string
 		}
 	}
 	for _, port := range slices.Sorted(maps.Keys(displaced)) {
-		slot := meterSlot(port)
+		slot := r.meterSlot(port)
 		for holders[slot] != "" {
-			slot = (slot + 1) % meterSlots
+			slot = (slot + 1) % r.size
 		}
 		holders[slot], displaced[port] = port, slot
 	}

@@ -49,6 +49,12 @@ func PlainLocationOf(db state.View, p *model.Port, worker string) uint32 {
 	return DNSMeterOf(db, p, worker)
 }
 
+// ControlMeterOf returns the meter for the control frames that a port of a plain network floods on a worker. No other
+// port there has it.
+func ControlMeterOf(db state.View, p *model.Port, worker string) uint32 {
+	return flow.MeterIDControl + slotRange{worker, flow.ControlMeters}.slotOf(db, p)
+}
+
 // LearnedMAC is an entry of flow.TablePlainMACs.
 type LearnedMAC struct {
 	MAC      model.MAC

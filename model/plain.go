@@ -13,7 +13,7 @@ const (
 	MaxPlainPorts = 256
 	// MaxLearnedMACs is how many of its MACs each bridge learns. A MAC counts once for each VLAN.
 	MaxLearnedMACs = 2048
-	// MaxFloodRate is how many frames a second each of its ports may flood.
+	// MaxFloodRate is how many frames a second each of its ports may flood. Control frames, such as ARP, count apart.
 	MaxFloodRate = 5000
 )
 

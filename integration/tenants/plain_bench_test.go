@@ -101,6 +101,20 @@ func BenchmarkPlainMovedMAC(b *testing.B) {
 	}
 }
 
+// BenchmarkPlainControlFrames counts the ARP, neighbour discovery and VRRP that are lost beside 100 Mbit/s of flooded frames.
+// On the shipped stack, use the virtual clock. With the real one, its single processor may not reach that rate.
+func BenchmarkPlainControlFrames(b *testing.B) {
+	l, _ := newPlainBench(b)
+	l.stopCaptures(l.near)
+	sent, lost, mbps := l.loseBeside(videoStream)
+	b.ReportMetric(float64(sent), "sent")
+	b.ReportMetric(float64(lost), "lost")
+	b.ReportMetric(mbps, "Mbit/s")
+	if lost != 0 || mbps < 99 {
+		b.Errorf("%d of %d control frames are lost beside %.0f Mbit/s, want none beside 100", lost, sent, mbps)
+	}
+}
+
 // BenchmarkPlainNewMACs measures another tenant's new connections beside a guest that sends from ever new MACs.
 func BenchmarkPlainNewMACs(b *testing.B) {
 	l, other := newPlainBench(b)

@@ -42,7 +42,11 @@ func TestPlainNetworks(t *testing.T) {
 		{"new peers cost no megaflows", plainLab.megaflows, short},
 		{"bandwidth limits cover all MACs", plainLab.bandwidth, long},
 		{"a full table floods new MACs, and moves known ones", plainLab.fullTable, long},
-		{"floods are limited", plainLab.floodLimit, long},
+		{"control frames pass their own meter", plainLab.floodClasses, short},
+		{"flooded addresses and ports cost no megaflows", plainLab.floodMegaflows, long},
+		{"flooded streams are limited", plainLab.streamLimit, long},
+		{"flooded control frames are limited", plainLab.controlLimit, long},
+		{"no control frame is lost beside a stream", plainLab.controlBesideStreams, long},
 		{"a silent machine migrates without servers", plainLab.silentMigration, long},
 		{"keepalived fails over in a VLAN without servers", plainLab.keepalived, short},
 	} {
@@ -116,7 +120,7 @@ func (l plainLab) commands() {
 	if out := l.expectOutput(trace+l.far.Name, "arrives at VM "+l.far.Name, "arrives at VM "+l.a.Name); strings.Contains(out, "drops it") {
 		l.T.Errorf("a frame that arrives is also dropped:\n%s", out)
 	}
-	l.expectOutput(trace+l.near.Name, "arrives at VM "+l.near.Name)
+	l.expectOutput(trace+l.near.Name, "arrives at VM "+l.near.Name, "control frames")
 	l.expectOutput(trace+l.Markers[0].From.Name, "No frame enters or leaves a plain network", "Result: it does not work")
 	l.expectOutput(trace+"10.10.0.13", "knows no addresses")
 	// The lab has warnings of its own, such as that of a single gateway.
@@ -315,27 +319,6 @@ func (s *site) sendSteadily(perSecond int, send func(i int) error) (stop func())
 	}
 	s.T.Cleanup(stop)
 	return stop
-}
-
-func (l plainLab) floodLimit() {
-	const finding = "suggests a loop"
-	token := l.NewToken()
-	start := time.Now()
-	stop := l.sendSteadily(3*model.MaxFloodRate, func(int) error { return toInner(l.a, testsite.BroadcastMAC)(token) })
-	l.Eventually("kvnet check names the VM", func() error {
-		return testsite.Contains(l.Request(http.MethodGet, "/kvnet/v1/check", nil).Body, finding, l.a.Name)
-	})
-	l.ExpectDelivery("another VM's broadcast", l.near.UDPTo(testsite.Broadcast), hosts{l.a}, nil)
-	stop()
-	l.WaitLearned()
-	const burstSeconds = 1
-	if got, most := len(l.near.Received(token)), (time.Since(start).Seconds()+burstSeconds)*model.MaxFloodRate; float64(got) > most {
-		l.T.Errorf("%d frames have arrived, want at most %.0f", got, most)
-	}
-	if strings.Contains(l.expectOutput("check --passive"), finding) {
-		l.T.Error("the finding outlasts the flood")
-	}
-	l.expectOutput("describe port "+l.a.Name, "limit of flooded frames")
 }
 
 func (l plainLab) silentMigration() {

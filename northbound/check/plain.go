@@ -3,8 +3,10 @@ package check
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/northbound/internal/mactable"
 	"kvnet/southbound/openflow/wire"
@@ -27,45 +29,69 @@ func (c *checker) plainNetwork(ctx context.Context, n *model.Network) {
 		c.addFor(warning, "plain", ref, fmt.Sprintf("its table of %d MACs is full on %s, so frames for further ones are flooded", model.MaxLearnedMACs, some(full)),
 			"find the VM with the most MACs: "+command("describe", ref))
 	}
-	if vms := c.floodingVMs(ctx, tables); len(vms) > 0 {
-		c.addFor(warning, "plain", ref, fmt.Sprintf("frames from %s are dropped, because a port may flood %d a second; that suggests a loop", some(vms), model.MaxFloodRate),
-			"look for a guest that bridges two interfaces of the network, and remove one from its bridge, or turn on spanning tree there")
+	const endLoop = "look for a guest that bridges two interfaces of the network, and remove one from its bridge, or turn on spanning tree there"
+	control, other := c.floodingVMs(ctx, tables)
+	if len(control) > 0 {
+		c.addFor(warning, "plain", ref, fmt.Sprintf("control frames such as ARP from %s are dropped, because a port may flood %d a second; that suggests a loop",
+			some(control), model.MaxFloodRate), endLoop)
+	}
+	if len(other) > 0 {
+		c.addFor(warning, "plain", ref, fmt.Sprintf("frames from %s are dropped, because a port may flood %d a second; that suggests a multicast stream, a receiver that never sends, or a loop",
+			some(other), model.MaxFloodRate), "see what they are with kvnet capture. Slow a stream down, or move it to an ordinary network. If frames repeat, "+endLoop)
 	}
 }
 
-// floodingVMs returns the VMs whose flood meters drop frames now.
-func (c *checker) floodingVMs(ctx context.Context, tables []mactable.Table) (vms []string) {
+// floodMeter is one of a port's two meters for flooded frames.
+type floodMeter struct {
+	port      *model.Port
+	isControl bool
+}
+
+// floodingVMs returns the VMs whose control frames are dropped now, and those that lose only other flooded frames.
+func (c *checker) floodingVMs(ctx context.Context, tables []mactable.Table) (control, other []string) {
 	before := c.floodDrops(ctx, tables)
 	if len(before) == 0 {
-		return nil
+		return nil, nil
 	}
 	select {
 	case <-ctx.Done():
-		return nil
+		return nil, nil
 	case <-time.After(floodSample):
 	}
-	for p, drops := range c.floodDrops(ctx, tables) {
-		if drops > before[p] {
-			vms = append(vms, vmName(p))
+	for m, drops := range c.floodDrops(ctx, tables) {
+		if drops <= before[m] {
+			continue
+		}
+		if m.isControl {
+			control = append(control, vmName(m.port))
+		} else {
+			other = append(other, vmName(m.port))
 		}
 	}
-	return sortedSet(vms)
+	other = slices.DeleteFunc(other, func(vm string) bool { return slices.Contains(control, vm) })
+	return sortedSet(control), sortedSet(other)
 }
 
-// floodDrops returns the counters of the ports whose flood meter has ever dropped a frame.
-func (c *checker) floodDrops(ctx context.Context, tables []mactable.Table) map[*model.Port]uint64 {
+// floodDrops returns the counters of the flood meters that have ever dropped a frame.
+func (c *checker) floodDrops(ctx context.Context, tables []mactable.Table) map[floodMeter]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	drops := map[*model.Port]uint64{}
+	db := c.DB.View.CacheFacts()
+	drops := map[floodMeter]uint64{}
 	for _, t := range tables {
 		s := c.Session(t.DPID)
 		if s == nil || t.Err != nil {
 			continue
 		}
-		meters, _ := s.MeterDrops(ctx, wire.AllMeters) // A switch without meters has its own finding.
-		for _, m := range meters {
-			if p := t.Ports[m.ID]; p != nil && m.Packets > 0 {
-				drops[p] += m.Packets
+		byID := map[uint32]floodMeter{}
+		for location, p := range t.Ports {
+			byID[location] = floodMeter{port: p}
+			byID[handlers.ControlMeterOf(db, p, t.Worker)] = floodMeter{port: p, isControl: true}
+		}
+		counters, _ := s.MeterDrops(ctx, wire.AllMeters) // A switch without meters has its own finding.
+		for _, counter := range counters {
+			if m, ok := byID[counter.ID]; ok && counter.Packets > 0 {
+				drops[m] += counter.Packets
 			}
 		}
 	}

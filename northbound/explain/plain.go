@@ -52,6 +52,7 @@ func (f *fabric) tracePlain(q api.TraceQuery) (api.Trace, error) {
 	out.Works = x.works()
 	f.note("Network %s is plain, so all protocols and VLANs take this path. The trace assumes that the switches have learned both MACs at their ports; "+
 		"kvnet describe network lists what they have learned.", from.NetworkID)
+	f.note("Frames for a group or an unknown MAC are flooded instead. A port may flood %d a second, and as many control frames, such as ARP.", model.MaxFloodRate)
 	f.noteTrouble(x)
 	out.Notes = f.notes
 	return out, nil

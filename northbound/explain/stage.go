@@ -33,6 +33,7 @@ var stages = map[uint8]string{
 	flow.TableEgress:  stageEgress,
 	flow.TableForward: stageForward, flow.TableNotLocal: stageForward, flow.TableFloodTrack: stageForward, flow.TableFlood: stageForward,
 	flow.TablePlainMACs: stageForward, flow.TablePlainSource: stageForward, flow.TablePlainLearn: stageForward, flow.TablePlainDeliver: stageForward,
+	flow.TablePlainControl:     stageForward,
 	flow.TableRouteDestination: stageRoute, flow.TableRouteMember: stageRoute, flow.TableRouteTracked: stageRoute, flow.TableRoute: stageRoute,
 	flow.TableBalanceClient: stageBalance, flow.TableBalance: stageBalance, flow.TableGwAffinity: stageBalance, flow.TableGwSlots: stageBalance,
 	flow.TableGwMember: stageBalance, flow.TableBalanceCommit: stageBalance, flow.TableBalanceForward: stageBalance,

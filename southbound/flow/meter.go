@@ -27,6 +27,12 @@ const (
 // MeterIDWake limits how often the plain networks of a bridge wake the main thread of ovs-vswitchd.
 const MeterIDWake = MeterIDGatewayFragments + 1
 
+// The first id and the number of the meters that limit the control frames that ports of plain networks flood.
+const (
+	MeterIDControl = MeterIDMin + ControlMeters
+	ControlMeters  = 1 << 20
+)
+
 // The first ids of the meters that limit bandwidth, and the last id that is kvnet's. Each router and each
 // port has two: one for ingress, then one for egress.
 const (

@@ -118,6 +118,7 @@ const (
 	TablePlainMove    uint8 = 103 // moves a MAC, unless it has just moved
 	TablePlainDeliver uint8 = 104 // to the destination's location, or to all
 	TablePlainLearn   uint8 = 105 // adds or refreshes a MAC
+	TablePlainControl uint8 = 106 // is a flooded frame one of a control protocol, such as ARP?
 	// TableFloodLimit limits what each port floods. It is last for the reason given at TableGwMetered.
 	TableFloodLimit uint8 = 253
 )

@@ -66,7 +66,7 @@ func (p *plan) countDNSLimit(port *model.Port) {
 	}
 }
 
-// countFloodLimit is like countDNSLimit, for what a port of a plain network floods.
+// countFloodLimit is like countDNSLimit, for what a port of a plain network floods. It adds up both of its meters.
 func (p *plan) countFloodLimit(port *model.Port) {
 	if !p.db.Network(port.NetworkID).IsPlain() {
 		return

@@ -28,6 +28,7 @@ func integrationBridge(network rule.Draft) {
 	network.In(flow.TableForward, priorityNetwork).Drop()
 	network.In(flow.TableForward, priorityClass).If(reg.FromElsewhere).After(learnAt(handlers.LocationRemote)...).Do(deliver...)
 	refresh(network, handlers.LocationRemote)
+	controlFrames(network)
 }
 
 // floodLists writes the rules of each br-int that list its ports: for floods, and for MACs on other workers.
@@ -39,7 +40,7 @@ func floodLists(set *rule.Set, segment flow.Registers, members []member) {
 		}
 	}
 	for _, bridge := range slices.Sorted(maps.Keys(local)) {
-		all := []flow.Action{act.Resubmit(flow.TableFloodLimit), toTunnelBridge, markFlooded}
+		all := []flow.Action{act.Resubmit(flow.TablePlainControl), act.Resubmit(flow.TableFloodLimit), toTunnelBridge, markFlooded}
 		remote := []flow.Action{toTunnelBridge, markFlooded}
 		for _, m := range local[bridge] {
 			all = append(all, toPort(m.mac)...)
@@ -77,7 +78,9 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 		}
 		location := handlers.PlainLocationOf(db, p, a.Worker)
 		sent.In(flow.TableForward, prioritySender).After(learnAt(location)...).Do(deliver...)
-		sent.In(flow.TableFloodLimit, prioritySender).Do(flow.Meter{ID: location, Packets: model.MaxFloodRate})
+		flooded := sent.In(flow.TableFloodLimit, prioritySender)
+		flooded.Do(flow.Meter{ID: location, Packets: model.MaxFloodRate})
+		flooded.Above().If(reg.ControlFrame).Do(flow.Meter{ID: handlers.ControlMeterOf(db, p, a.Worker), Packets: model.MaxFloodRate})
 		refresh(network, location)
 		toLocation(network, location).Do(output...)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
@@ -140,6 +141,33 @@ func TestSwitchesForgetWhenAnInterfaceComesOrGoesButNotAtAHandover(t *testing.T)
 		if forgets := cookie() != before; forgets != step.forgets {
 			t.Errorf("%s: the switches forget: %t, want %t", step.name, forgets, step.forgets)
 		}
+	}
+}
+
+// A tenant chooses its MACs, and could otherwise use up another's control meter.
+func TestPortsWithTheSameHashShareNoMeter(t *testing.T) {
+	l := addPlain(cloud(t))
+	db := l.DB.Snapshot().View.CacheFacts()
+	holders := map[uint32]model.MAC{}
+	var pair []model.MAC
+	for i := 0; pair == nil; i++ {
+		mac := model.MAC{2, 0, 0, byte(i >> 16), byte(i >> 8), byte(i)}
+		meter := handlers.ControlMeterOf(db, &model.Port{MAC: mac}, "w1")
+		if other, taken := holders[meter]; taken {
+			pair = []model.MAC{other, mac}
+		}
+		holders[meter] = mac
+	}
+	for i, mac := range pair {
+		p := handlertest.Port(byte(1+i), "lab", "10.10.0.1", "c1")
+		p.MAC = mac
+		l.Put(p)
+		l.Bind(p.Key(), fmt.Sprint("tap-", i), model.BridgeIntegration)
+	}
+	meters := regexp.MustCompile(`meter:\d+`).FindAllString(strings.Join(l.Lines("plain/port"), " "), -1)
+	slices.Sort(meters)
+	if distinct := slices.Compact(slices.Clone(meters)); len(distinct) != 2*4 {
+		t.Errorf("four ports have the meters %v, want two of their own for each", meters)
 	}
 }
 

@@ -86,6 +86,9 @@ const (
 	FromLocation Register = 6 // where the frame has come from
 )
 
+// ControlFrame says that a flooded frame passes its port's meter for control frames. No location on br-int has this number.
+var ControlFrame = Location.Is(2)
+
 // Registers on a worker's br-tun.
 const (
 	translated  Register = 0
