@@ -325,3 +325,37 @@ func (l plainLab) controlBesideStreams() {
 		}
 	}
 }
+
+// afterChangesElsewhere lets a machine in far announce itself once. It calls check after a VM has started and after it
+// has stopped, on each worker but the sender's.
+func (l plainLab) afterChangesElsewhere(check func(change string, collector net.HardwareAddr)) {
+	collector := innerMAC(1)
+	l.announceInner(l.far, collector)
+	for i, worker := range l.Workers[1:] {
+		vm := l.AddVM("other", l.network, worker, 20+i, testsite.Plain)
+		l.Settle()
+		check("after a start on "+worker, collector)
+		l.Unplug(vm)
+		l.Settle()
+		check("after a stop on "+worker, collector)
+	}
+}
+
+// changesElsewhere watches the sender's neighbour, which gets every frame that passes the flood meter.
+func (l plainLab) changesElsewhere() {
+	l.afterChangesElsewhere(func(change string, collector net.HardwareAddr) {
+		l.ExpectDelivery(change, toInner(l.a, collector), hosts{l.far}, hosts{l.near})
+	})
+}
+
+func (l plainLab) streamThroughChanges() {
+	l.needLosslessStreams()
+	l.afterChangesElsewhere(func(change string, collector net.HardwareAddr) {
+		const frames = 3 * streamRate / 2 // The flood limit and its burst would pass 12,500.
+		token := l.NewToken()
+		l.sendStream(frames, func(int) error { return toInner(l.a, collector)(token) })
+		if got := len(l.far.Received(token)); got != frames {
+			l.T.Errorf("%s, %d of %d frames have arrived", change, got, frames)
+		}
+	})
+}

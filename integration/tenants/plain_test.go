@@ -28,7 +28,11 @@ import (
 func TestPlainNetworks(t *testing.T) {
 	t.Parallel()
 	const short, long = true, false
-	s := newSite(t)
+	workers := 3
+	if testing.Short() {
+		workers = 2
+	}
+	s := newSiteOf(t, lab.BareConfig{Gateways: 1, Workers: workers})
 	for _, c := range []struct {
 		name  string
 		test  func(plainLab)
@@ -47,6 +51,8 @@ func TestPlainNetworks(t *testing.T) {
 		{"flooded streams are limited", plainLab.streamLimit, long},
 		{"flooded control frames are limited", plainLab.controlLimit, long},
 		{"no control frame is lost beside a stream", plainLab.controlBesideStreams, long},
+		{"a change on another worker floods no frame", plainLab.changesElsewhere, short},
+		{"a change on another worker throttles no stream", plainLab.streamThroughChanges, long},
 		{"a silent machine migrates without servers", plainLab.silentMigration, long},
 		{"keepalived fails over in a VLAN without servers", plainLab.keepalived, short},
 	} {

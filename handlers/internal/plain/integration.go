@@ -1,7 +1,6 @@
 package plain
 
 import (
-	"maps"
 	"slices"
 
 	"kvnet/handlers"
@@ -31,27 +30,18 @@ func integrationBridge(network rule.Draft) {
 	controlFrames(network)
 }
 
-// floodLists writes the rules of each br-int that list its ports: for floods, and for MACs on other workers.
-func floodLists(set *rule.Set, segment flow.Registers, members []member) {
-	local := map[model.DPID][]member{}
-	for _, m := range members {
-		for _, a := range m.attachments {
-			local[a.DPID] = append(local[a.DPID], m)
+// floodLists writes the rules of a br-int that list its ports: for floods, and for MACs on other workers.
+func floodLists(network rule.Draft, local []member) {
+	all := []flow.Action{act.Resubmit(flow.TablePlainControl), act.Resubmit(flow.TableFloodLimit), toTunnelBridge, markFlooded}
+	remote := []flow.Action{toTunnelBridge, markFlooded}
+	for _, m := range local {
+		all = append(all, toPort(m.mac)...)
+		if m.isMigrating() {
+			remote = append(remote, toPort(m.mac)...)
 		}
 	}
-	for _, bridge := range slices.Sorted(maps.Keys(local)) {
-		all := []flow.Action{act.Resubmit(flow.TablePlainControl), act.Resubmit(flow.TableFloodLimit), toTunnelBridge, markFlooded}
-		remote := []flow.Action{toTunnelBridge, markFlooded}
-		for _, m := range local[bridge] {
-			all = append(all, toPort(m.mac)...)
-			if m.isMigrating() {
-				remote = append(remote, toPort(m.mac)...)
-			}
-		}
-		network := set.On(bridge).Registers(segment)
-		network.In(flow.TablePlainDeliver, flow.PriorityGeneral).Do(all...)
-		toLocation(network, handlers.LocationRemote).Do(remote...)
-	}
+	network.In(flow.TablePlainDeliver, flow.PriorityGeneral).Do(all...)
+	toLocation(network, handlers.LocationRemote).Do(remote...)
 }
 
 // port makes each interface of a port a location. A quarantined port gets none, so it neither sends nor receives.

@@ -8,6 +8,7 @@ package plain
 import (
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"strings"
 
@@ -41,24 +42,28 @@ func network(db state.View, n *model.Network, out *rule.Output) {
 	if t.Problem != nil {
 		return
 	}
-	members := membersOf(db, n.ID)
-	cookie := cookieOf(t, members)
+	members, quarantined := membersOf(db, n.ID)
 	segment := handlers.TunnelSegment(t.Segment).Exactly()
 
 	set := out.Owner(db, name, "network", n.ID)
-	bridges := shared.NetworkBridges.On(set, n.ID).Registers(segment)
-	floodLists(set, segment, members)
-	learning(bridges, cookie)
-	integrationBridge(bridges)
+	integrationBridge(shared.NetworkBridges.On(set, n.ID).Registers(segment))
+	local := byBridge(members)
+	for _, dpid := range slices.Sorted(maps.Keys(local)) {
+		bridge := set.On(dpid).Registers(segment)
+		floodLists(bridge, local[dpid])
+		// br-int meters what it floods, so it must not forget when ports change elsewhere: br-tun finds their MACs.
+		// A quarantine is the exception, because that port may have taken the MACs of local machines.
+		learning(bridge, cookieOf(t, local[dpid], quarantined))
+	}
 
 	set = out.Owner(db, name, "network", n.ID, "tunnels")
 	tunnels := shared.NetworkTunnels.On(set, n.ID).Registers(segment)
 	otherWorkers(set, tunnels, t, members)
-	learning(tunnels, cookie)
+	learning(tunnels, cookieOf(t, members))
 	tunnelBridge(tunnels)
 }
 
-// member is a port that sends and receives.
+// member is a port that has an interface.
 type member struct {
 	mac model.MAC
 	// attachments are sorted by worker, so that the handover of a migration does not reorder them.
@@ -69,25 +74,44 @@ type member struct {
 // its VM, so each interface then gets what is sent to any of them.
 func (m member) isMigrating() bool { return len(m.attachments) > 1 }
 
-func membersOf(db state.View, network string) (members []member) {
+// membersOf returns the ports that send and receive, and those that a quarantine stops.
+func membersOf(db state.View, network string) (members, quarantined []member) {
 	for p := range db.PortsByNetwork(network) {
 		attachments, _ := handlers.AllAttachments(db, p)
-		if len(attachments) > 0 && db.QuarantinedBy(p) == "" {
-			slices.SortFunc(attachments, func(a, b handlers.Attachment) int { return strings.Compare(a.Worker, b.Worker) })
+		if len(attachments) == 0 {
+			continue
+		}
+		slices.SortFunc(attachments, func(a, b handlers.Attachment) int { return strings.Compare(a.Worker, b.Worker) })
+		if db.QuarantinedBy(p) == "" {
 			members = append(members, member{p.MAC, attachments})
+		} else {
+			quarantined = append(quarantined, member{p.MAC, attachments})
 		}
 	}
-	return members
+	return members, quarantined
 }
 
-// cookieOf returns the cookie of the learned rules. It changes when an interface comes or goes, and the switches then
-// forget the network's MACs. Forgetting at a handover would not do, because the counters of cached flows teach the
-// old location again.
-func cookieOf(t handlers.Tunnel, members []member) uint64 {
-	h := fnv.New32a()
+// byBridge returns the members with an interface on each br-int.
+func byBridge(members []member) map[model.DPID][]member {
+	local := map[model.DPID][]member{}
 	for _, m := range members {
 		for _, a := range m.attachments {
-			fmt.Fprintln(h, m.mac, a.Worker, a.Interface)
+			local[a.DPID] = append(local[a.DPID], m)
+		}
+	}
+	return local
+}
+
+// cookieOf returns the cookie of a bridge's learned rules. It changes when an interface enters or leaves one of the
+// lists, and the bridge then forgets the network's MACs. Forgetting at a handover would not do, because the counters of
+// cached flows teach the old location again.
+func cookieOf(t handlers.Tunnel, lists ...[]member) uint64 {
+	h := fnv.New32a()
+	for i, members := range lists {
+		for _, m := range members {
+			for _, a := range m.attachments {
+				fmt.Fprintln(h, i, m.mac, a.Worker, a.Interface)
+			}
 		}
 	}
 	const hashBits = 24

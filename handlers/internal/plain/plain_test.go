@@ -144,6 +144,43 @@ func TestSwitchesForgetWhenAnInterfaceComesOrGoesButNotAtAHandover(t *testing.T)
 	}
 }
 
+func TestBrIntForgetsOnlyForItsOwnPortsAndForAQuarantine(t *testing.T) {
+	const vmC = "fa:16:3e:00:00:a3"
+	l := addPlain(cloud(t))
+	c := handlertest.Port(0xa3, "lab", "10.10.0.1", "c2")
+	l.Put(c)
+	// forgetful lists the bridges with a new cookie.
+	var before []string
+	forgetful := func() (bridges []string) {
+		now := slices.DeleteFunc(l.Lines("plain/"), func(line string) bool { return !strings.Contains(line, "table=105,") })
+		for _, line := range without(now, before) {
+			bridges = append(bridges, strings.Fields(line)[0])
+		}
+		before = now
+		return bridges
+	}
+	forgetful()
+	quarantine := func() {
+		l.Put(&model.FirewallPolicy{Name: "q", Action: model.FirewallDeny, Ports: []model.MAC{c.MAC}, Rules: []model.FirewallRule{{Direction: "egress"}}})
+	}
+	for _, step := range []struct {
+		name      string
+		change    func()
+		w1Forgets bool
+	}{
+		{"a VM starts on w2", func() { l.Bind(vmC, "tap-c", model.BridgeIntegration) }, false},
+		{"it stops", func() { l.Bind(vmC, "", "") }, false},
+		{"it starts again", func() { l.Bind(vmC, "tap-d", model.BridgeIntegration) }, false},
+		{"it is quarantined", quarantine, true},
+	} {
+		step.change()
+		bridges := forgetful()
+		if slices.Contains(bridges, "c1") != step.w1Forgets || !slices.Contains(bridges, "c2") || len(bridges) < 3 {
+			t.Errorf("%s: %v forget, want both br-tun and c2, and c1: %t", step.name, bridges, step.w1Forgets)
+		}
+	}
+}
+
 // A tenant chooses its MACs, and could otherwise use up another's control meter.
 func TestPortsWithTheSameHashShareNoMeter(t *testing.T) {
 	l := addPlain(cloud(t))
