@@ -2,6 +2,7 @@ package loadbalancer_test
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -9,13 +10,14 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 func TestAMembersWorkerTracksServedPortsOnlyIfItRoutes(t *testing.T) {
 	l := newLab(t)
 	l.HasNot("one tunnel network", "table=79")
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"net1", "net2"} })
-	l.Has("requests", "d1 table=79,priority=200,tcp,reg4=0x400003e8,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,actions=ct(commit,zone=16385,")
+	l.Has("requests", "d1 table=79,priority=200,tcp,reg4=0x400003e8,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,actions=resubmit(,58),goto_table:81")
 	l.Has("replies", "d1 table=65,priority=200,tcp,reg4=0x400003e8,dl_dst="+routerMAC+",nw_src=10.10.0.11,tp_src=80,actions=ct(table=66,zone=16385)")
 	l.Has("its own connections", "d1 table=65,priority=300,tcp,reg4=0x400003e8,dl_dst="+routerMAC+",nw_src=10.10.0.11,tcp_flags=+syn-ack,actions=goto_table:67")
 	l.Has("those from a served port", "nw_src=10.10.0.11,tp_src=80,tcp_flags=+syn-ack,actions=load:0x1->NXM_NX_REG3[],ct(commit,zone=16385,")
@@ -30,6 +32,29 @@ func newRoutedLab(t *testing.T) *handlertest.Lab {
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"net1", "net2"} })
 	put(l, balancer("lb1", "net1", "10.10.0.200", []string{"10.10.0.11", "10.10.0.12"}, tcp(80, 80), udp(53, 53)), groupID)
 	return l
+}
+
+func TestANewRouteIsRecordedWithoutComputingAMember(t *testing.T) {
+	l := newRoutedLab(t)
+	const record = ",actions=ct(commit,zone=16385,"
+	l.Has("a network", "d1 table=58,priority=1024,ip,dl_src="+routerMAC+",nw_src=10.10.0.0/24"+record)
+	l.Has("a request that a worker has routed", "d1 table=58,priority=200,ip,reg3=0x1,dl_src="+routerMAC+record)
+	route := model.Route{Destination: netip.MustParsePrefix("10.77.0.0/16"), Nexthop: netip.MustParseAddr("10.10.0.12")}
+	computed := l.Computes(func() { l.Edit("r1", func(r *model.Router) { r.Routes = []model.Route{route} }) })
+	l.Has("the route", "d1 table=58,priority=1016,ip,dl_src="+routerMAC+",nw_src=10.77.0.0/16"+record)
+	expectNoMember(t, "a route", computed)
+
+	l.Put(handlertest.Network(model.NetworkVXLAN, "net3", "3000", "10.30.0.0/24"))
+	computed = l.Computes(func() { l.Edit("r1", func(r *model.Router) { r.Internal = []string{"net1", "net2", "net3"} }) })
+	l.Has("another network", "d1 table=58,priority=1024,ip,dl_src="+routerMAC+",nw_src=10.30.0.0/24"+record)
+	expectNoMember(t, "a network", computed)
+}
+
+func expectNoMember(t *testing.T, change string, computed []flow.Owner) {
+	t.Helper()
+	if owners := fmt.Sprint(computed); strings.Contains(owners, "workers/10.10.0.") {
+		t.Errorf("%s computes the workers' rules of a member: %s", change, owners)
+	}
 }
 
 // linesOn returns the rules and groups of a switch that contain a text, without the switch's name.

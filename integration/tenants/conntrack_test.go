@@ -56,6 +56,7 @@ func (s *site) runConntrackCases() {
 			s.run("FLAT", ovs.InKernel(), func(s *site) { c.test(s, s.newBalancer("red", layoutPair{vxlanOnBrInt, flat})) })
 		})
 	}
+	s.runArrivalCases()
 }
 
 // tcpPath is a client, and an address at which it reaches a server.

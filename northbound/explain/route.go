@@ -46,7 +46,9 @@ func (f *fabric) workerStep(s trace.Step, after trace.Packet) string {
 		return "it comes from a gateway, restores the router's MAC as the source"
 	case s.Table == flow.TableArrival && slices.Contains(s.Rule.Actions, flow.Action(flow.Resubmit{Table: flow.TableRunning})):
 		return "checks whether the migrating VM runs on this node yet"
-	case s.Table == flow.TableArrival && len(s.Rule.Actions) > 0:
+	case s.Table == flow.TableArrival && slices.Contains(s.Rule.Actions, flow.Action(flow.Resubmit{Table: flow.TableArrivalSource})):
+		return ""
+	case s.Table == flow.TableArrivalSource, s.Table == flow.TableArrival && len(s.Rule.Actions) > 0:
 		return "records whether this connection to a load balancer member came through a gateway"
 	case r == nil:
 		return ""

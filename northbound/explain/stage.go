@@ -39,7 +39,7 @@ var stages = map[uint8]string{
 	flow.TableGwMember: stageBalance, flow.TableBalanceCommit: stageBalance, flow.TableBalanceForward: stageBalance,
 	flow.TableBalanceRecord: stageBalance, flow.TableBalanceNAT: stageBalance, flow.TableBalanceReply: stageBalance,
 	flow.TableIngress: stageIngress, flow.TableRunning: stageIngress,
-	flow.TableArrival: stageOutput, flow.TableArrivalReset: stageOutput,
+	flow.TableArrival: stageOutput, flow.TableArrivalReset: stageOutput, flow.TableArrivalSource: stageOutput,
 	flow.TableOutput: stageOutput, flow.TableLearned: stageOutput, flow.TableUnbound: stageOutput, flow.TableUplink: stageOutput,
 	flow.TableInterface: stageOutput, flow.TableUntag: stageOutput, flow.TableMigrated: stageOutput,
 }

@@ -50,6 +50,7 @@ const (
 
 // Tables of a worker's br-tun that route between tunnel networks.
 const (
+	TableArrivalSource    uint8 = 58 // TableArrival resubmits here; a request that matches no rule is not recorded
 	TableRouteDestination uint8 = 64 // may the packet be routed here?
 	TableRouteMember      uint8 = 65 // is it a reply of a balancer's member?
 	TableRouteTracked     uint8 = 66 // how did that connection arrive?
