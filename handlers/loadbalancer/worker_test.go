@@ -50,6 +50,20 @@ func TestANewRouteIsRecordedWithoutComputingAMember(t *testing.T) {
 	expectNoMember(t, "a network", computed)
 }
 
+func TestResetsAreCheckedBehindARouteThatWorkersFollowBothWays(t *testing.T) {
+	l := newRoutedLab(t)
+	const hop, unknownHop = "10.10.0.12", "10.99.0.1"
+	var routes []model.Route
+	for _, r := range [][2]string{{"10.77.0.0/16", hop}, {"10.0.0.0/8", hop}, {"10.78.0.0/16", hop}, {"10.78.1.0/24", unknownHop}} {
+		routes = append(routes, model.Route{Destination: netip.MustParsePrefix(r[0]), Nexthop: netip.MustParseAddr(r[1])})
+	}
+	l.Edit("r1", func(r *model.Router) { r.Routes = routes })
+	const refused = "d1 table=78,priority=200,ip,dl_src=" + routerMAC + ",nw_src="
+	l.Has("a route of its own", refused+"10.77.0.0/16")
+	l.HasNot("one that covers a network", refused+"10.0.0.0/8")
+	l.HasNot("one that covers a route of the gateway, and that route", refused+"10.78.")
+}
+
 func expectNoMember(t *testing.T, change string, computed []flow.Owner) {
 	t.Helper()
 	if owners := fmt.Sprint(computed); strings.Contains(owners, "workers/10.10.0.") {

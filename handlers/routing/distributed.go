@@ -148,14 +148,8 @@ func destinations(db state.View, workers rule.Draft, table handlers.RoutingTable
 		}
 	}
 	for _, route := range table.Routes {
-		decide(route.Destination, onWorkers(table, route))
+		decide(route.Destination, shared.WorkersFollow(table, route))
 	}
-}
-
-// onWorkers reports whether workers follow a static route. They check no length for one.
-func onWorkers(table handlers.RoutingTable, route handlers.Route) bool {
-	via, _ := table.SubnetWith(route.Nexthop)
-	return via.Tunnel && !slices.ContainsFunc(table.Internal, func(s handlers.Subnet) bool { return s.Tunnel && s.MTU > via.MTU })
 }
 
 // staticOnWorkers writes the static routes of a router on its workers.
@@ -189,7 +183,7 @@ type hop struct {
 
 func nextHops(db state.View, table handlers.RoutingTable) (hops []hop) {
 	for _, route := range table.Routes {
-		if !onWorkers(table, route) {
+		if !shared.WorkersFollow(table, route) {
 			continue
 		}
 		h := hop{to: route.Destination}

@@ -1,13 +1,16 @@
 package tenants
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
 	"strings"
+	"syscall"
 
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
+	"kvnet/integration/probe"
 	"kvnet/southbound/flow"
 )
 
@@ -21,6 +24,7 @@ func (s *site) runArrivalCases() {
 		{"recorded and other connections survive a migration", arrivalsSurviveMigration},
 		{"recorded and other connections end after a migration", arrivalsEndAfterMigration},
 		{"recorded and other connections survive a change of routes", arrivalsSurviveRouteChanges},
+		{"recorded and other clients can refuse a member's connection", clientsRefuseMember},
 	} {
 		s.run(c.name, i == 0 && !s.IPv6, func(s *site) {
 			s.run("tunnels", true, func(s *site) { c.test(s, s.addArrivalClients(s.newBalancer("red", layoutPair{vxlan, geneveBrInt}))) })
@@ -60,7 +64,11 @@ func (s *site) addArrivalClients(b *balancer) *arrivalClients {
 	}
 	c.public = s.publishBalancer(b, c.outside)
 	c.route = staticRoute(prefix, c.hop.Addr)
-	s.AddBehind(c.hop, behind)
+	if s.IPv6 { // a tentative address cannot be a route's source
+		s.RunIP(c.hop, "addr", "add", testsite.HostPrefix(behind), "dev", "lo", "nodad")
+	} else {
+		s.AddBehind(c.hop, behind)
+	}
 	s.RunIP(c.hop, "route", "add", b.members.Prefix(), "via", b.clients.Address(1).String(), "src", behind.String())
 	s.setRoutesWith(c)
 	b.withWorkloadRule()
@@ -75,6 +83,10 @@ func (s *site) setRoutesWith(c *arrivalClients, more ...object) {
 		s.T.Fatalf("routes: %d %s", r.Status, r.Body)
 	}
 	s.Settle()
+}
+
+func (c *arrivalClients) defaultRoute() object {
+	return staticRoute(netip.PrefixFrom(c.behind, 0).Masked().String(), c.hop.Addr)
 }
 
 // paths lead to a port of the load balancer, and to the member's port behind it.
@@ -133,12 +145,24 @@ func arrivalsEndAfterMigration(s *site, c *arrivalClients) {
 
 // A default route makes the worker record all clients, and so also connections that are open by then.
 func arrivalsSurviveRouteChanges(s *site, c *arrivalClients) {
-	everything := netip.PrefixFrom(c.behind, 0).Masked().String()
 	for _, path := range c.paths(balancedWorkloadPort, workloadPort) {
-		changes := [][]object{{staticRoute(everything, c.hop.Addr)}, nil}
+		changes := [][]object{{c.defaultRoute()}, nil}
 		s.expectSurvival(hosts{path.from}, path.to, c.member.host, func() {
 			s.setRoutesWith(c, changes[0]...)
 			changes = changes[1:]
 		})
+	}
+}
+
+// All ports of the member are served, so the refusals arrive at one.
+func clientsRefuseMember(s *site, c *arrivalClients) {
+	s.writeBalancer(c.balancer, object{"rules": []object{{"protocol": "TCP", "portRangeMin": 1, "portRangeMax": 65535}}})
+	for _, more := range [][]object{nil, {c.defaultRoute()}} {
+		s.setRoutesWith(c, more...)
+		for _, ip := range []netip.Addr{c.behind, c.outside.Addr} {
+			if _, err := probe.OpenTCP(s.Within(timeout), c.member.NS, netip.AddrPortFrom(ip, 1)); !errors.Is(err, syscall.ECONNREFUSED) {
+				s.T.Errorf("to %s with the further routes %v: %v, want a refusal", ip, more, err)
+			}
+		}
 	}
 }
