@@ -68,7 +68,7 @@ func router(db state.View, r *model.Router, out *rule.Output) {
 	c := classifierOf(set, site)
 	c.onGateway.Priority(c.foreign).Drop()
 	if len(r.Internal) > 0 {
-		set.Rules = handlers.AppendOn(set.Rules, site.Integration, handlers.CountUnrouted(db.Family(), site.MAC))
+		set.On(site.Integration).Add(handlers.CountUnrouted(db.Family(), site.MAC))
 	}
 	isTunnel := func(id string) bool { return handlers.TunnelOf(db, id) != handlers.Tunnel{} }
 	tunnels := site.Tunnel != 0 && slices.ContainsFunc(r.Internal, isTunnel)

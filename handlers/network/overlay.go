@@ -63,7 +63,7 @@ func onWorkers(set *rule.Set, mac model.MAC, n *model.Network) {
 	if handlers.HasCombinedNodes(db) {
 		marker := handlers.MarkerRules(mac, segment)
 		for _, e := range handlers.EndpointsOf(db, n.ID) {
-			set.Rules = handlers.AppendOn(set.Rules, e.DPID, marker...)
+			set.On(e.DPID).Add(marker...)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func controlFrames(network rule.Draft) {
 	}
 	flooded.Family(model.IPv4).ToMAC(vrrp4).Protocol(protoAH).Do(mark) // VRRP with authentication
 	for _, c := range controlOverUDP {
-		flooded.Family(c.family).ToMAC(c.to).Protocol(flow.ProtoUDP).ToPorts(flow.ExactPort(c.port)).Do(mark)
+		flooded.Family(c.family).ToMAC(c.to).UDP().ToPorts(flow.ExactPort(c.port)).Do(mark)
 	}
 
 	// Spanning tree, LACP, LLDP and IS-IS use 01:80:c2:00:00:xx. The lookup has left the destination in the registers.

@@ -61,7 +61,7 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 	}
 	for _, a := range attachments {
 		network := set.On(a.DPID).Registers(a.Segment.Exactly())
-		sent := network.Subject(uint64(handlers.SubjectOf(p.MAC)))
+		sent := network.About(p.MAC)
 		if policy != "" {
 			sent.In(flow.TableForward, prioritySender).After(reg.DeniedEgress.Load()).Goto(flow.TableDrops)
 			continue

@@ -38,6 +38,7 @@ func (d Draft) Priority(p uint16) Draft {
 func (d Draft) Above() Draft { return d.Priority(d.rule.Priority + 1) }
 
 // Announce sets the frame that the switch sends when it gets the rule, and after a change of the frame's uplink.
+// Every rule from the draft gets it, until nil removes it.
 func (d Draft) Announce(a *flow.Announcement) Draft {
 	d.rule.Announce = a
 	return d
