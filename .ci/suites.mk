@@ -120,7 +120,7 @@ long-%: ALONE := -p 1 -parallel 1
 
 # The long cases that skip on the userspace datapath. test-long fails for one that is missing here.
 LONG_SHIPPED := WorkloadSurvives Migrated Encryption GuestsOutlast ANamespaceWithManyZones ARouterOnTheNodeEgressWaits \
-	AgentsFragment APhysicalTrunk PlainNetworks NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway:
+	AgentsFragment APhysicalTrunk CheckFindsANarrow PlainNetworks NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway:
 
 # The clock is virtual, so other parts can run meanwhile. It must be preemptive for kube-apiserver, which spins while it starts.
 needs-of-long-shipped: shipped kubernetes releases bin/cni-plugins/bridge
