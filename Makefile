@@ -46,6 +46,7 @@ help: ## List the targets
 
 .PHONY: build
 build: go ## Build the static binaries bin/kvnet and bin/kvnet-cni
+	@.ci/preflight bin
 	$(GOBUILD) -o bin/ $(COMMANDS)
 
 .PHONY: run
