@@ -58,7 +58,7 @@ func owner(device model.DPID, r ovs.Flow, known addresses) handler {
 		return handlerOther
 	case 34, 36, 37, 250: // unknown connections (rows S-20 to S-22)
 		return handlerOther
-	case 64, 65, 67: // routing on workers (row R-9)
+	case 58, 64, 65, 67: // routing on workers (row R-9)
 		return handlerOther
 	}
 	return handlerUnknown
