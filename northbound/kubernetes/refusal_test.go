@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -56,7 +57,7 @@ func (l *teamLab) watcher() *Watcher {
 	return w
 }
 
-var nextInterface = "next/" + source.HashedInterfaceName("net")
+var nextInterface = "next/" + defaults.HashedInterfaceName("net")
 
 func TestAMigrationThatWouldLoseTheUplinkIsRefused(t *testing.T) {
 	const lacks = "node w2 does not have the uplink lan"
