@@ -244,6 +244,17 @@ func (l plainLab) streamLimit() { l.expectFloodLimit(videoStream, "suggests a mu
 
 func (l plainLab) controlLimit() { l.expectFloodLimit(arpRequests, "suggests a loop") }
 
+// slowLoop plays one turn of a loop: a frame of far returns from near.
+func (l plainLab) slowLoop() {
+	const finding = "frames with the MAC of another VM have come from VM "
+	l.announceInner(l.near, innerMAC(1))
+	if out := l.expectOutput("check --passive"); strings.Contains(out, finding) {
+		l.T.Errorf("an inner machine counts as a loop:\n%s", out)
+	}
+	l.announceInner(l.near, l.far.MAC)
+	l.expectOutput("check --passive", finding+l.near.Name, l.far.Name)
+}
+
 func (l plainLab) expectFloodLimit(k frameKind, finding string) {
 	token := l.NewToken()
 	start := time.Now()

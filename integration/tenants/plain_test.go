@@ -50,6 +50,7 @@ func TestPlainNetworks(t *testing.T) {
 		{"flooded addresses and ports cost no megaflows", plainLab.floodMegaflows, long},
 		{"flooded streams are limited", plainLab.streamLimit, long},
 		{"flooded control frames are limited", plainLab.controlLimit, long},
+		{"check finds a loop below the flood limits", plainLab.slowLoop, short},
 		{"no control frame is lost beside a stream", plainLab.controlBesideStreams, long},
 		{"a change on another worker floods no frame", plainLab.changesElsewhere, short},
 		{"a change on another worker throttles no stream", plainLab.streamThroughChanges, long},

@@ -15,7 +15,7 @@ import (
 // floodSample is how long the drops of flood meters are watched. Their counters never reset, and a past storm is no fault.
 const floodSample = time.Second
 
-// plainNetwork reports full MAC tables, and ports that flood more than they may. foreignRules reports a switch that cannot be read.
+// plainNetwork reports full MAC tables, misplaced MACs, and ports that flood more than they may. foreignRules reports a switch that cannot be read.
 func (c *checker) plainNetwork(ctx context.Context, n *model.Network) {
 	tables := mactable.Read(ctx, c.DB.View, c.Session, n.ID)
 	var full []string
@@ -30,6 +30,11 @@ func (c *checker) plainNetwork(ctx context.Context, n *model.Network) {
 			"find the VM with the most MACs: "+command("describe", ref))
 	}
 	const endLoop = "look for a guest that bridges two interfaces of the network, and remove one from its bridge, or turn on spanning tree there"
+	// A loop between busy or slow switches stays below the flood limits, and still cuts VMs off.
+	if owners, senders := c.misplacedMACs(n, tables); len(owners) > 0 {
+		c.addFor(warning, "plain", ref, fmt.Sprintf("frames with the MAC of another VM have come from %s, which now gets that VM's frames; that suggests a loop or a copied MAC",
+			some(senders)), endLoop).affects(owners...)
+	}
 	control, other := c.floodingVMs(ctx, tables)
 	if len(control) > 0 {
 		c.addFor(warning, "plain", ref, fmt.Sprintf("control frames such as ARP from %s are dropped, because a port may flood %d a second; that suggests a loop",
@@ -39,6 +44,22 @@ func (c *checker) plainNetwork(ctx context.Context, n *model.Network) {
 		c.addFor(warning, "plain", ref, fmt.Sprintf("frames from %s are dropped, because a port may flood %d a second; that suggests a multicast stream, a receiver that never sends, or a loop",
 			some(other), model.MaxFloodRate), "see what they are with kvnet capture. Slow a stream down, or move it to an ordinary network. If frames repeat, "+endLoop)
 	}
+}
+
+// misplacedMACs returns the VMs whose own MAC a switch has learned at another VM, and those other VMs. A VM may use one MAC
+// on all its ports, as a bond does.
+func (c *checker) misplacedMACs(n *model.Network, tables []mactable.Table) (owners, senders []string) {
+	for _, t := range tables {
+		for _, e := range t.Entries {
+			owner := c.DB.Port(e.MAC)
+			sender := t.Ports[e.Location]
+			if owner != nil && sender != nil && owner.NetworkID == n.ID && vmName(owner) != vmName(sender) {
+				owners = append(owners, vmName(owner))
+				senders = append(senders, vmName(sender))
+			}
+		}
+	}
+	return sortedSet(owners), sortedSet(senders)
 }
 
 // floodMeter is one of a port's two meters for flooded frames.
