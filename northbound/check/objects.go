@@ -47,6 +47,10 @@ func (c *checker) warnings(o model.Object) {
 		case name == diagnosis.ConnectionsNotCopied: // no edit of the port helps
 			c.addFor(warning, "object", found.Object, found.String(), "remove the cause before the next migration: docs/reference/connections.md#live-migration").
 				affects(vmName(c.DB.PortByKey(found.Object.Key)))
+		case name == diagnosis.NoUplink && found.Object.Kind == model.KindPort: // the port itself is right
+			port := c.DB.PortByKey(found.Object.Key)
+			node := nodeRef(handlers.PlaceOf(c.DB.View, port).Worker)
+			c.addFor(warning, "object", found.Object, found.String(), "move the VM, or give the node that uplink: "+c.edit(node)).Subject += " (" + vmName(port) + ")"
 		case name == diagnosis.ClosedTargetPort:
 			remedy := "add an ingress rule: "
 			if found.Cause.Kind == model.KindFirewallPolicy {

@@ -2,6 +2,7 @@ package check
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"kvnet/model"
@@ -48,4 +49,25 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	c = &checker{Sources: Sources{DB: db.Snapshot()}}
 	c.warnings(lb)
 	expect(t, c.rootCauses(), "warning member: firewall policy closed denies a member's target port, TCP 80, to all IPv4 clients | VM red/vm")
+}
+
+func TestAMissingUplinkIsFixedAtTheNode(t *testing.T) {
+	node := &model.Node{
+		Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1",
+		PhysIntfs: []model.PhysicalIntf{{Network: "storage", Intf: "eth1"}},
+	}
+	port := &model.Port{VMName: "vm", MAC: model.MAC{2, 1}, NetworkID: "office", DeviceID: node.IntegrationBridge}
+	db := state.New()
+	must(t, db.Replace(1, []model.Object{node, port, &model.Network{ID: "office", Type: model.NetworkFLAT, PhysicalNetwork: "lan"}}))
+	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c.warnings(port)
+	var remedies []string
+	for _, f := range c.rootCauses() {
+		if strings.Contains(f.Found, "physicalNetwork lan") {
+			remedies = append(remedies, f.Cure)
+		}
+	}
+	if len(remedies) != 1 || !strings.HasSuffix(remedies[0], "kvnet edit node w1") {
+		t.Errorf("the remedies are %q", remedies)
+	}
 }

@@ -16,6 +16,7 @@ const (
 	ClosedTargetPort     = "ClosedTargetPort"
 	ConnectionsNotCopied = "ConnectionsNotCopied"
 	MTUExceedsUnderlay   = "MTUExceedsUnderlay"
+	NoUplink             = "NoUplink"
 	NoWayOut             = "NoWayOut"
 )
 
@@ -40,7 +41,7 @@ var stateChecks = lint.Table{
 		Example: "network/db {cidr: 10.2.0.0/24}",
 	},
 	{
-		Name: "NoUplink", Severity: lint.Degraded, Field: "physicalNetwork", Run: lint.Join(lint.For(networkWithoutUplink), lint.For(gatewayUplinkWarnings), lint.For(workerWithoutUplink)),
+		Name: NoUplink, Severity: lint.Degraded, Field: "physicalNetwork", Run: lint.Join(lint.For(networkWithoutUplink), lint.For(gatewayUplinkWarnings), lint.For(workerWithoutUplink)),
 		Summary: "A node that needs a physical network does not have it.",
 		Example: "network/out {physicalNetwork: wan}",
 	},
