@@ -112,7 +112,7 @@ func (f *fabric) wrongReceiver(name string, request leg) string {
 		if !slices.ContainsFunc(ports, func(p *model.Port) bool { return p.MAC == got.MAC }) {
 			return fmt.Sprintf("in network %s, not at %s in network %s", got.NetworkID, vmName(ports[0]), ports[0].NetworkID)
 		}
-	} else if lb := f.DB.LoadBalancer(name); lb != nil && lb.NetworkID != got.NetworkID {
+	} else if lb := f.DB.LoadBalancer(storedID(f.DB, name)); lb != nil && lb.NetworkID != got.NetworkID {
 		return fmt.Sprintf("in network %s, not at load balancer %s in network %s", got.NetworkID, lb.Name, lb.NetworkID)
 	}
 	return ""

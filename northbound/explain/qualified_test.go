@@ -95,3 +95,30 @@ func TestTraceSaysThatAVMWithTheSendersAddressIsInAnotherNetwork(t *testing.T) {
 		}
 	}
 }
+
+func TestANamespaceBeforeAnIDWithoutOneMeansThatTenantsObject(t *testing.T) {
+	fixed := ip(10, 0, 1, 5)
+	vm := "vm"
+	db := state.New()
+	if err := db.Replace(1, []model.Object{
+		&model.Network{ID: "blue/app", Type: model.NetworkVXLAN, SegmentID: "101", CIDR: "10.0.1.0/24"},
+		&model.Port{VMName: vm, NetworkID: "blue/app", MAC: model.MAC{2, 0, 0, 0, 0, 1}, IP: fixed},
+		&model.Router{Name: "shared", Internal: []string{"blue/app"}},
+		&model.LoadBalancer{Name: "front", NetworkID: "blue/app", VIP: ip(10, 0, 1, 100)},
+		&model.LoadBalancer{Name: "green/front", NetworkID: "green/app", VIP: ip(10, 0, 2, 100)},
+		&model.FloatingIP{ID: "own", RouterName: "blue/edge", FloatingIP: ip(192, 0, 2, 1)},
+		&model.FloatingIP{ID: "public", RouterName: "shared", FloatingIP: ip(192, 0, 2, 2), VMName: &vm, FixedIP: fixed},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"blue/front": "10.0.1.100", "green/front": "10.0.2.100", "blue/own": "192.0.2.1", "blue/public": "192.0.2.2"} {
+		if got, _, err := destination(db.Snapshot(), name, model.IPv4); err != nil || got.String() != want {
+			t.Errorf("%s means %s, %v; want %s", name, got, err, want)
+		}
+	}
+	for _, name := range []string{"red/front", "red/own", "red/public", "/own"} {
+		if got, _, err := destination(db.Snapshot(), name, model.IPv4); err == nil {
+			t.Errorf("%s means %s, which is another tenant's", name, got)
+		}
+	}
+}

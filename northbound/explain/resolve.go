@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -161,6 +163,7 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 // destination returns the address that a name stands for, and the network of a VM or a balancer.
 func destination(db state.Snapshot, name string, family model.Family) (ip netip.Addr, network string, err error) {
 	ip = parseAddress(name)
+	id := storedID(db, name)
 	if ports := vmname.Ports(db, name); len(ports) > 0 {
 		p, err := vmname.One("to", name, ports)
 		if err == nil {
@@ -170,11 +173,11 @@ func destination(db state.Snapshot, name string, family model.Family) (ip netip.
 			return ip, "", err
 		}
 		network = p.NetworkID
-	} else if lb := db.In(family).LoadBalancer(name); lb != nil {
+	} else if lb := db.In(family).LoadBalancer(id); lb != nil {
 		ip, network = lb.VIP, lb.NetworkID
-	} else if lb := db.LoadBalancer(name); lb != nil {
+	} else if lb := db.LoadBalancer(id); lb != nil {
 		return ip, "", invalid("to: load balancer %s has no IPv6 address: %s", lb.Name, whyNoVIP6(db, lb))
-	} else if f := db.FloatingIP(name); f != nil {
+	} else if f := db.FloatingIP(id); f != nil {
 		if ip = f.FloatingIP; family == model.IPv6 {
 			return ip, "", invalid("to: floating IP %s has no IPv6 address: IPv6 is routed without NAT, so trace to the VM or the load balancer", f.ID)
 		}
@@ -183,6 +186,28 @@ func destination(db state.Snapshot, name string, family model.Family) (ip netip.
 		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IP address", model.Shown(name))
 	}
 	return ip, network, nil
+}
+
+// storedID turns NAMESPACE/NAME into NAME if that is the id of a load balancer or a floating IP which inherits the
+// namespace. A client with a namespace puts it before every name.
+func storedID(db state.Snapshot, name string) string {
+	namespace, bare, _ := strings.Cut(name, "/")
+	if namespace == "" || db.LoadBalancer(name) != nil || db.FloatingIP(name) != nil {
+		return name
+	}
+	var inherited string
+	if lb := db.LoadBalancer(bare); lb != nil {
+		inherited = defaults.Namespace(lb.NetworkID)
+	} else if f := db.FloatingIP(bare); f != nil {
+		inherited = defaults.Namespace(f.RouterName)
+		if p := db.PortOfFloatingIP(f); inherited == "" && p != nil {
+			inherited = defaults.Namespace(p.NetworkID)
+		}
+	}
+	if inherited != namespace {
+		return name
+	}
+	return bare
 }
 
 // publicAddress returns the floating IP of an address in a network, or the address if it has none.
