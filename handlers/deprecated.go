@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -62,7 +63,7 @@ func (g Gateway) From(db state.View, n *model.Network, tag uint16) flow.Match {
 	if all, _ := g.IngressMatches(db, n.ID, tag); len(all) > 0 {
 		return all[0]
 	}
-	return flow.Match{VLAN: matchTag(tag)}
+	return rule.Draft{}.Tagged(tag).Match()
 }
 
 // InFamily returns the view of a family, and a Give that emits its rules.
@@ -139,14 +140,11 @@ func IPv6ToController(sw model.DPID, mac model.MAC) flow.Rule {
 //
 // Deprecated: kvnet's handlers no longer use it.
 func Expired(m flow.Match) []flow.Match {
+	packets := rule.Draft{}.Matching(m)
 	if m.EthType == flow.EthTypeIPv6 || m.IPSrc.Addr().Is6() || m.IPDst.Addr().Is6() {
-		m.EthType = flow.EthTypeIPv6
-	} else {
-		m.EthType = flow.EthTypeIPv4
+		packets = packets.Family(model.IPv6)
 	}
-	zero, one := m, m
-	zero.IPTTL, one.IPTTL = flow.Uint8(0), flow.Uint8(1)
-	return []flow.Match{zero, one}
+	return []flow.Match{packets.TTL(0).Match(), packets.TTL(1).Match()}
 }
 
 // RouterFlag matches packets on a gateway by one flag.
@@ -164,9 +162,8 @@ func RouterFlag(flag uint32, set bool) flow.Registers {
 //
 // Deprecated: kvnet's handlers no longer use it.
 func EntryRule(priority uint16, m flow.Match, tag uint16, actions ...flow.Action) flow.Rule {
-	m.VLAN = flow.NoVLAN
+	m = rule.Draft{}.Matching(m).Tagged(tag).Match()
 	if tag != 0 {
-		m.VLAN = flow.VLANID(tag)
 		actions = append([]flow.Action{flow.PopVLAN{}}, actions...)
 	}
 	return flow.Rule{Table: flow.TableGwEntry, Priority: priority, Match: m, Actions: actions}

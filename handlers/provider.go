@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -57,16 +58,9 @@ func (g Gateway) IngressMatches(db state.View, network string, tag uint16) (matc
 		ports = []flow.Port{{}}
 	}
 	for _, port := range ports {
-		matches = append(matches, flow.Match{InPort: port, VLAN: matchTag(tag)})
+		matches = append(matches, rule.Draft{}.InPort(port).Tagged(tag).Match())
 	}
 	return matches, nil
-}
-
-func matchTag(tag uint16) flow.VLAN {
-	if tag == 0 {
-		return flow.NoVLAN
-	}
-	return flow.VLANID(tag)
 }
 
 // PortsTo are the ports of a router's gateway that lead to a provider network. If the node names

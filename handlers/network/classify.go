@@ -7,6 +7,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -75,13 +76,7 @@ func router(db state.View, r *model.Router, out *rule.Output) {
 	if tunnels && site.Combined || site.Tunnel != 0 && db.Family() == model.IPv6 {
 		c.onTunnel.Priority(c.tunnelOffset + c.foreign).Drop()
 	}
-	done := map[netip.Prefix]bool{}
-	for _, id := range r.Internal {
-		prefix, ok := prefixOf(db, handlers.NetworkOf(db, id))
-		if !ok || done[prefix] {
-			continue
-		}
-		done[prefix] = true
+	for _, prefix := range shared.PrefixesOf(db, r.Internal...) {
 		c.onGateway.Priority(c.spoofed).From(prefix).Drop()
 		if tunnels {
 			c.onTunnel.Priority(c.tunnelOffset + c.spoofed).From(prefix).Drop()
@@ -103,24 +98,14 @@ func dropLinkScope(set *rule.Set, site handlers.Site) {
 	toRouter.To(multicast).Drop()
 }
 
-// prefixOf returns the prefix of a network. ok is false if it has none in the view's family.
-func prefixOf(db state.View, n *model.Network) (prefix netip.Prefix, ok bool) {
-	if n == nil {
-		return prefix, false
-	}
-	prefix = n.Prefix()
-	return prefix, db.Family().Has(prefix.Addr()) && prefix.Bits() > 0
-}
-
 // admitProvider admits frames from the uplinks of a FLAT or VLAN network. If those aren't known, any port
 // may be one, but the external network must not pass for a new network.
 func admitProvider(set *rule.Set, site handlers.Site, n *model.Network, tag uint16, arrivals []flow.Match) {
 	c := classifierOf(set, site)
-	prefix, hasPrefix := prefixOf(set.View(), n)
 	for _, from := range arrivals {
 		admit := c.onGateway.InPort(from.InPort).Tagged(tag).After(handlers.AdmittedBy(site.MAC).Load())
 		admit.Priority(c.anySource).Goto(flow.TableGwTTL)
-		if hasPrefix {
+		for _, prefix := range shared.PrefixesOf(set.View(), n.ID) {
 			admit.Priority(c.ownSource).From(prefix).Goto(flow.TableGwTTL)
 		}
 		if site.Patch == "" || tag != site.ExternalTag {
@@ -146,7 +131,7 @@ func admitTunnel(set *rule.Set, site handlers.Site, n *model.Network, t handlers
 	set.Add(t.Classify(site.Tunnel))
 	admit := c.onTunnel.Registers(handlers.TunnelSegment(t.Segment).Exactly()).Tagged(0)
 	admit.Priority(c.tunnelOffset + c.anySource).Do(act.Output(toRouter))
-	if prefix, ok := prefixOf(set.View(), n); ok {
+	for _, prefix := range shared.PrefixesOf(set.View(), n.ID) {
 		admit.Priority(c.tunnelOffset + c.ownSource).From(prefix).Do(act.Output(toRouter))
 	}
 	c.onGateway.Priority(c.ownSource).InPort(fromTunnel).After(handlers.AdmittedBy(site.MAC).Load()).Goto(flow.TableGwTTL)

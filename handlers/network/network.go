@@ -74,12 +74,7 @@ func provider(set *rule.Set, site handlers.Site, n *model.Network) {
 	}
 	admitProvider(set, site, n, tag, arrivals)
 	for _, ip := range handlers.GatewayAddressesOf(db, n) {
-		announcement := announce.OnGateway(db, site, n, ip, tag)
-		for _, from := range arrivals {
-			responder := handlers.ARPResponder{Switch: site.Integration, From: from, IP: ip, MAC: site.MAC, SourceLast: true}.Rule()
-			set.Like(responder).Announce(announcement).Do(responder.Actions...)
-			announcement = nil // it leaves by all uplinks
-		}
+		announce.OnGateway(set, site, n, tag, handlers.ARPResponder{IP: ip, MAC: site.MAC, SourceLast: true})
 		set.Add(site.EchoRules(ip)...)
 	}
 	set.Distinct()

@@ -5,6 +5,7 @@ import (
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/announce"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -50,20 +51,12 @@ func onWorkers(set *rule.Set, mac model.MAC, n *model.Network) {
 		return
 	}
 	segment := handlers.TunnelSegment(t.Segment)
+	fromVMs := set.On(shared.DPIDs(handlers.SwitchesOf(db, n.ID))...).In(flow.TableServices, flow.PriorityException).Registers(segment.Exactly())
 	for _, ip := range handlers.GatewayAddressesOf(db, n) {
-		advertise := handlers.ARPResponder{IP: ip, MAC: mac, SourceLast: true}.Rule().Actions
-		reply := append(act.EchoReply(mac, ip), act.Output(flow.InPort))
-		for _, s := range handlers.SwitchesOf(db, n.ID) {
-			fromVMs := set.On(s.DPID).In(flow.TableServices, flow.PriorityException).Registers(segment.Exactly())
-			// The announcement tells the VMs when the address comes to a router with another MAC.
-			fromVMs.Solicitation(ip).Announce(announce.OnWorker(s, segment, mac, n.ID, ip)).Do(advertise...)
-			fromVMs.EchoRequest().ICMPCode(0).ToIP(ip).Do(reply...)
-		}
+		announce.OnWorkers(set, t, handlers.ARPResponder{IP: ip, MAC: mac, SourceLast: true})
+		fromVMs.EchoRequest().ICMPCode(0).ToIP(ip).After(act.EchoReply(mac, ip)...).Do(act.Output(flow.InPort))
 	}
 	if handlers.HasCombinedNodes(db) {
-		marker := handlers.MarkerRules(mac, segment)
-		for _, e := range handlers.EndpointsOf(db, n.ID) {
-			set.On(e.DPID).Add(marker...)
-		}
+		set.On(shared.Bridges(handlers.EndpointsOf(db, n.ID))...).Add(handlers.MarkerRules(mac, segment)...)
 	}
 }

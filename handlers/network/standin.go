@@ -7,6 +7,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -34,13 +35,9 @@ func standIn(db state.View, n *model.Network, out *rule.Output) {
 	if !HasStandIn(db, n.ID) || handlers.TunnelOf(db, n.ID).Problem != nil {
 		return
 	}
-	var bridges []model.DPID
-	for _, s := range handlers.SwitchesOf(db, n.ID) {
-		bridges = append(bridges, s.DPID)
-	}
 	segment := handlers.TunnelSegment(handlers.TunnelOf(db, n.ID).Segment)
 	set := out.Owner(db, name, "stand-in", n.ID)
-	fromVMs := set.On(bridges...).In(flow.TableServices, flow.PriorityException).Registers(segment.Exactly())
+	fromVMs := set.On(shared.DPIDs(handlers.SwitchesOf(db, n.ID))...).In(flow.TableServices, flow.PriorityException).Registers(segment.Exactly())
 
 	// A port with this MAC must not get what the others send to their gateway.
 	fromVMs.Priority(flow.PriorityFallback).ToMAC(model.ResponderMAC).Drop()

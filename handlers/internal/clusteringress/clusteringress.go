@@ -50,7 +50,6 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 		if a.ClusterIngress != "" && !a.Learning && ip.IsValid() && filtered {
 			track := append([]flow.Action{handlers.ClusterSubjectOf(p.MAC).Load()}, securitygroup.Track(db, p, zone)...)
 			requests(bridge, a, p.MAC, ip, track)
-			set.Add(resolvePod(a, p.MAC))
 			responses(bridge, a, p.MAC, ip, track)
 		}
 	}
@@ -75,18 +74,13 @@ func requests(bridge rule.Draft, a handlers.Attachment, mac model.MAC, ip netip.
 		Do(handlers.SubjectOf(mac).Load(), act.Resubmit(flow.TableOutput))
 }
 
-// resolvePod responds to the VM's ARP requests for the pod's address.
-func resolvePod(a handlers.Attachment, mac model.MAC) flow.Rule {
-	fromVM := handlers.SubjectOf(mac).Match(flow.Match{})
-	arp := handlers.ARPResponder{Switch: a.DPID, From: fromVM, IP: model.ClusterIngressSource, MAC: model.ResponderMAC}
-	return handlers.InSegment(a.Segment, arp.Rule())
-}
-
 // responses take the VM's packets whatever their destination MAC: a guest sends them to its gateway, unless its lease has
 // given it a route on the link.
 func responses(bridge rule.Draft, a handlers.Attachment, mac model.MAC, ip netip.Addr, track []flow.Action) {
-	fromVM := bridge.About(mac).FromIP(ip)
-	fromVM.In(flow.TableServices, priorityResponse).ToIP(model.ClusterIngressSource).Do(track...)
+	fromVM := bridge.About(mac)
+	resolvePod := handlers.ARPResponder{From: fromVM.Match(), IP: model.ClusterIngressSource, MAC: model.ResponderMAC}
+	bridge.Add(handlers.InSegment(a.Segment, resolvePod.Rule()))
+	fromVM.In(flow.TableServices, priorityResponse).FromIP(ip).ToIP(model.ClusterIngressSource).Do(track...)
 
 	allowed := bridge.In(flow.TableForward, flow.PriorityException).Subject(uint64(handlers.ClusterSubjectOf(mac))).IP()
 	toPodMAC := act.SetEthDst(model.ResponderMAC)

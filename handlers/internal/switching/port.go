@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/securitygroup"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -126,24 +127,17 @@ func reserveMAC(set *rule.Set, p *model.Port, attachments []handlers.Attachment)
 	if !policy.Guarded() {
 		return
 	}
-	done := map[model.DPID]bool{}
-	reserve := func(s handlers.Switch) {
-		if !done[s.DPID] {
-			done[s.DPID] = true
-			for _, mac := range handlers.MACsOf(db, p) {
-				set.On(s.DPID).In(flow.TableClassifyMAC, flow.PriorityGeneral).FromMAC(mac).Drop()
-			}
-		}
-	}
+	var bridges []model.DPID
 	for _, a := range attachments {
 		if a.Learning && a.Interface != "" && (a.UnnamedUplinks || !policy.Closed()) {
-			reserve(a.Switch)
+			bridges = append(bridges, a.DPID)
 		}
 	}
 	if !policy.Closed() {
-		for _, s := range openSwitches.Of(db, p.NetworkID) {
-			reserve(s)
-		}
+		bridges = dedup.List(append(bridges, shared.DPIDs(openSwitches.Of(db, p.NetworkID))...))
+	}
+	for _, mac := range handlers.MACsOf(db, p) {
+		set.On(bridges...).In(flow.TableClassifyMAC, flow.PriorityGeneral).FromMAC(mac).Drop()
 	}
 }
 
