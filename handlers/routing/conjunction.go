@@ -2,8 +2,6 @@ package routing
 
 import (
 	"math/bits"
-	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/rule"
@@ -17,8 +15,6 @@ import (
 // has that value with the destinations whose index has not. It exists twice, because Delivery.Learns of the destination changes
 // the actions. Every rule matches the router's MAC, so all routers can use the same ids.
 func conjunctions(db state.View, toRouter rule.Draft, site handlers.Site, table handlers.RoutingTable) {
-	sources := clauses{actions: map[clause][]flow.Action{}}
-	destinations := clauses{actions: map[clause][]flow.Action{}}
 	width := bits.Len(uint(len(table.Internal) - 1))
 	used := map[uint32]bool{}
 	for i, to := range table.Internal {
@@ -26,7 +22,7 @@ func conjunctions(db state.View, toRouter rule.Draft, site handlers.Site, table 
 		for bit := range width {
 			id := conjunctionID(^i, bit, d.Learns())
 			used[id] = true
-			destinations.join(clause{prefix: to.Prefix}, flow.Conjunction{ID: id, Dimension: 2, Of: 2})
+			toRouter.To(to.Prefix).Do(flow.Conjunction{ID: id, Dimension: 2, Of: 2})
 		}
 	}
 	for i, from := range table.Internal {
@@ -38,38 +34,11 @@ func conjunctions(db state.View, toRouter rule.Draft, site handlers.Site, table 
 					continue
 				}
 				for _, prefix := range behind {
-					sources.join(clause{handlers.MatchPrefix(prefix), from.Tag}, flow.Conjunction{ID: id, Dimension: 1, Of: 2})
+					toRouter.Tagged(from.Tag).From(handlers.MatchPrefix(prefix)).Do(flow.Conjunction{ID: id, Dimension: 1, Of: 2})
 				}
 				toRouter.Conjunction(id).Untag(from.Tag).After(forward(site.MAC, learns)...).Goto(flow.TableGwDrop)
 			}
 		}
-	}
-	for _, c := range destinations.order {
-		toRouter.To(c.prefix).Do(destinations.actions[c]...)
-	}
-	for _, c := range sources.order {
-		toRouter.Tagged(c.tag).From(c.prefix).Do(sources.actions[c]...)
-	}
-}
-
-// clause is a destination, or a source with its VLAN id.
-type clause struct {
-	prefix netip.Prefix
-	tag    uint16
-}
-
-// clauses are those of one dimension. Each is one rule, which names all its conjunctions.
-type clauses struct {
-	order   []clause
-	actions map[clause][]flow.Action
-}
-
-func (all *clauses) join(c clause, conjunction flow.Action) {
-	if all.actions[c] == nil {
-		all.order = append(all.order, c)
-	}
-	if !slices.Contains(all.actions[c], conjunction) {
-		all.actions[c] = append(all.actions[c], conjunction)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/fnv"
-	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
@@ -81,21 +80,23 @@ func records(bridge rule.Draft, helpers bool) {
 	}
 }
 
-// related matches the connections that a helper expects for one of a port, in both directions. Conntrack shows
-// them with the addresses and ports of the control connection, so they live as long as a rule allows that one.
-func related(port rule.Draft, ip netip.Addr, outbound bool) flow.Match {
-	connection := port.State(known).Tracked(flow.CTRel).Original()
-	if outbound {
-		return connection.FromIP(ip).Match()
+// expected starts the rules for the connections that a helper expects for the port's control connections of one direction.
+// Conntrack shows them with the addresses and ports of the control connection, so they live as long as a rule allows that one.
+func (v *vm) expected(port rule.Draft, outbound bool) []rule.Draft {
+	related := port.State(known).Tracked(flow.CTRel).Original()
+	switch {
+	case !v.db.Policy().UsesHelpers():
+	case v.ip.IsValid() && outbound:
+		return []rule.Draft{related.FromIP(v.ip)}
+	case v.ip.IsValid():
+		return []rule.Draft{related.ToIP(v.ip)}
+	case v.Addressless():
+		// Only TFTP expects UDP, and always from the server, so the direction of the transfer tells which end has
+		// opened the control connection.
+		requests, replies := sides(port.UDP(), !outbound)
+		return []rule.Draft{requests.Tracked(flow.CTRel), replies.Tracked(flow.CTRel)}
 	}
-	return connection.ToIP(ip).Match()
-}
-
-// relatedUDP is related for a port whose address is not known. Only TFTP expects UDP, and always from the server, so
-// the direction of the transfer tells which end has opened the control connection.
-func relatedUDP(port rule.Draft, outbound bool) []flow.Match {
-	requests, replies := sides(port.UDP(), !outbound)
-	return []flow.Match{requests.Tracked(flow.CTRel).Match(), replies.Tracked(flow.CTRel).Match()}
+	return nil
 }
 
 // errorsAboutReplies admit the ICMP errors that a port's replies cause, such as "fragmentation needed". No list

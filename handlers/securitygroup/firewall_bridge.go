@@ -125,22 +125,18 @@ func firewall(db state.View, n *model.Node, out *rule.Output) {
 	}
 	set := out.Owner(db, name, "node", n.Hostname, "firewall")
 	needs := selectedOn.Of(db, n.Hostname)
-	bridges := slices.Sorted(maps.Keys(needs))
-	for _, bridge := range bridges {
+	for _, bridge := range slices.Sorted(maps.Keys(needs)) {
 		needs[bridge].networkRules(db, set.On(bridge))
-	}
-	set.Distinct() // networks without a zone share their rules
-	for _, bridge := range bridges {
 		needs[bridge].policyRules(db.Family(), set.On(bridge))
 		versionRule(db, set.On(bridge), versionOfNode)
 	}
+	set.Distinct() // lists share rules, and so do networks without a zone
 }
 
 func (s selected) policyRules(family model.Family, bridge rule.Draft) {
 	above := bridge.In(firewallTable(family), priorityAbovePolicies)
 	// No policy can tell what these errors are about; see errorsAboutReplies.
 	above.If(reg.Ingress).ICMP().State(errorAboutReply).Goto(flow.TableGroupRules)
-	parts := clauses{table: firewallTable(family)}
 	done := map[uint32]bool{}
 	for _, id := range slices.SortedFunc(maps.Keys(s.profiles), netip.Addr.Compare) {
 		ports := above.Matching(flow.Match{Address: id}).IP()
@@ -150,23 +146,21 @@ func (s selected) policyRules(family model.Family, bridge rule.Draft) {
 		}
 		for _, p := range s.profiles[id].policies {
 			for _, l := range p.listsIn(family) {
-				parts.addPart(l.priority, l.clause(firewallProfiles), ports.Match())
+				table := ports.Priority(l.priority)
+				table.Do(l.clause(firewallProfiles))
 				if done[l.id] {
 					continue
 				}
 				done[l.id] = true
-				parts.addPart(l.priority, l.clause(firewallSides), l.sides(bridge)...)
-				parts.addPart(l.priority, l.clause(firewallServices), l.services...)
+				writeClause(table, l.clause(firewallSides), l.sides(bridge)...)
+				writeClause(table, l.clause(firewallServices), l.services...)
 				if !p.isLong {
-					for peer := range l.peers.all() {
-						parts.addPart(l.priority, l.clause(firewallPeers), l.peerMatches(peer)...)
-					}
+					l.writePeers(table)
 				}
 				p.verdicts(l, bridge)
 			}
 		}
 	}
-	bridge.Add(parts.rules...)
 }
 
 // denySimultaneousOpen drops a SYN that conntrack takes for a reply. Otherwise one packet with the server's address and port as

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -57,18 +56,20 @@ func peerSetOf(prefixes []netip.Prefix) peerSet {
 
 func (s peerSet) len() int { return strings.Count(string(s), " ") }
 
-func (s peerSet) all() iter.Seq[string] { return strings.FieldsSeq(string(s)) }
-
-// peerMatches returns the matches for one of the list's peers.
-func (l *firewallList) peerMatches(peer string) []flow.Match {
-	m := remote(l.family, l.egress, netip.MustParsePrefix(peer))
-	switch l.view {
-	case viewOwnTuple:
-		return ownHeaders(m)
-	case viewUDPReply:
-		m = flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst}
+// writePeers writes the clauses for the list's peers.
+func (l *firewallList) writePeers(table rule.Draft) {
+	clause := l.clause(firewallPeers)
+	for peer := range strings.FieldsSeq(string(l.peers)) {
+		m := remote(l.family, l.egress, netip.MustParsePrefix(peer))
+		switch l.view {
+		case viewConnection:
+			writeClause(table, clause, m)
+		case viewOwnTuple:
+			writeClause(table, clause, ownHeaders(m)...)
+		case viewUDPReply:
+			table.Matching(flow.Match{EthType: m.EthType, CTState: plainReply, IPProto: flow.ProtoUDP, IPDst: m.IPDst}).Do(clause)
+		}
 	}
-	return []flow.Match{m}
 }
 
 // view says by which addresses and ports a list matches.

@@ -95,39 +95,17 @@ func longLists(db state.View, settings *model.Policy, out *rule.Output) {
 	}
 }
 
-// peerKey stands for the matches of a peer, which lists may share. It is far smaller than they are.
-type peerKey struct {
-	peer     string
-	priority uint16
-	egress   bool
-	view     view
-}
-
 // peerRules writes the rules for the peers of some lists, and for their version.
 func peerRules(set *rule.Set, lists []*firewallList) {
-	actions := map[peerKey][]flow.Action{}
+	peers := 0
 	for _, l := range lists {
-		part := l.clause(firewallPeers)
-		for peer := range l.peers.all() {
-			key := peerKey{peer, l.priority, l.egress, l.view}
-			actions[key] = append(actions[key], part)
-		}
+		peers += l.peers.len()
 	}
-	set.Rules = make([]flow.Rule, 0, 1+len(actions)*3/2) // viewOwnTuple has two for each
+	set.Rules = make([]flow.Rule, 0, 1+peers*3/2) // viewOwnTuple has two for each
 	bridges := longBridges.On(set, struct{}{})
 	versionRule(set.View(), bridges.IP(), versionOfPeers)
 	for _, l := range lists {
-		table := bridges.In(firewallTable(l.family), l.priority)
-		for peer := range l.peers.all() {
-			key := peerKey{peer, l.priority, l.egress, l.view}
-			parts := actions[key]
-			if parts == nil { // an earlier list has written it
-				continue
-			}
-			delete(actions, key)
-			for _, m := range l.peerMatches(peer) {
-				table.Matching(m).Do(parts...)
-			}
-		}
+		l.writePeers(bridges.In(firewallTable(l.family), l.priority))
 	}
+	set.Distinct()
 }

@@ -129,15 +129,19 @@ func (f profile) enter(db state.View, packets rule.Draft) {
 
 // firewall writes the port's own rules in the tables of policies.
 func (v *vm) firewall(bridges rule.Draft) {
-	parts := clauses{table: firewallTable(v.db.Family())}
+	clauses := rule.NewSet(v.db)
 	for _, p := range v.profile.policies {
 		for _, l := range p.listsIn(v.db.Family()) {
-			if l.coversHelper() {
-				parts.addPart(l.priority, l.clause(firewallSides), v.expected(bridges.About(v.MAC), l.egress)...)
+			if !l.coversHelper() {
+				continue
+			}
+			for _, related := range v.expected(clauses.On(0).About(v.MAC), l.egress) {
+				related.In(firewallTable(l.family), l.priority).Do(l.clause(firewallSides))
 			}
 		}
 	}
-	bridges.Add(parts.rules...)
+	clauses.Distinct()
+	bridges.Add(clauses.Rules...)
 	v.profile.enter(v.db, bridges.Matching(flow.Match{Metadata: withCluster(v.MAC)}).IP())
 	awaitingPolicies(bridges, v.MAC).IP().Do(toFirewall)
 }

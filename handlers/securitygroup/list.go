@@ -69,14 +69,11 @@ var known = flow.Masked32{Value: flow.CTTrk, Mask: flow.CTTrk | flow.CTInv}
 
 // remote matches connections with that address at the other end.
 func remote(f model.Family, outbound bool, a netip.Prefix) flow.Match {
-	m := flow.Match{EthType: rule.EtherType(f), CTState: known}
+	connection := rule.Draft{}.Family(f).State(known).Original()
 	if outbound {
-		m.IPDst = a
-	} else {
-		m.IPSrc = a
+		return connection.To(a).Match()
 	}
-	m.Connection = true
-	return m
+	return connection.From(a).Match()
 }
 
 // listsOf are the lists of a security group. One without a number is left out: three other
@@ -221,23 +218,24 @@ func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
 	if !on || len(lists) == 0 && db.Family() == model.IPv6 {
 		return
 	}
-	parts := clauses{table: flow.TableGroupRules}
-	var accept []flow.Rule
 	rulesOf := map[model.AccessList][]*model.SecurityGroupRule{}
 	for i := range g.Rules {
 		if l, why := g.Rules[i].List(); why == "" && g.Rules[i].Family() == db.Family() {
 			rulesOf[l] = append(rulesOf[l], &g.Rules[i])
 		}
 	}
+	perBridge := rule.NewSet(db)
 	for _, l := range lists {
+		table := perBridge.On(0).In(flow.TableGroupRules, l.priority)
 		for _, r := range rulesOf[l.AccessList] {
-			parts.add(l, services, service(r, p.mode)...)
+			writeClause(table, l.clause(services), service(r, p.mode)...)
 		}
 		if l.Prefix.IsValid() {
-			parts.add(l, endRemote, remote(db.Family(), l.Egress, l.Prefix))
+			writeClause(table, l.clause(endRemote), remote(db.Family(), l.Egress, l.Prefix))
 		}
-		accept = append(accept, l.accept())
+		perBridge.Add(l.accept())
 	}
+	perBridge.Distinct()
 	uses := usesOf.Of(db, g.ID)
 	var bridges []model.DPID
 	for _, u := range uses {
@@ -245,9 +243,8 @@ func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
 	}
 	bridges = slices.Compact(bridges)
 	set := out.Owner(db, name, "group", g.ID)
-	set.Rules = slices.Grow(set.Rules, len(bridges)*(len(accept)+len(parts.rules))+len(uses))
-	set.On(bridges...).Add(accept...)
-	set.On(bridges...).Add(parts.rules...)
+	set.Rules = slices.Grow(set.Rules, len(bridges)*len(perBridge.Rules)+len(uses))
+	set.On(bridges...).Add(perBridge.Rules...)
 	for _, u := range uses {
 		if ends := vmEndsOf.Of(db, g.ID); u.unbound && len(ends.ingress) > 0 {
 			floods := unboundPorts(set.On(u.bridge), u.zone).IP().State(original)
@@ -256,52 +253,9 @@ func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
 	}
 }
 
-// clauses are parts of conjunctions. Those with the same priority and match are one rule.
-type clauses struct {
-	table uint8
-	rules []flow.Rule
-	index map[clauseKey]int // of the rules after the first few
-}
-
-// fewClauses are searched without the index. A member of a remote group has only a few on each of many bridges.
-const fewClauses = 8
-
-// find returns the position of the rule with a key, which it appends if there is none.
-func (c *clauses) find(key clauseKey) int {
-	for i := range min(len(c.rules), fewClauses) {
-		if r := &c.rules[i]; r.Priority == key.priority && r.Match == key.match {
-			return i
-		}
-	}
-	i, ok := c.index[key]
-	if ok {
-		return i
-	}
-	if i = len(c.rules); i >= fewClauses {
-		if c.index == nil {
-			c.index = map[clauseKey]int{}
-		}
-		c.index[key] = i
-	}
-	c.rules = append(c.rules, flow.Rule{Table: c.table, Priority: key.priority, Match: key.match})
-	return i
-}
-
-type clauseKey struct {
-	priority uint16
-	match    flow.Match
-}
-
-// add must get all matches of one list and dimension before those of the next.
-func (c *clauses) add(l list, dimension uint8, matches ...flow.Match) {
-	c.addPart(l.priority, l.clause(dimension), matches...)
-}
-
-func (c *clauses) addPart(priority uint16, part flow.Action, matches ...flow.Match) {
+// writeClause writes a clause of a conjunction for each of some matches. Those that are equal need rule.Set.Distinct.
+func writeClause(lists rule.Draft, clause flow.Action, matches ...flow.Match) {
 	for _, m := range matches {
-		i := c.find(clauseKey{priority, m})
-		if r := &c.rules[i]; len(r.Actions) == 0 || r.Actions[len(r.Actions)-1] != part {
-			r.Actions = append(r.Actions, part)
-		}
+		lists.Matching(m).Do(clause)
 	}
 }

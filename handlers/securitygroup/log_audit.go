@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -55,15 +56,13 @@ func auditRules(db state.View, ports []loggedPort, set *rule.Set) {
 		if !p.isAudited() {
 			continue
 		}
-		for _, s := range p.bridges {
-			bridge := set.On(s.DPID)
-			p.floodRules(db, bridge)
-			reports := p.copies(bridge).If(atStep(connlog.StepReport))
-			reports.Do(flow.Meter{ID: p.audit.meter, Packets: p.rate}, flow.ToControllerID{ID: connlog.ControllerID})
-			for _, id := range p.audit.groups {
-				for _, l := range listsOf.Of(db, id) {
-					readStamp(bridge, l)
-				}
+		bridges := set.On(shared.DPIDs(p.bridges)...)
+		p.floodRules(db, bridges)
+		reports := p.copies(bridges).If(atStep(connlog.StepReport))
+		reports.Do(flow.Meter{ID: p.audit.meter, Packets: p.rate}, flow.ToControllerID{ID: connlog.ControllerID})
+		for _, id := range p.audit.groups {
+			for _, l := range listsOf.Of(db, id) {
+				readStamp(bridges, l)
 			}
 		}
 	}
@@ -110,15 +109,13 @@ func stampRules(ports []loggedPort, set *rule.Set) {
 		if !p.isAudited() {
 			continue
 		}
-		for _, s := range p.bridges {
-			unreported := p.copies(set.On(s.DPID)).If(atStep(connlog.StepUnreported)).Fragment(flow.FragmentNo)
-			for _, labelBit := range []uint8{clientLabelBit, serverLabelBit} {
-				unreported.If(reg.LogLabelBit.Is(uint32(labelBit))).Do(flow.Clone{
-					atStep(connlog.StepReport).Load(),
-					act.Resubmit(flow.TableLog),
-					flow.CT{Commit: true, SameZone: true, LabelFrom: reg.LogNewStamp.Field(), LabelBit: labelBit},
-				})
-			}
+		unreported := p.copies(set.On(shared.DPIDs(p.bridges)...)).If(atStep(connlog.StepUnreported)).Fragment(flow.FragmentNo)
+		for _, labelBit := range []uint8{clientLabelBit, serverLabelBit} {
+			unreported.If(reg.LogLabelBit.Is(uint32(labelBit))).Do(flow.Clone{
+				atStep(connlog.StepReport).Load(),
+				act.Resubmit(flow.TableLog),
+				flow.CT{Commit: true, SameZone: true, LabelFrom: reg.LogNewStamp.Field(), LabelBit: labelBit},
+			})
 		}
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/handlers/internal/waitfor"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -98,11 +100,10 @@ func (v *vm) connections(bridges rule.Draft, settled bool) {
 		v.commitAtIngress(bridges)
 	}
 	if v.forwardsDHCP() {
-		requests, responses := forwardedDHCP(v.Port, v.network())
-		for _, m := range requests {
-			bypassEgress(bridges.Matching(m).About(v.MAC))
+		for _, servers := range dedup.List(append(shared.PrefixesOf(v.db, v.NetworkID), broadcast)) {
+			bypassEgress(bridges.Matching(handlers.DHCPRequest).About(v.MAC).To(servers))
 		}
-		v.admitDHCP(bridges.Matching(responses).About(v.MAC), !v.profile.isEmpty())
+		v.admitDHCP(bridges.Matching(handlers.DHCPResponse).About(v.MAC), !v.profile.isEmpty())
 	}
 	withoutGroups := port.In(flow.TableGroupRules, priorityWithoutGroups).IP()
 	if !v.judged {
@@ -149,21 +150,9 @@ func (v *vm) join(port rule.Draft, outbound bool, actions []flow.Action) {
 	requests, replies := sides(port, outbound)
 	requests.Do(actions...)
 	replies.Do(actions...)
-	for _, m := range v.expected(port, outbound) {
-		port.Matching(m).Do(actions...)
+	for _, related := range v.expected(port, outbound) {
+		related.Do(actions...)
 	}
-}
-
-// expected matches the connections that a helper expects for the port's control connections of one direction.
-func (v *vm) expected(port rule.Draft, outbound bool) []flow.Match {
-	switch {
-	case !v.db.Policy().UsesHelpers():
-	case v.ip.IsValid():
-		return []flow.Match{related(port, v.ip, outbound)}
-	case v.Addressless():
-		return relatedUDP(port, outbound)
-	}
-	return nil
 }
 
 // unboundFloods admit the floods that need no list, where they reach the port together with others.
@@ -181,8 +170,7 @@ func (v *vm) unboundFloods(bridge rule.Draft, a handlers.Attachment) {
 		return
 	}
 	if v.forwardsDHCP() {
-		_, responses := forwardedDHCP(v.Port, v.network())
-		v.admitDHCP(unboundPorts(bridge.Matching(responses), v.zone), hasPolicies)
+		v.admitDHCP(unboundPorts(bridge.Matching(handlers.DHCPResponse), v.zone), hasPolicies)
 	}
 }
 
@@ -191,17 +179,22 @@ func (v *vm) forwardsDHCP() bool {
 	return v.db.Family() == model.IPv4 && handlers.ForwardsDHCP(v.db, v.Port)
 }
 
-func (v *vm) network() netip.Prefix { return handlers.NetworkOf(v.db, v.NetworkID).Prefix() }
+var broadcast = netip.MustParsePrefix("255.255.255.255/32")
 
-// admitDHCP lets responses pass the groups. Only those from the port's network also pass its firewall policies.
+// admitDHCP lets the responses from a port's network pass its groups and its firewall policies. The server of a port
+// without an address may be anywhere behind a relay, so other responses to it pass only the groups.
 func (v *vm) admitDHCP(responses rule.Draft, hasPolicies bool) {
-	if !hasPolicies || responses.Match().IPSrc.IsValid() {
+	network := shared.PrefixesOf(v.db, v.NetworkID)
+	switch {
+	case len(network) > 0 && v.IP.IsValid():
+	case hasPolicies:
+		bypassGroups(responses)
+	default:
 		bypassIngress(responses)
 		return
 	}
-	bypassGroups(responses)
-	if network := v.network(); network.Addr().Is4() && network.Bits() > 0 {
-		bypassIngress(responses.From(network))
+	for _, servers := range network {
+		bypassIngress(responses.From(servers))
 	}
 }
 
@@ -210,22 +203,6 @@ func floodedAsUnbound(a handlers.Attachment) bool { return a.Interface == "" || 
 // unboundPorts narrows a rule to the floods for the unbound ports of the network with a zone.
 func unboundPorts(packets rule.Draft, zone uint16) rule.Draft {
 	return packets.Subject(uint64(handlers.UnboundPorts)).If(reg.Zone.Is(uint32(zone)))
-}
-
-// forwardedDHCP matches what passes a port's groups so that it gets a lease from a server in its network.
-// The server of a port without an address may be anywhere behind a relay.
-func forwardedDHCP(p *model.Port, network netip.Prefix) (requests []flow.Match, responses flow.Match) {
-	everybody, responses := handlers.DHCPRequest, handlers.DHCPResponse
-	everybody.IPDst = netip.MustParsePrefix("255.255.255.255/32")
-	requests = []flow.Match{everybody}
-	if network.Addr().Is4() && network.Bits() > 0 && network != everybody.IPDst {
-		server := handlers.DHCPRequest
-		server.IPDst = network
-		if requests = append(requests, server); p.IP.IsValid() {
-			responses.IPSrc = network
-		}
-	}
-	return requests, responses
 }
 
 // tracked leads the IP packets of a VM through the connection tracker to the lists. Other protocols, of

@@ -9,7 +9,6 @@ import (
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/dedup"
 	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -28,9 +27,8 @@ func asRemote(db state.View, p *model.Port, set *rule.Set) {
 	if db.Family() == model.IPv6 { // VRRP and routing protocols speak from there
 		addresses = append(addresses, flow.Host(p.LinkLocalAddress()))
 	}
-	// Lists of one group share the match for an address, so clauses are collected by group and network.
-	var users []groupInNetwork
-	byUser := map[groupInNetwork]*clauses{}
+	// Lists of one group share the match for an address, so their clauses must start from one draft.
+	byUser := map[groupInNetwork]*rule.Draft{}
 	add := func(l list, u groupInNetwork) {
 		from := reach.Of(db, path{p.NetworkID, u.network})
 		for _, a := range addresses {
@@ -38,11 +36,10 @@ func asRemote(db state.View, p *model.Port, set *rule.Set) {
 				continue
 			}
 			if byUser[u] == nil {
-				users, byUser[u] = append(users, u), &clauses{table: flow.TableGroupRules}
+				byUser[u] = new(userBridges.On(set, u))
 			}
-			m := remote(db.Family(), l.Egress, a)
-			m.Registers = reg.Zone.Is(uint32(handlers.ZoneOf(db, u.network))).And(m.Registers)
-			byUser[u].add(l, endRemote, m)
+			member := byUser[u].In(flow.TableGroupRules, l.priority).Matching(remote(db.Family(), l.Egress, a))
+			member.If(reg.Zone.Is(uint32(handlers.ZoneOf(db, u.network)))).Do(l.clause(endRemote))
 		}
 	}
 	for _, id := range p.SecurityGroups {
@@ -52,29 +49,7 @@ func asRemote(db state.View, p *model.Port, set *rule.Set) {
 			}
 		}
 	}
-	for _, u := range users {
-		userBridges.On(set, u).Add(byUser[u].rules...)
-	}
-	if len(users) > 1 && !db.SharesRules() {
-		set.Rules = mergeClauses(set.Rules)
-	}
-}
-
-// mergeClauses makes one rule of those with the same key on a bridge, as the engine does for shared ones.
-func mergeClauses(rules []flow.Rule) (out []flow.Rule) {
-	type onBridge struct {
-		bridge model.DPID
-		flow.Key
-	}
-	index := map[onBridge]int{}
-	for _, r := range rules {
-		if i, ok := index[onBridge{r.Switch, r.Key()}]; ok {
-			out[i].Actions = dedup.List(slices.Concat(out[i].Actions, r.Actions))
-		} else {
-			index[onBridge{r.Switch, r.Key()}], out = len(out), append(out, r)
-		}
-	}
-	return out
+	set.Distinct()
 }
 
 type groupInNetwork struct{ group, network string }

@@ -50,10 +50,11 @@ func Ambiguous(rules []Rule) (pairs [][2]Rule) {
 // conjoined reports whether a packet may well match both rules, because they are parts of
 // conjunctions, or one is and the other is what a conjunction leads to.
 func (r Rule) conjoined(o Rule) bool {
-	return r.isPart() && (o.isPart() || o.Match.ConjID != 0) || o.isPart() && r.Match.ConjID != 0
+	return r.IsClause() && (o.IsClause() || o.Match.ConjID != 0) || o.IsClause() && r.Match.ConjID != 0
 }
 
-func (r Rule) isPart() bool {
+// IsClause reports whether r is a clause of conjunctions. Such rules add up if they have the same key.
+func (r Rule) IsClause() bool {
 	if len(r.Actions) == 0 {
 		return false
 	}

@@ -19,7 +19,7 @@ func mergeRules(rules []*flow.Rule) (merged []*flow.Rule, conflicts []string) {
 			byKey[r.Key()] = first
 			merged = append(merged, first)
 		case sameEffect(first, r):
-		case isConjunction(first) && isConjunction(r):
+		case first.IsClause() && r.IsClause():
 			first.Actions = slices.Concat(first.Actions, r.Actions) // handlers share slices between rules
 		default:
 			conflicts = append(conflicts, fmt.Sprintf("rule %s on switch %s", r, r.Switch))
@@ -30,14 +30,6 @@ func mergeRules(rules []*flow.Rule) (merged []*flow.Rule, conflicts []string) {
 
 func sameEffect(a, b *flow.Rule) bool {
 	return a.Goto == b.Goto && slices.Equal(a.Actions, b.Actions) && a.Announce.Equal(b.Announce)
-}
-
-func isConjunction(r *flow.Rule) bool {
-	if len(r.Actions) == 0 {
-		return false
-	}
-	_, ok := r.Actions[0].(flow.Conjunction)
-	return ok
 }
 
 // mergeGroups is mergeRules for groups.
