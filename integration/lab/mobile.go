@@ -74,7 +74,7 @@ func (m *Mobile) Unplug(ctx context.Context, n *Node) error {
 	}
 	intf := m.plugs[n]
 	delete(m.plugs, n)
-	return m.IP(ctx, "link", "del", intf)
+	return m.eth0.RemoveLink(ctx, intf)
 }
 
 // Run lets the VM go on on a worker where it is plugged in. The hypervisor there sends RARP.

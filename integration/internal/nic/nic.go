@@ -47,6 +47,14 @@ func (n *NIC) Use(ctx context.Context, link string) error {
 	return n.ns.Batch(ctx, move)
 }
 
+// RemoveLink deletes a link of the namespace. If the NIC has used it, it uses none then.
+func (n *NIC) RemoveLink(ctx context.Context, link string) error {
+	if n.link == link {
+		n.link = ""
+	}
+	return n.ns.IP(ctx, "link", "del", link)
+}
+
 // Announce sends the RARP request with which a hypervisor announces a VM.
 func Announce(ns *netns.NS, link, mac string) error {
 	const reverseRequest = "8035" + "0001080006040003"
