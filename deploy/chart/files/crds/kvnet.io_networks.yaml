@@ -235,7 +235,8 @@ spec:
                 description: The MTU of VMs. It must be 50 less than that between
                   the nodes. With encrypted tunnels, 1390 avoids fragments where the
                   nodes have 1500. Defaults to 1450 or to what fits the nodes if that
-                  is less. A plain Network needs 4 less.
+                  is less. A plain Network needs 4 less. Removing the field keeps
+                  its value.
                 format: int32
                 maximum: 9166
                 minimum: 576

@@ -313,7 +313,8 @@ spec:
                 - External
                 type: string
               mtu:
-                description: The MTU. Defaults to 1500.
+                description: The MTU. Defaults to 1500. Removing the field keeps its
+                  value.
                 format: int32
                 maximum: 9216
                 minimum: 576
