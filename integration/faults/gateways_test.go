@@ -137,6 +137,9 @@ func allCablesOut(f *field, withLeader bool) (err error) {
 		}
 		err = f.end(err)
 	}()
+	if err := lab.SpeedUpLearning(f.ctx, f.Flat); err != nil {
+		return err
+	}
 	var outages, gaps []time.Duration
 	for range 5 {
 		outage, gap, err := f.cablesOut(withLeader)

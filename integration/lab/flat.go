@@ -151,6 +151,12 @@ func (f *Flat) build(ctx context.Context) error {
 	return nil
 }
 
+// SpeedUpLearning makes the switches between several gateways learn a moved MAC within 100 ms. A physical switch learns
+// from each frame, but Open vSwitch only when it reads the counters of its cached flows, by default every 500 ms.
+func SpeedUpLearning(ctx context.Context, f *Flat) error {
+	return errors.Join(f.Node(lanNode).RevalidateOften(ctx), f.Node(wanNode).RevalidateOften(ctx))
+}
+
 // buildGateways builds the gateways and the external host.
 func (f *Flat) buildGateways(ctx context.Context, lan *Node) error {
 	var wan *Node
