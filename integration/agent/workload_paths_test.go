@@ -59,7 +59,7 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 	add := func(r route, port uint16, kinds ...workload.Kind) {
 		paths = append(paths, s.path(r, port, kinds...), s.path(s.inIPv6(r), port, kinds...))
 	}
-	for _, r := range slices.Concat(s.routes(), s.newRoutes) {
+	for _, r := range slices.Concat(s.routes(), s.addedRoutes) {
 		port := uint16(portAllowed)
 		if r.balancer != "" {
 			port = portBalanced

@@ -23,5 +23,5 @@ func (s *workloadSite) addPeer() {
 
 	s.layout.placeBeside("peer", s.web.Name)
 	peer := s.addVM("peer", sharedNetwork, 16)
-	s.newRoutes = append(s.newRoutes, directRoute("peered", s.consumer.NS, peer.ip, peer.NS))
+	s.addedRoutes = append(s.addedRoutes, directRoute("peered", s.consumer.NS, peer.ip, peer.NS))
 }

@@ -18,7 +18,7 @@ func (s *workloadSite) addPlainNetwork() {
 	s.Create(s.Ctx, "network", body)
 	client := s.addHypervisor(s.consumer, 21)
 	server := s.addHypervisor(s.web, 22)
-	s.newRoutes = append(s.newRoutes, directRoute("VLAN of a plain network", client.NS, server.ip, server.NS))
+	s.addedRoutes = append(s.addedRoutes, directRoute("VLAN of a plain network", client.NS, server.ip, server.NS))
 }
 
 func (s *workloadSite) addHypervisor(beside *workloadVM, host int) *workloadVM {

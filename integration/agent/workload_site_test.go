@@ -70,8 +70,8 @@ type workloadSite struct {
 	// Those behind the router are each the member of a load balancer, and web has a floating IP.
 	consumer, web, database, appliance            *workloadVM
 	upstream, lanHost, narrowClient, providerHost *netns.NS
-	// newRoutes use features that the last release lacks, so a site that starts with it has none.
-	newRoutes []route
+	// addedRoutes are those of the features that have a file of their own.
+	addedRoutes []route
 
 	traffic *workload.Workload
 	// These pass from one step to a later one.
@@ -111,10 +111,8 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addGroup()
 	s.addVMs()
 	s.addServices()
-	if !d.released {
-		s.addPlainNetwork()
-		s.addPeer()
-	}
+	s.addPlainNetwork()
+	s.addPeer()
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
 	return s
