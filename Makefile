@@ -155,7 +155,6 @@ test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch 
 
 .PHONY: test-long
 test-long: root ## Run all cases, a real API server and the last release's upgrade, for hours (PARTS=faults)
-	$(if $(SHARD),$(error PARTS has replaced SHARD. The parts are: $(LONG_PARTS)))
 ifeq ($(if $(PARTS),,$(PACKAGES)$(TESTFLAGS)),)
 	$(refuse_packages)
 	@BACKGROUND=shipped BESIDE='race unit labs' VERDICT='$(VERDICT) skipped' .ci/parts long $(LONG_PARTS)
@@ -176,7 +175,7 @@ $(if $(and $(PARTS),$(filter 0,$(MAKELEVEL))),$(error Only test-long and test-re
 $(if $(and $(filter kernel,$(DATAPATH)),$(filter test test-unit,$(MAKECMDGOALS))),$(error For the kernel datapath, run make test-shipped))
 endif
 
-include .ci/suites.mk .ci/aliases.mk
+include .ci/suites.mk
 
 ##@ Check
 

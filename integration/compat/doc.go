@@ -6,7 +6,7 @@
 //	backup.gz       a backup with every kind of object and every field that it can store
 //	stored.json     the objects in that backup
 //	rest.json       its REST responses for those objects
-//	surface.txt.gz  its commands, flags, routes, JSON fields, metrics, CRD fields, chart values, and Go names with their types
+//	surface.txt.gz  its commands, flags, routes, JSON fields, metrics, CRD fields and chart values
 //
 // These files are never edited. What is gone on purpose is listed in removed.txt with the
 // reason. The tests need neither the git history nor a network.

@@ -35,9 +35,9 @@ func scrapedMetrics(t *testing.T, srv *server.Server) surface {
 
 // declaredMetrics returns the names and labels of the metrics in the source. Many appear
 // in a scrape only with switches, peers or failures.
-func (m *module) declaredMetrics() surface {
+func declaredMetrics(t *testing.T, root string) surface {
 	s := surface{}
-	for _, files := range m.files {
+	for _, files := range parsePackages(t, root) {
 		globals, helpers := bindings{}, map[string]*ast.FuncDecl{}
 		for _, file := range files {
 			ast.Inspect(file, func(n ast.Node) bool {

@@ -36,7 +36,7 @@ func TestRecord(t *testing.T) {
 	check(t, err)
 	check(t, os.WriteFile(r.file("rest.json"), append(exchanges, '\n'), 0o644))
 
-	all, _ := sourceSurface(t, in("source"))
+	all := sourceSurface(t, in("source"))
 	maps.Copy(all, commands(t, s.Binary))
 	maps.Copy(all, routes(t, s))
 	maps.Copy(all, scrapedMetrics(t, s))

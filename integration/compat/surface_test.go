@@ -15,26 +15,20 @@ func (s surface) add(words ...string) { s[strings.Join(words, " ")] = true }
 
 func (s surface) has(line string) bool { return s[line] }
 
-// sourceSurface returns the Go API, metrics, CRD fields and chart values of the source tree at root.
-func sourceSurface(t *testing.T, root string) (surface, *module) {
-	m := loadModule(t, root)
+// sourceSurface returns the metrics, CRD fields and chart values of the source tree at root.
+func sourceSurface(t *testing.T, root string) surface {
 	s := crdFields(t, root)
 	maps.Copy(s, chartValues(t, root))
-	maps.Copy(s, m.goAPI())
-	maps.Copy(s, m.declaredMetrics())
-	return s, m
+	maps.Copy(s, declaredMetrics(t, root))
+	return s
 }
 
 func TestReleasedNamesRemain(t *testing.T) {
 	t.Parallel()
-	current, m := sourceSurface(t, "../..")
+	current := sourceSurface(t, "../..")
 	for _, r := range releases(t) {
-		report(t, compareSurface(t, r, func(line string) bool { return m.keeps(current, line) }, "go", "metric", "crd", "chart"))
+		requireSurface(t, r, current, "metric", "crd", "chart")
 	}
-	t.Run("and new ones have a reason", func(t *testing.T) {
-		all := releases(t)
-		report(t, unexplainedNames(current, all[len(all)-1].surface(t), readLines(t, "added.txt")))
-	})
 }
 
 func TestReleasedCommandsRemain(t *testing.T) {

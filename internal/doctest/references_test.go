@@ -110,7 +110,7 @@ func TestNamedPathsExist(t *testing.T) {
 }
 
 func TestNamedMakeTargetsExist(t *testing.T) {
-	makefile := prose(t, "Makefile") + prose(t, ".ci/suites.mk") + prose(t, ".ci/aliases.mk")
+	makefile := prose(t, "Makefile") + prose(t, ".ci/suites.mk")
 	eachReference(t, makeTarget, func(page, target string) {
 		if !regexp.MustCompile(`(?m)^([\w-]+ )*` + target + `( [\w-]+)*:`).MatchString(makefile) {
 			t.Errorf("%s: the Makefile has no target %s", page, target)
