@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"kvnet/internal/testsample"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -48,15 +50,49 @@ func TestReleasedStatusesRestoreTheConntrackZones(t *testing.T) {
 func TestAReleasedPlainNetworkKeepsItsSegmentInAnEmptyStore(t *testing.T) {
 	l := newRestoreLab(t)
 	l.inputs.PlainNetworks = true
-	kind := source.TeamKinds[team.KindNetwork]
-	released, err := kind.Read(testsample.Read(t, "testdata/format-1/plain-network.json"))
-	l.must(err)
-	l.inputs.Cache.Put(released) // with its own UID, from which another segment would follow
-	l.replaceStore(nil)
+	l.loadReleased(source.TeamKinds[team.KindNetwork], "plain-network.json") // with its own UID, from which another segment would follow
 
 	n := l.db.Snapshot().Network("blue/lab")
 	if !n.IsPlain() {
 		t.Fatalf("the stored network is %+v: %s", n, l.events())
 	}
 	wantEqual(t, "its segment and MTU", []any{n.SegmentID, n.MTU}, "[12849915 1446]")
+}
+
+// loadReleased gives a sample to a leader with an empty store.
+func (l *restoreLab) loadReleased(kind *source.Kind, sample string) *source.Object {
+	released, err := kind.Read(testsample.Read(l.t, "testdata/format-1/"+sample))
+	l.must(err)
+	l.must(released.Err)
+	l.inputs.Cache.Put(released)
+	l.replaceStore(nil)
+	return released
+}
+
+func TestAReleasedRouterKeepsItsPeeringsInAnEmptyStore(t *testing.T) {
+	l := newRestoreLab(t)
+	l.apply("blue", teamYAML(team.KindNetwork, "app", `{cidr: 10.10.0.0/24, cidr6: "fd00:10::/64"}`))
+	l.addRed(toBlue)
+	l.converge()
+	l.loadReleased(teamRouters, "peered-router.json")
+
+	l.wantPeered(true)
+	r := l.db.Snapshot().Router("blue/edge")
+	wantEqual(t, "its MAC and address", []any{r.MAC, r.SNATIP()}, "[6e:4d:5d:c4:df:5c 203.0.113.164]")
+	var released, now team.Router
+	l.must(json.Unmarshal(testsample.Read(t, "testdata/format-1/peered-router.json"), &released))
+	l.must(json.Unmarshal(l.latest().At(teamRouters, "blue/edge").RawStatus, &now.Status))
+	testsample.RequireAllFields(t, released.Spec.Peerings...)
+	testsample.RequireAllFields(t, released.Status.Peerings...)
+	wantEqual(t, "status.peerings", now.Status.Peerings, fmt.Sprint(released.Status.Peerings))
+}
+
+func TestAReleasedVirtualRouterKeepsItsPeeringInAnEmptyStore(t *testing.T) {
+	l := newRestoreLab(t)
+	released := l.loadReleased(source.Routers, "peered-virtual-router.json")
+
+	wantEqual(t, "its peerings", l.db.Snapshot().Router("a").Peerings, "[{b 4f9c27d1 [10.50.0.0/16 fd00:50::/48]}]")
+	if !meta.IsStatusConditionTrue(released.Status.Conditions, conditionDegraded) {
+		t.Errorf("its status is read as %+v", released.Status)
+	}
 }
