@@ -60,7 +60,7 @@ func TestWritesAreAudited(t *testing.T) {
 		{"POST", apiConfigPath, `{"scheme":"HTTPS","ipAddress":"10.0.0.9","port":6443,"token":"the-secret","caCertData":"c"}`, adminAuth, "onos", "https://10.0.0.9:6443", 201},
 		{"DELETE", apiConfigPath + "/https://10.0.0.9:6443", "", adminAuth, "onos", "https://10.0.0.9:6443", 204},
 		{"DELETE", apiConfigPath + "/https:%2F%2F10.0.0.9:6443", "", adminAuth, "onos", "https://10.0.0.9:6443", 304},
-		{"GET", nodesPath + "/init/all", "", viewerAuth, "guest", nil, 200},
+		{"GET", nodesPath + "/init/all", "", adminAuth, "onos", nil, 200},
 		{"POST", networksPath, network, "", "-", nil, 401},
 		{"DELETE", networksPath + "/n", "", basic("the-secret", "the-secret")["Authorization"], "-", "n", 401},
 	} {

@@ -99,7 +99,7 @@ func TestEachCallIsDescribedOnce(t *testing.T) {
 			{"public", op.Security != nil && len(*op.Security) == 0, r.public},
 			{"has a body", count(op, "body") > 0, r.input},
 			{"401", op.Responses["401"] != nil, !r.public},
-			{"403", op.Responses["403"] != nil, r.writes()},
+			{"403", op.Responses["403"] != nil, !r.public},
 			{"406", op.Responses["406"] != nil, r.output || r.path == ownPath+"/events"},
 			{"413", op.Responses["413"] != nil, r.writes()},
 			{"415", op.Responses["415"] != nil, r.input || r.typed},

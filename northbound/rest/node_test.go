@@ -166,11 +166,13 @@ func TestInitRequestsAreCounted(t *testing.T) {
 	l.must(404, "GET", nodesPath+"/init/w9", "")
 	l.must(404, "POST", nodesPath+"/init/w9", "")
 	viewer := map[string]string{"Authorization": viewerAuth}
-	if r := l.send("POST", nodesPath+"/init/all", viewer, nil); r.status != 403 {
-		t.Errorf("POST by a viewer: %d", r.status)
-	}
-	if r := l.send("GET", nodesPath+"/init/all", viewer, nil); r.status != 200 {
-		t.Errorf("GET by a viewer: %d, in ONOS it is 200", r.status)
+	before := counts()
+	for _, path := range []string{"/init/w1", "/init/all", "/init/incomplete", "/sync/rules"} {
+		for _, method := range []string{"POST", "GET", "HEAD"} {
+			if r := l.send(method, nodesPath+path, viewer, nil); r.status != 403 || counts() != before {
+				t.Errorf("%s %s by a viewer: %d, requests %v, want 403 and %v", method, path, r.status, counts(), before)
+			}
+		}
 	}
 }
 

@@ -40,7 +40,7 @@ type route struct {
 	// long: the call may take long by nature, and takes no place among the
 	// requests that are worked on.
 	long bool
-	// changes: a GET that changes something, for the audit log and the origin check.
+	// changes: a GET that changes something, so it is checked and audited like a write.
 	changes bool
 	// costly: the call may read all rules of switches or copy the store, so few run at a time.
 	costly bool
@@ -51,8 +51,11 @@ type route struct {
 
 const maxCostly = 4
 
-// writes reports whether the call needs the role admin.
+// writes reports whether the call has a method that writes.
 func (r *route) writes() bool { return writes(r.method) }
+
+// needsAdmin reports whether the call may change something, whatever its method.
+func (r *route) needsAdmin() bool { return r.writes() || r.changes }
 
 func writes(method string) bool {
 	switch method {
@@ -127,7 +130,7 @@ func (s *Server) register(g *gin.Engine) {
 // serve is the way of a request that has found its route. The order of refusals
 // is the original's: 401 (or 404 and 405, which find no route), 415, 406, 403.
 func (s *Server) serve(r route) gin.HandlerFunc {
-	audited := r.writes() || r.changes
+	audited := r.needsAdmin()
 	return func(c *gin.Context) {
 		if !audited {
 			s.respond(c, &r)
@@ -153,7 +156,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 			return err
 		}
 	}
-	if r.writes() || r.changes {
+	if r.needsAdmin() {
 		if err := gate.CheckOrigin(c.Request); err != nil {
 			return refuse(http.StatusForbidden, "%s", err)
 		}
@@ -167,7 +170,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 		return refuse(http.StatusNotAcceptable, "the response is %s, which the Accept header %q excludes",
 			jsonType, model.Shown(c.Request.Header.Get("Accept")))
 	}
-	if r.writes() && accountOf(c).Role < gate.RoleAdmin {
+	if r.needsAdmin() && accountOf(c).Role < gate.RoleAdmin {
 		return refuse(http.StatusForbidden, "User has insufficient privilege for this request")
 	}
 	if c.Request.ContentLength > s.bodyLimit(r) {
@@ -195,7 +198,7 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 		places := s.readers
 		if r.costly {
 			places = s.costly
-		} else if r.writes() || r.changes {
+		} else if r.needsAdmin() {
 			places = s.writers
 		}
 		if err := s.turn(c, places); err != nil {

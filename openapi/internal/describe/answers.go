@@ -12,7 +12,7 @@ import (
 var sentences = map[int]string{
 	http.StatusBadRequest:            "the path, a parameter or the body is invalid; the message names the field and the reason",
 	http.StatusUnauthorized:          "the user name or password is missing or wrong",
-	http.StatusForbidden:             "the account is read-only",
+	http.StatusForbidden:             "the account may not make this request; the message says why",
 	http.StatusNotFound:              "not found",
 	http.StatusNotAcceptable:         "the Accept header excludes JSON",
 	http.StatusConflict:              "concurrent changes kept conflicting; nothing was stored",
@@ -30,9 +30,9 @@ func complete(method string, op *spec.Operation) error {
 	if public {
 		op.Security = []map[string][]string{}
 	} else {
-		usual = append(usual, http.StatusUnauthorized, http.StatusServiceUnavailable)
+		usual = append(usual, http.StatusUnauthorized, http.StatusForbidden, http.StatusServiceUnavailable)
 		if method != http.MethodGet {
-			usual = append(usual, http.StatusForbidden, http.StatusRequestEntityTooLarge)
+			usual = append(usual, http.StatusRequestEntityTooLarge)
 		}
 	}
 	if slices.Equal(op.Produces, []string{jsonType}) {

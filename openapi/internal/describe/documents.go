@@ -34,7 +34,7 @@ var documents = []document{
 
 // signIn is what every reader has to know first.
 const signIn = "- **Authorize** takes a name and a password for *Try it out*; they are forgotten when the page is left. " +
-	"Reading needs the role viewer, POST, PUT and DELETE need the role admin.\n" +
+	"Reading needs the role viewer. POST, PUT, DELETE and the GETs with side effects need the role admin.\n" +
 	"- The examples build on each other. On a new server, try them from top to bottom, one definition after the other.\n" +
 	"- An error response has a body of the form `{\"code\":404,\"message\":\"what is wrong\"}`. A status of 500 is a bug in kvnet.\n" +
 	"- Each path also supports OPTIONS, and HEAD if it supports GET."
