@@ -62,6 +62,60 @@ func TestRolesOfUsersFileAndItsChanges(t *testing.T) {
 	}
 }
 
+// After DNS rebinding, a browser sends a page's requests to loopback with the page's name as Host.
+func TestDefaultAccountsRefuseDomainNames(t *testing.T) {
+	t.Parallel()
+	users := filepath.Join(t.TempDir(), "users")
+	userstest.Write(t, users, "onos:"+userstest.Hash(t, "rocks")+":admin")
+	for name, c := range map[string]struct {
+		accounts AccountsConfig
+		byDomain int
+	}{
+		"default":    {AccountsConfig{}, 403},
+		"allowed":    {AccountsConfig{AllowDefaults: true}, 200},
+		"users file": {AccountsConfig{UsersFile: users}, 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, func(config *Config) { config.Accounts = c.accounts })
+			for host, want := range map[string]int{
+				"127.0.0.1:8181": 200, "192.0.2.1": 200, "[::1]:8181": 200, "[::ffff:127.0.0.1]": 200, "localhost:8181": 200, "onos": 200,
+				"page.example.net": c.byDomain, "page.example.net:8181": c.byDomain, "127.0.0.1.example.net": c.byDomain, "example.": c.byDomain,
+			} {
+				for method, path := range map[string]string{"GET": networksPath, "POST": nodesPath + "/init/all"} {
+					r := l.send(method, path, map[string]string{"Authorization": adminAuth, "Host": host, "Origin": "http://" + host}, nil)
+					if r.status != want || want == 403 && !strings.Contains(string(r.body), "--allow-default-accounts") {
+						t.Errorf("%s with Host %s: %d %s, want %d", method, host, r.status, r.body, want)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestAdminPasswordReplacesTheDefaultAccounts(t *testing.T) {
+	t.Parallel()
+	password, users := filepath.Join(t.TempDir(), "admin-password"), filepath.Join(t.TempDir(), "users")
+	userstest.Write(t, password, "a secret")
+	userstest.Write(t, users, "boss:"+userstest.Hash(t, "b")+":admin")
+	for name, c := range map[string]struct {
+		accounts    AccountsConfig
+		admin, onos int
+	}{
+		"alone":             {AccountsConfig{AdminPasswordFile: password}, 200, 401},
+		"with defaults":     {AccountsConfig{AdminPasswordFile: password, AllowDefaults: true}, 200, 200},
+		"with a users file": {AccountsConfig{AdminPasswordFile: password, UsersFile: users}, 401, 401},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, func(config *Config) { config.Accounts = c.accounts })
+			for login, want := range map[[2]string]int{{"admin", "a secret"}: c.admin, {"admin", ""}: 401, {"onos", "rocks"}: c.onos} {
+				if r := l.send("POST", nodesPath+"/init/all", basic(login[0], login[1]), nil); r.status != want {
+					t.Errorf("%q: %d, want %d", login, r.status, want)
+				}
+			}
+		})
+	}
+}
+
 // TestUnknownPathsAskForCredentials: what is not there is told only to those who
 // may know.
 func TestUnknownPathsAskForCredentials(t *testing.T) {

@@ -53,7 +53,7 @@ func BenchmarkGet(b *testing.B) {
 func benchmark(b *testing.B, h http.Handler, path string) {
 	b.ReportAllocs()
 	for b.Loop() {
-		r := httptest.NewRequest(http.MethodGet, path, nil)
+		r := httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil)
 		r.Header.Set("Authorization", adminAuth)
 		h.ServeHTTP(&discard{http.Header{}}, r)
 	}

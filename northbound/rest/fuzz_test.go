@@ -140,7 +140,7 @@ func FuzzPath(f *testing.F) {
 	}
 	h := newBareServer(f, &faultyStore{}).handler
 	get := func(path string) *httptest.ResponseRecorder {
-		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r := httptest.NewRequest(http.MethodGet, "http://localhost/", nil)
 		r.URL = &url.URL{Path: path}
 		if p, err := url.PathUnescape(path); err == nil {
 			r.URL = &url.URL{Path: p, RawPath: path}

@@ -90,7 +90,7 @@ func TestAThousandParallelPosts(t *testing.T) {
 
 // direct calls the handler without a connection.
 func (l *lab) direct(method, path, body string) *httptest.ResponseRecorder {
-	r := httptest.NewRequest(method, path, strings.NewReader(body))
+	r := httptest.NewRequest(method, "http://localhost"+path, strings.NewReader(body))
 	r.Header.Set("Authorization", adminAuth)
 	r.Header.Set("Content-Type", jsonType)
 	w := httptest.NewRecorder()

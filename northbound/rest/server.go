@@ -310,6 +310,9 @@ func (s *Server) authenticate(c *gin.Context) error {
 		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: err.Error()}
 	}
 	s.metrics.authFailures.Inc()
+	if errors.Is(err, gate.ErrDomainName) {
+		return refuse(http.StatusForbidden, "%s", err)
+	}
 	e := refuse(http.StatusUnauthorized, "%s", err.Error())
 	if errors.Is(err, gate.ErrThrottled) {
 		e.retryAfter = 1

@@ -24,9 +24,12 @@ type AccountsConfig struct {
 	// roles are viewer and admin; admin includes viewer. It is read again when
 	// it changes.
 	UsersFile string
+	// AdminPasswordFile has the password of the account admin. It is read again
+	// when it changes, and ignored if there is a users file.
+	AdminPasswordFile string
 	// AllowDefaults keeps ONOS's accounts onos/rocks (admin) and guest/guest
-	// (viewer) also beside a users file and on any address. Without a users
-	// file they work as long as REST listens on loopback only.
+	// (viewer) also beside those files, on any address and by any name. Without
+	// a file they work as long as REST listens on loopback only.
 	AllowDefaults bool
 }
 
@@ -47,6 +50,8 @@ type Account struct {
 	hash     []byte
 	password string
 }
+
+func (a *Account) isDefault() bool { return a.hash == nil }
 
 var defaultAccounts = []Account{
 	{Name: "onos", Role: RoleAdmin, password: "rocks"},
@@ -76,24 +81,31 @@ func (s *accountSet) same(acc *Account) *Account {
 
 // accounts are the present accounts.
 type accounts struct {
-	file     string
+	file     string // of the accounts; empty if there is none
+	read     func(file string) (map[string]*Account, error)
 	defaults bool
-	current  *reread.Value[*accountSet]
+	// anyHost says that the default accounts work through a domain name too.
+	anyHost bool
+	current *reread.Value[*accountSet]
 }
 
 // newAccounts reads the accounts. It refuses the accounts that everybody knows
 // on an address that others can reach, unless they are asked for.
 func newAccounts(c AccountsConfig, listen string, log *slog.Logger) (*accounts, error) {
-	a := &accounts{file: c.UsersFile, defaults: c.AllowDefaults || c.UsersFile == ""}
+	a, what := &accounts{file: c.UsersFile, read: readUsers, anyHost: c.AllowDefaults}, "the users file"
+	if c.UsersFile == "" && c.AdminPasswordFile != "" {
+		a.file, a.read, what = c.AdminPasswordFile, readAdminPassword, "the admin's password file"
+	}
+	a.defaults = c.AllowDefaults || a.file == ""
 	if a.file == "" && !c.AllowDefaults && !IsLoopback(listen) {
-		return nil, fmt.Errorf("REST would listen on the non-loopback address %s with the default accounts: set --users-file, or --allow-default-accounts", listen)
+		return nil, fmt.Errorf("REST would listen on the non-loopback address %s with the default accounts: set --users-file, --admin-password-file or --allow-default-accounts", listen)
 	}
 	var files []string
 	if a.file != "" {
 		files = []string{a.file}
 	}
 	var err error
-	if a.current, err = reread.New("the users file", log, a.load, files...); err != nil {
+	if a.current, err = reread.New(what, log, a.load, files...); err != nil {
 		return nil, err
 	}
 	if a.defaults && !IsLoopback(listen) {
@@ -109,12 +121,9 @@ func IsLoopback(listen string) bool { return hostport.OnLoopback(listen) }
 func (a *accounts) load() (*accountSet, error) {
 	set := &accountSet{byName: map[string]*Account{}}
 	if a.file != "" {
-		b, err := textfile.Read(a.file)
-		if err != nil {
+		var err error
+		if set.byName, err = a.read(a.file); err != nil {
 			return nil, err
-		}
-		if set.byName, err = parseUsers(b); err != nil {
-			return nil, fmt.Errorf("%s: %w", a.file, err)
 		}
 		for _, name := range slices.Sorted(maps.Keys(set.byName)) {
 			set.decoys = append(set.decoys, set.byName[name].hash)
@@ -128,6 +137,32 @@ func (a *accounts) load() (*accountSet, error) {
 		}
 	}
 	return set, nil
+}
+
+// readAdminPassword returns the account admin with the password of a file. It gets a hash, so that
+// guesses are limited like those for the accounts of a users file.
+func readAdminPassword(file string) (map[string]*Account, error) {
+	password, err := textfile.ReadSecret(file)
+	if err != nil {
+		return nil, err
+	}
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return map[string]*Account{"admin": {Name: "admin", Role: RoleAdmin, hash: hash}}, nil
+}
+
+func readUsers(file string) (map[string]*Account, error) {
+	b, err := textfile.Read(file)
+	if err != nil {
+		return nil, err
+	}
+	users, err := parseUsers(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return users, nil
 }
 
 // parseUsers reads the lines of a users file. Errors name the line, never what

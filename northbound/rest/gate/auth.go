@@ -10,7 +10,10 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/netip"
+	"net/url"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,6 +50,8 @@ var (
 	errUnauthorized = errors.New("wrong user name or password")
 	ErrThrottled    = errors.New("too many wrong passwords from this address; wait a second")
 	ErrBusy         = errors.New("too many concurrent sign-ins; wait a second")
+	ErrDomainName   = errors.New("the default accounts do not work through a domain name: " +
+		"use an IP address or localhost, or start the server with --users-file or --allow-default-accounts")
 )
 
 // NewAuthenticator reads the accounts for a server on the address listen.
@@ -77,7 +82,19 @@ func (a *Authenticator) Request(r *http.Request) (*Account, error) {
 	if !ok {
 		return nil, errors.New("a user name and password are required (HTTP Basic)")
 	}
-	return a.check(r.Context(), name, password, r.RemoteAddr)
+	acc, err := a.check(r.Context(), name, password, r.RemoteAddr)
+	// Any web page can point its own domain name at loopback (DNS rebinding), and knows these passwords.
+	if err == nil && acc.isDefault() && !a.accounts.anyHost && isDomainName(r.Host) {
+		return nil, ErrDomainName
+	}
+	return acc, err
+}
+
+// isDomainName reports whether a Host header has a name that public DNS could resolve.
+func isDomainName(header string) bool {
+	host := (&url.URL{Host: header}).Hostname()
+	_, err := netip.ParseAddr(host)
+	return err != nil && strings.Contains(host, ".")
 }
 
 // check says whose name and password these are; from is the address and port that
@@ -85,7 +102,7 @@ func (a *Authenticator) Request(r *http.Request) (*Account, error) {
 func (a *Authenticator) check(ctx context.Context, name, password, from string) (*Account, error) {
 	set := a.accounts.get()
 	acc := set.byName[name]
-	if acc != nil && acc.hash == nil {
+	if acc != nil && acc.isDefault() {
 		if subtle.ConstantTimeCompare([]byte(acc.password), []byte(password)) == 1 {
 			return acc, nil
 		}
