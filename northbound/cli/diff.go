@@ -13,6 +13,7 @@ import (
 
 // Diff prints what Apply would change, as a unified diff of YAML, and reports whether that is anything.
 func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error) {
+	s.Client.Consistent = true
 	s.DryRun = DryRunServer
 	changes, err := s.plan(ctx, m)
 	if err != nil {

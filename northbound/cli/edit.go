@@ -39,6 +39,7 @@ type edit struct {
 // Edit has the user change some objects in a temporary file, which editor opens, and applies the result. An
 // invalid file is opened again with the error. Unless the edit is applied or cancelled, the file is kept.
 func (s Session) Edit(ctx context.Context, k *Kind, names []string, editor func(file string) error) error {
+	s.Client.Consistent = true
 	e := edit{Session: s, kind: k}
 	body, err := e.open(ctx, names)
 	if err != nil {

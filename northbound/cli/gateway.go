@@ -22,6 +22,7 @@ const drainPollInterval = 500 * time.Millisecond
 
 // Drain moves all routers off a gateway, and waits until they have left or ctx ends.
 func (s Session) Drain(ctx context.Context, node string, force bool) error {
+	s.Client.Consistent = true
 	c := s.clientWithin(shortTimeout)
 	g, err := c.Drain(ctx, node, force)
 	if err == nil && len(g.Routers) > 0 {

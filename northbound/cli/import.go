@@ -32,6 +32,7 @@ type Import struct {
 
 // Import copies the objects of an ONOS to kvnet and prints the differences.
 func (s Session) Import(ctx context.Context, i Import) error {
+	s.Client.Consistent = true
 	state, err := i.read(ctx)
 	if err != nil {
 		return err

@@ -30,6 +30,7 @@ const (
 // Apply creates or replaces the objects of a manifest. It writes none if the server says in advance that it
 // would refuse one.
 func (s Session) Apply(ctx context.Context, m Manifest) error {
+	s.Client.Consistent = true
 	if len(m.objects) == 0 {
 		fmt.Fprintln(s.Err, "The manifest lists no objects.")
 	}
@@ -148,6 +149,7 @@ func (s Session) write(ctx context.Context, c *change) (warnings []string, err e
 
 // Delete deletes the objects that some names mean. It deletes none unless each name means exactly one.
 func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
+	s.Client.Consistent = true
 	all, err := s.rowsFor(ctx, k, names)
 	if err != nil {
 		return err
@@ -177,6 +179,7 @@ func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 // are deleted only if the session names it, or asks for all namespaces. Those that only inherit one need neither, so that
 // older scripts keep working.
 func (s Session) DeleteKinds(ctx context.Context, kinds []*Kind) error {
+	s.Client.Consistent = true
 	var ids []objectID
 	for _, k := range slices.Backward(Kinds) {
 		if !slices.Contains(kinds, k) {
@@ -206,6 +209,7 @@ const maxNamed = 8
 
 // DeleteAll deletes the objects of a manifest. Those that don't exist are an error in the end.
 func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
+	s.Client.Consistent = true
 	if err := s.checkPortOwners(ctx, m); err != nil {
 		return err
 	}

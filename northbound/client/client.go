@@ -22,6 +22,8 @@ type Client struct {
 	Timeout time.Duration
 	// SameOriginAuth stops at a redirect to another scheme, host or port, so that the password goes only to URL.
 	SameOriginAuth bool
+	// Consistent makes each GET include every acknowledged write. A server that is cut off from the others then responds with 503.
+	Consistent bool
 
 	servers *servers // nil: URL is the only one
 }
@@ -62,6 +64,11 @@ func (c Client) open(ctx context.Context, method, path string, body []byte) (*ht
 	}
 	if body != nil { // ONOS refuses a type without a body
 		req.Header.Set("Content-Type", "application/json")
+	}
+	if c.Consistent && method == http.MethodGet {
+		query := req.URL.Query()
+		query.Set("consistent", "true")
+		req.URL.RawQuery = query.Encode()
 	}
 	req.SetBasicAuth(c.User, c.Password)
 	resp, err := send(req, c.SameOriginAuth)

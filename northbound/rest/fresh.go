@@ -55,18 +55,27 @@ func (s *Server) freshen(c *gin.Context, r *route) error {
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(freshTimeout))
 	defer cancel()
-	revision, err := s.store.Linearizable(ctx)
-	if err == nil {
-		err = s.db.WaitRevision(ctx, revision)
-	}
+	revision, err := s.catchUp(ctx)
 	if err != nil {
-		return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, cause: err,
-			message: "this server cannot confirm that it is up to date; omit consistent=true to read possibly stale data"}
+		return err
 	}
 	if r.readsRules {
 		return s.waitForRules(ctx, revision)
 	}
 	return nil
+}
+
+// catchUp waits until the snapshots include every acknowledged write, and returns their revision.
+func (s *Server) catchUp(ctx context.Context) (int64, error) {
+	revision, err := s.store.Linearizable(ctx)
+	if err == nil {
+		err = s.db.WaitRevision(ctx, revision)
+	}
+	if err != nil {
+		return 0, &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, cause: err,
+			message: "this server cannot confirm that it is up to date; try another server"}
+	}
+	return revision, nil
 }
 
 // waitForRules waits until the desired rules include a revision. A follower does not wait, because it forwards the request.

@@ -216,6 +216,13 @@ func (s *Server) putNodes(c *gin.Context, plan func(state.Snapshot) ([]store.Wri
 	for attempt := 1; ; attempt++ {
 		db := s.db.Snapshot()
 		changes, err := plan(db)
+		if len(changes) == 0 { // no transaction would notice that the snapshot is outdated
+			if _, err := s.catchUp(ctx); err != nil {
+				return 0, err
+			}
+			db = s.db.Snapshot()
+			changes, err = plan(db)
+		}
 		if err != nil {
 			return 0, err
 		}
