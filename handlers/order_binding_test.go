@@ -69,6 +69,7 @@ func drawNodeStatus(t *rapid.T, hostname string) *model.NodeStatus {
 		Hostname: hostname, ExternalMAC: pick(t, "external MAC", []model.MAC{{}, {0xfe, 0, 0, 0, 0, 2}, {0xfe, 0, 0, 0, 0, 3}}),
 		InterfacesKnown: usually(t, "interfaces known", true, false), SharedUplink: rapid.Bool().Draw(t, "shared uplink"),
 		State: usually(t, "state", model.NodeComplete, model.NodeInit, model.NodeIncomplete), KernelDatapath: rapid.Bool().Draw(t, "kernel datapath"),
+		Workarounds:      model.Workarounds{DropFragments: usually(t, "drops fragments", false, true), NoFTPHelper: usually(t, "no FTP helper", false, true)},
 		PluginInterfaces: rapid.Bool().Draw(t, "plugin interfaces"), OnlyExternalUplink: usually(t, "only the external uplink", false, true),
 		HostMACs: usually(t, "host MACs", []model.MAC{{2, 0, 0, 0, 2, hostname[len(hostname)-1]}}, nil, []model.MAC{mac(t, "a port's mac")}),
 	}

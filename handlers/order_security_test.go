@@ -22,7 +22,6 @@ func drawPolicy(t *rapid.T) *model.Policy {
 	return &model.Policy{
 		SecurityGroups: usually(t, "mode", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS),
 		Guard:          usually(t, "port security", true, false),
-		Inherited:      usually(t, "inherited", false, true),
 		NoHelpers:      usually(t, "no helpers", false, true),
 		LeaseTimes:     usually(t, "lease times", model.LeaseTimes{Lease: time.Hour, Renew: time.Minute}, model.LeaseTimes{}),
 

@@ -75,7 +75,7 @@ func UnboundInterfacesOf(db state.View, s Switch) []model.UnboundInterface {
 var unboundInterfaces = state.NewFact(func(db state.View, k bridgeOnNode) (out []model.UnboundInterface) {
 	if st := db.NodeStatus(k.hostname); st != nil {
 		for _, i := range st.Unbound {
-			if i.Bridge == k.name && (!i.HasMAC || !db.Policy().Closed()) {
+			if i.Bridge == k.name && (!i.HasMAC || !db.Policy().Enforced()) {
 				out = append(out, i)
 			}
 		}

@@ -3,7 +3,7 @@ package handlers
 // RulesVersion numbers the rules that handlers compute. Raise it when the rules of a
 // present state change: servers tell it to each other, and during an upgrade those with
 // the newest rules lead, so that switches are written to once.
-const RulesVersion = 23
+const RulesVersion = 24
 
 // CombinedNodesSince is the first RulesVersion whose servers know combined nodes.
 const CombinedNodesSince = 16

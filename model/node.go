@@ -167,6 +167,16 @@ type NodeStatus struct {
 	Encryption NodeEncryption `json:"encryption,omitzero" rules:"-" since:"21"`
 	// KernelDatapath says that the node's bridges are known to forward in the kernel.
 	KernelDatapath bool `json:"kernelDatapath,omitempty"`
+	// Workarounds avoid the known bugs of the node's datapath.
+	Workarounds Workarounds `json:"workarounds,omitzero" since:"24"`
+}
+
+// Workarounds are the features that a node does without, because its Open vSwitch cannot run them safely.
+type Workarounds struct {
+	// DropFragments says that the bridges drop IP fragments, which conntrack could deliver to another tenant.
+	DropFragments bool `json:"dropFragments,omitempty"`
+	// NoFTPHelper says that conntrack does not read FTP, which could corrupt the switch's memory.
+	NoFTPHelper bool `json:"noFtpHelper,omitempty"`
 }
 
 // MACs returns the MACs that the node uses on physical networks, as a host and as a gateway.

@@ -18,6 +18,7 @@ type Switch struct {
 	Meta
 	DPID       DPID
 	Address    string // of the connection, host:port
+	Version    string // of its software, as the switch describes itself
 	TLS        bool   // the connection is over TLS
 	Connected  bool   // ports are known and the role is settled
 	Silent     bool   // connected, but not heard for a while; noticed of gateways only

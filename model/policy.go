@@ -7,9 +7,6 @@ import "time"
 type Policy struct {
 	Meta
 	SecurityGroups SecurityGroupMode `json:"securityGroups"`
-	// Inherited says that there were ports before there were rules of security groups, and
-	// that nobody has asked for these rules since. Then a port without a group stays open.
-	Inherited bool `json:"inherited,omitempty"`
 	// Guard says that a VM may speak with its own MAC and addresses only, without a VLAN tag.
 	Guard bool `json:"guard,omitempty"`
 	// NoHelpers says that conntrack does not follow FTP and TFTP to their data connections.
@@ -69,11 +66,8 @@ func (*Policy) Kind() Kind { return KindPolicy }
 // Key implements Object.
 func (*Policy) Key() string { return PolicyKey }
 
-// Enforced reports whether security groups hold. A nil policy is not decided yet.
+// Enforced reports whether security groups hold, so that a port without one gets no traffic. A nil policy is not decided yet.
 func (p *Policy) Enforced() bool { return p != nil && p.SecurityGroups != SecurityGroupsOff }
-
-// Closed reports whether a port without a security group gets no traffic.
-func (p *Policy) Closed() bool { return p.Enforced() && !p.Inherited }
 
 // Guarded reports whether a VM is held to its own MAC and addresses.
 func (p *Policy) Guarded() bool { return p != nil && p.Guard }

@@ -65,7 +65,6 @@ const (
 	CodeNoEffect      ProblemCode = "NoEffect"      // the object does nothing
 	CodeWarning       ProblemCode = "Warning"       // a part of it has no effect, or cannot be right
 	CodeMemberDown    ProblemCode = "MemberDown"    // a member fails its health check
-	CodePortOpen      ProblemCode = "PortOpen"      // a port without a security group passes everything
 	CodePortUnbound   ProblemCode = "PortUnbound"   // a port is recognised by its MAC on all workers
 	CodeInvalid       ProblemCode = "Invalid"       // Field has a value that cannot work
 	CodeConflict      ProblemCode = "Conflict"      // the object contradicts an older one

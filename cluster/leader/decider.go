@@ -32,10 +32,10 @@ type DeciderConfig struct {
 	ZoneBase uint16
 	// HoldDownZones stores a model.HoldDown for each conntrack zone and routed prefix that loses its holder. The leader must end them.
 	HoldDownZones bool
-	// SecurityGroups and Guard are what this server's settings say about the traffic of VMs;
-	// empty and nil: nothing.
+	// SecurityGroups is this server's setting; empty: the default.
 	SecurityGroups model.SecurityGroupMode
-	Guard          *bool
+	// NoPortSecurity lets VMs send from any MAC and address.
+	NoPortSecurity bool
 	// NoHelpers turns the conntrack helpers for FTP and TFTP off.
 	NoHelpers bool
 	// LeaseTimes are those of DHCP.
@@ -47,6 +47,8 @@ type DeciderConfig struct {
 	UnmanagedBridges bool
 	// KernelDatapath says that unmanaged bridges forward in the kernel.
 	KernelDatapath bool
+	// AcceptsUserspaceBugs says that the administrator has chosen the userspace datapath, so nodes get no workarounds.
+	AcceptsUserspaceBugs bool
 	// Answers returns what gateways that this server doesn't hear say on the wire, by
 	// gateway and router, and a channel that is closed when that changes. Nil: they
 	// are not asked.

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 
 	"kvnet/cluster/leader"
-	"kvnet/model"
 	"kvnet/model/state"
 )
 
@@ -36,22 +35,11 @@ func TestALeaderWarnsOncePerTermThatPortSecurityIsOff(t *testing.T) {
 		if err := l.db.Replace(1, nil); err != nil {
 			t.Fatal(err)
 		}
-		l.client(&model.Port{NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 1}}) // stored before the upgrade
-		for i, term := range []struct {
-			guard  *bool
-			reason string
-		}{
-			{nil, "this store had ports before port security existed"},
-			{nil, "this store had ports before port security existed"}, // the policy is stored already
-			{new(true), ""},
-			{new(true), ""},
-			{new(false), "--guard is false"},
-			{new(false), "--guard is false"},
-		} {
-			log := logOfTerm(t, l, leader.DeciderConfig{Guard: term.guard})
+		for i, off := range []bool{false, true, true, false, false} { // a repeated setting is stored already
+			log := logOfTerm(t, l, leader.DeciderConfig{NoPortSecurity: off})
 			warnings := strings.Count(log, "port security is off")
-			if term.reason == "" && warnings != 0 || term.reason != "" && (warnings != 1 || !strings.Contains(log, term.reason) || !strings.Contains(log, "--guard=true")) {
-				t.Errorf("term %d: want the reason %q:\n%s", i, term.reason, log)
+			if !off && warnings != 0 || off && (warnings != 1 || !strings.Contains(log, "--guard=true")) {
+				t.Errorf("term %d, with NoPortSecurity=%t:\n%s", i, off, log)
 			}
 		}
 	})

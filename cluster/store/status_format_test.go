@@ -19,3 +19,11 @@ func TestTheStoredUplinksOfANodeOpenWhole(t *testing.T) {
 		t.Errorf("the status is %+v, want the uplinks %+v", got, want)
 	}
 }
+
+func TestTheStoredWorkaroundsOfANodeOpenWhole(t *testing.T) {
+	var got model.NodeStatus
+	if err := decodeValue(testsample.Read(t, "testdata/format-1-node-workarounds.json"), &got); err != nil {
+		t.Fatal(err)
+	}
+	testsample.RequireAllFields(t, got.Workarounds)
+}

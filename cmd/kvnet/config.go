@@ -80,9 +80,8 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.DurationVar(&c.AuditInterval, "audit-interval", 30*time.Second, "interval between audits of each switch's rules, groups and meters")
 	f.DurationVar(&c.FullAuditInterval, "full-audit-interval", 5*time.Minute, "interval between recomputations of all rules; switches are audited at least as often")
 	f.Uint16Var(&c.SNATZoneBase, "snat-zone-base", 0, "allocate SNAT conntrack zones above this number, up to 16383")
-	f.StringVar(&c.SecurityGroups, "security-groups", "", "enforce security groups: true, false or onos; default: true, but ports without a group stay open in a store that predates enforcement")
-	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IP address of packets from VMs; default: true, but false in a store that had ports before port security existed")
-	f.Lookup("guard").DefValue = "" // the default depends on the store, so help must not print "true"
+	f.StringVar(&c.SecurityGroups, "security-groups", "", "enforce security groups: true, false or onos; default: true; with false, all traffic reaches every VM")
+	f.BoolVar(&c.Guard, "guard", true, "port security: check the source MAC and IP address of packets from VMs; with false, a VM can pass for any other")
 	f.BoolVar(&c.helpers, "conntrack-helpers", true, "let FTP and TFTP data connections pass SNAT and security groups")
 	f.StringVar(&c.GossipPreset, "gossip-preset", "lan", "failure detection timers: lan or rack")
 	f.DurationVar(&c.StoreElectionTimeout, "store-election-timeout", minElectionTimeout, "election timeout of the embedded etcd, from 500ms to 10s; raise it on all servers if disks take longer than this to sync")
@@ -157,7 +156,7 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 	case (c.RESTTLSCert == "") != (c.RESTTLSKey == ""):
 		return usage.Errorf("--rest-tls-cert and --rest-tls-key must be set together")
 	}
-	c.GuardGiven, c.NoHelpers = f.Changed("guard"), !c.helpers
+	c.NoHelpers = !c.helpers
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}

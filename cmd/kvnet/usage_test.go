@@ -140,15 +140,6 @@ func TestAMistakeGetsOneShortLine(t *testing.T) {
 	}
 }
 
-func TestHelpDoesNotPromiseThatPortSecurityIsOn(t *testing.T) {
-	out, err := kvnet(t, "server", "--help")
-	_, rest, _ := strings.Cut(out, "--guard ")
-	line, _, _ := strings.Cut(rest, "\n")
-	if err != nil || !strings.Contains(line, "false in a store that had ports") || strings.Contains(line, "(default") {
-		t.Errorf("error %v, help %q", err, line)
-	}
-}
-
 func TestARepeatedFlagThatLosesAValueIsNamed(t *testing.T) {
 	for call, flag := range map[string]string{
 		"capture vm1 -w - --tcp 80 --tcp 443":           "--tcp",

@@ -141,17 +141,17 @@ func TestF6AnAddressStandsForABalancerOrAVM(t *testing.T) {
 
 func TestTheOlderFloatingIPKeepsAVM(t *testing.T) {
 	l := newLab(t)
-	l.Put(decide.Policy(l.DB.Snapshot(), "", nil))
+	l.Put(decide.Policy(l.DB.Snapshot(), "", true))
 	l.Put(floating("old", "172.16.0.151", "f", "192.168.10.31"))
 	l.Put(floating("new", "172.16.0.152", "f", "192.168.10.31"))
-	l.Put(decide.Policy(l.DB.Snapshot(), "", nil))
+	l.Put(decide.Policy(l.DB.Snapshot(), "", true))
 	l.Has("the older", "172.16.0.151")
 	l.Want("the newer", "fip/new", "waits for VM f to release floating IP old (172.16.0.151), because a fixed IP can have only one")
 }
 
 func TestFloatingIPsOfAnEarlierReleaseKeepTheirWinner(t *testing.T) {
 	l := newLab(t)
-	decidePolicy := func() { l.Put(decide.Policy(l.DB.Snapshot(), "", nil)) }
+	decidePolicy := func() { l.Put(decide.Policy(l.DB.Snapshot(), "", true)) }
 	l.Put(floating("old", "172.16.0.151", "f", "192.168.10.31"))
 	l.Put(floating("new", "172.16.0.152", "f", "192.168.10.31"))
 	decidePolicy()

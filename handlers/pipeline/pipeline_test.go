@@ -104,6 +104,6 @@ func TestAMACWithoutAPortIsHeardOnlyWhereVMsNeedNone(t *testing.T) {
 	l.KnowInterfaces("w1")
 	l.Has("a new store", "c1 table=2,priority=0,actions=drop")
 	l.HasNot("a new store", "c1 table=2,priority=10,")
-	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, Inherited: true})
-	l.Has("an inherited store, but without a tag", "c1 table=2,priority=10,vlan_tci=0x0000/0x1fff,actions=learn(")
+	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOff, Guard: true})
+	l.Has("without security groups, but without a tag", "c1 table=2,priority=10,vlan_tci=0x0000/0x1fff,actions=learn(")
 }

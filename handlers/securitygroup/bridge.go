@@ -42,7 +42,7 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 		bridge := set.On(s.DPID)
 		stages(bridge)
 		connections(bridge)
-		records(bridge, db.Policy().UsesHelpers())
+		records(bridge, handlers.ConntrackHelpersOn(db, n.Hostname))
 		if db.Family() == model.IPv4 { // only dual-stack networks track floods of IPv6
 			resumed(bridge, s.Tenant)
 			trackFloods(bridge)

@@ -63,7 +63,7 @@ func connections(bridge rule.Draft) {
 }
 
 // records commit a connection: with the pending mark if there is one, and with a helper for FTP and TFTP.
-func records(bridge rule.Draft, helpers bool) {
+func records(bridge rule.Draft, helpers []handlers.ConntrackHelper) {
 	record := func(packets rule.Draft, priority uint16, helper flow.Helper) {
 		unmarked := flow.CT{Commit: true, SameZone: true, Helper: helper}
 		marked := unmarked
@@ -73,10 +73,8 @@ func records(bridge rule.Draft, helpers bool) {
 	}
 	var noHelper flow.Helper
 	record(bridge.IP(), flow.PriorityGeneral, noHelper)
-	if helpers {
-		for _, h := range handlers.ConntrackHelpers {
-			record(bridge.Protocol(h.Match.IPProto).ToPorts(h.Match.TPDst), flow.PrioritySpecific, h.Helper)
-		}
+	for _, h := range helpers {
+		record(bridge.Protocol(h.Match.IPProto).ToPorts(h.Match.TPDst), flow.PrioritySpecific, h.Helper)
 	}
 }
 

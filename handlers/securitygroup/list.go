@@ -213,7 +213,7 @@ var usesOfPorts = state.NewUnion(state.GroupMembers,
 
 // group computes what a group allows, on each bridge where a VM has it.
 func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
-	p, on := policyOf(db)
+	mode, on := policyOf(db)
 	lists := listsIn(db, g.ID)
 	if !on || len(lists) == 0 && db.Family() == model.IPv6 {
 		return
@@ -228,7 +228,7 @@ func group(db state.View, g *model.SecurityGroup, out *rule.Output) {
 	for _, l := range lists {
 		table := perBridge.On(0).In(flow.TableGroupRules, l.priority)
 		for _, r := range rulesOf[l.AccessList] {
-			writeClause(table, l.clause(services), service(r, p.mode)...)
+			writeClause(table, l.clause(services), service(r, mode)...)
 		}
 		if l.Prefix.IsValid() {
 			writeClause(table, l.clause(endRemote), remote(db.Family(), l.Egress, l.Prefix))

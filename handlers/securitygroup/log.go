@@ -35,9 +35,8 @@ var (
 
 // Numbers in reg.LogList, besides the ids of firewall lists.
 const (
-	numberOfNoRule   = 0
-	numberOfOpenPort = maxFirewallID + 1
-	numberOfGroups   = 1 << 31 // set in the id of a list, so that no group can pass for a policy
+	numberOfNoRule = 0
+	numberOfGroups = 1 << 31 // set in the id of a list, so that no group can pass for a policy
 )
 
 func verdictsOfGroup(g *model.SecurityGroup) verdicts {
@@ -184,11 +183,6 @@ func (p *loggedPort) deciders(db state.View, bridge model.DPID, done map[loggedO
 		port := flow.Match{Metadata: withCluster(p.mac), CTState: known}
 		refuse := flow.Rule{Table: flow.TableGroupRules, Match: port, Goto: flow.TableDrops}
 		out = append(out, decider{connlog.Decision{Verdict: connlog.Deny}, refuse, numberOfNoRule})
-	}
-	if settings, _ := policyOf(db); p.logs&logsAllowed != 0 && !settings.closed && len(p.groups) == 0 {
-		port := handlers.SubjectOf(p.mac).Match(flow.Match{})
-		admit := flow.Rule{Table: flow.TableGroupRules, Priority: priorityWithoutGroups, Match: port, Goto: flow.TableGroupAllowed}
-		out = append(out, decider{connlog.Decision{Verdict: connlog.Allow}, admit, numberOfOpenPort})
 	}
 	return out
 }

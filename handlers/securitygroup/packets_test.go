@@ -141,10 +141,13 @@ func removedRuleEndsConnections(t *testing.T, w1 *worker) {
 	w.reaches("allowed again", w.a, 80, true)
 }
 
-func TestADenyHoldsWithoutGroupsAndPortSecurity(t *testing.T) {
+func TestADenyHoldsWithoutPortSecurity(t *testing.T) {
 	t.Parallel()
 	w := newPair(t, startWorker(t, false))
-	w.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true}, &model.FirewallPolicy{
+	w.Put(group("open", model.SecurityGroupRule{Direction: "ingress"}, model.SecurityGroupRule{Direction: "egress"}))
+	join(w.Lab, macA, "open")
+	join(w.Lab, macB, "open")
+	w.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn}, &model.FirewallPolicy{
 		Name: "web", Action: model.FirewallDeny,
 		Rules: []model.FirewallRule{{Direction: "ingress", Protocol: "TCP", PortRangeMin: new(int32(80))}},
 	})

@@ -17,11 +17,10 @@ import (
 
 // port computes what the VM of a port and its address need.
 func port(db state.View, p *model.Port, out *rule.Output) {
-	rules, on := policyOf(db)
-	if !on || handlers.IsPlain(db, p.NetworkID) {
+	if !Tracks(db, p) {
 		return
 	}
-	ofVM(db, p, rules.closed || len(p.SecurityGroups) > 0, out)
+	ofVM(db, p, out)
 	if len(p.SecurityGroups) > 0 && !p.MAC.IsMulticast() && handlers.CheckMAC(db, p) == nil {
 		asRemote(db, p, out.Owner(db, name, "member", p.Key()))
 	}
@@ -30,11 +29,9 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 // vm is a port with what its rules depend on, in one family.
 type vm struct {
 	*model.Port
-	db   state.View
-	zone uint16
-	ip   netip.Addr // invalid if it has no address that it can use
-	// judged says that it passes only what a group or policy allows.
-	judged  bool
+	db      state.View
+	zone    uint16
+	ip      netip.Addr // invalid if it has no address that it can use
 	profile profile
 }
 
@@ -42,31 +39,29 @@ type vm struct {
 const usualRules = 20
 
 // ofVM computes the rules on the bridges that a VM is on, or may be moving to.
-func ofVM(db state.View, p *model.Port, judged bool, out *rule.Output) {
+func ofVM(db state.View, p *model.Port, out *rule.Output) {
 	set := out.Owner(db, name, "port", p.Key())
 	attachments, _ := handlers.Attachments(db, p)
 	if len(attachments) == 0 {
 		return // the VM doesn't run
 	}
-	v := vm{Port: p, db: db, zone: handlers.ZoneOf(db, p.NetworkID), judged: judged, profile: profileOf(db, p)}
-	if judged || !v.profile.isEmpty() {
-		v.ip = handlers.OwnAddress(db, p)
-		set.WaitFor(v.problems()...)
-		set.Rules = make([]flow.Rule, 0, usualRules*len(attachments))
-		var bridges []model.DPID
-		for _, a := range attachments {
-			bridges = append(bridges, a.DPID)
-		}
-		v.connections(set.On(bridges...), len(attachments) == 1 && !handlers.MayBeAnywhere(db, p))
-		ofGroups := set
-		if !v.profile.isEmpty() {
-			v.firewall(set.On(bridges...))
-			// A team can make these too large for a switch, which must not hold up a policy.
-			ofGroups = out.Owner(db, name, "port", p.Key(), "groups")
-			ofGroups.OmitIfEmpty = true
-		}
-		v.groups(ofGroups.On(bridges...).About(v.MAC))
+	v := vm{Port: p, db: db, zone: handlers.ZoneOf(db, p.NetworkID), profile: profileOf(db, p)}
+	v.ip = handlers.OwnAddress(db, p)
+	set.WaitFor(v.problems()...)
+	set.Rules = make([]flow.Rule, 0, usualRules*len(attachments))
+	var bridges []model.DPID
+	for _, a := range attachments {
+		bridges = append(bridges, a.DPID)
 	}
+	v.connections(set.On(bridges...), len(attachments) == 1 && !handlers.MayBeAnywhere(db, p))
+	ofGroups := set
+	if !v.profile.isEmpty() {
+		v.firewall(set.On(bridges...))
+		// A team can make these too large for a switch, which must not hold up a policy.
+		ofGroups = out.Owner(db, name, "port", p.Key(), "groups")
+		ofGroups.OmitIfEmpty = true
+	}
+	v.groups(ofGroups.On(bridges...).About(v.MAC))
 	for _, a := range attachments {
 		if floodedAsUnbound(a) {
 			v.unboundFloods(set.On(a.DPID), a)
@@ -105,12 +100,8 @@ func (v *vm) connections(bridges rule.Draft, settled bool) {
 		}
 		v.admitDHCP(bridges.Matching(handlers.DHCPResponse).About(v.MAC), !v.profile.isEmpty())
 	}
-	withoutGroups := port.In(flow.TableGroupRules, priorityWithoutGroups).IP()
-	if !v.judged {
-		withoutGroups.State(known).Goto(flow.TableGroupAllowed)
-	}
-	if !v.profile.denies() && (!v.judged || allowsEverything(v.db, v.Port)) {
-		withoutGroups.Tracked(flow.CTInv).Goto(flow.TableGroupAllowed) // for asymmetric paths
+	if !v.profile.denies() && allowsEverything(v.db, v.Port) {
+		port.In(flow.TableGroupRules, priorityWithoutGroups).IP().Tracked(flow.CTInv).Goto(flow.TableGroupAllowed) // for asymmetric paths
 	}
 }
 
@@ -157,19 +148,8 @@ func (v *vm) join(port rule.Draft, outbound bool, actions []flow.Action) {
 
 // unboundFloods admit the floods that need no list, where they reach the port together with others.
 func (v *vm) unboundFloods(bridge rule.Draft, a handlers.Attachment) {
-	if v.judged && !v.forwardsDHCP() {
-		return
-	}
-	hasPolicies := floodsHavePolicies.Of(v.db, networkOnBridge{v.NetworkID, a.Worker, a.DPID})
-	switch {
-	case v.judged:
-	case hasPolicies:
-		bypassGroups(unboundPorts(bridge, v.zone).IP())
-	default:
-		bypassIngress(unboundPorts(bridge, v.zone))
-		return
-	}
 	if v.forwardsDHCP() {
+		hasPolicies := floodsHavePolicies.Of(v.db, networkOnBridge{v.NetworkID, a.Worker, a.DPID})
 		v.admitDHCP(unboundPorts(bridge.Matching(handlers.DHCPResponse), v.zone), hasPolicies)
 	}
 }
@@ -208,9 +188,7 @@ func unboundPorts(packets rule.Draft, zone uint16) rule.Draft {
 // tracked leads the IP packets of a VM through the connection tracker to the lists. Other protocols, of
 // which the lists know nothing, are dropped, and so is everything while the network has no zone.
 func (v *vm) tracked(port rule.Draft) {
-	if v.judged {
-		dropAll(port, priorityOther)
-	}
+	dropAll(port, priorityOther)
 	if v.zone == 0 {
 		return
 	}

@@ -24,24 +24,18 @@ func New() handlers.Handler {
 	}}
 }
 
-// policy is how security groups hold.
-type policy struct {
-	mode   model.SecurityGroupMode // SecurityGroupsOff as long as nothing is decided
-	closed bool                    // for VMs without a group, too
-}
-
-var policies = state.NewFact(func(db state.View, _ struct{}) policy {
-	p := db.Policy()
-	if !p.Enforced() {
-		return policy{mode: model.SecurityGroupsOff}
+// modes say how security groups hold. They are off as long as nothing is decided.
+var modes = state.NewFact(func(db state.View, _ struct{}) model.SecurityGroupMode {
+	if p := db.Policy(); p.Enforced() {
+		return p.SecurityGroups
 	}
-	return policy{p.SecurityGroups, p.Closed()}
+	return model.SecurityGroupsOff
 })
 
 // policyOf returns what is decided; on is false if all traffic passes.
-func policyOf(db state.View) (p policy, on bool) {
-	p = policies.Of(db, struct{}{})
-	return p, p.mode != model.SecurityGroupsOff
+func policyOf(db state.View) (mode model.SecurityGroupMode, on bool) {
+	mode = modes.Of(db, struct{}{})
+	return mode, mode != model.SecurityGroupsOff
 }
 
 // Counters count what a VM sends of protocols that no group can allow.
@@ -53,6 +47,6 @@ var Counters = []handlers.Counter{
 
 // Tracks reports whether a port's packets pass conntrack in the zone of its network.
 func Tracks(db state.View, p *model.Port) bool {
-	settings, on := policyOf(db)
-	return on && !handlers.IsPlain(db, p.NetworkID) && (settings.closed || len(p.SecurityGroups) > 0 || len(db.FirewallPolicyNames(p)) > 0)
+	_, on := policyOf(db)
+	return on && !handlers.IsPlain(db, p.NetworkID)
 }

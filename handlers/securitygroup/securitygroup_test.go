@@ -183,14 +183,6 @@ func TestG4AllPortsNeedOneRule(t *testing.T) {
 	l.HasNot("and no port", "ct_tp_dst")
 }
 
-func TestVMsWithoutGroupStayOpenInAnOldStore(t *testing.T) {
-	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
-	l.HasNot("no rule takes its packets", "metadata=0xfa163e000011")
-	join(l, vmA, "missing")
-	has(t, l, "one with a group is checked", tracked)
-	l.Has("even if the group is missing", "waits for security group missing")
-}
-
 func TestAllTrafficPassesWithoutSecurityGroups(t *testing.T) {
 	l := cloud(t, model.Policy{SecurityGroups: model.SecurityGroupsOff})
 	l.Put(group("g", model.SecurityGroupRule{Direction: "ingress"}))

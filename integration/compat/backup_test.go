@@ -51,11 +51,14 @@ func compareStored(t *testing.T, r release, dir string) {
 	s, err := store.Open(bounded(t), config, db)
 	check(t, err)
 	defer func() { check(t, s.Close()) }()
+	removed := removals(t, r)
 	for name, want := range decode[map[string]any](t, readFile(t, r.file("stored.json"))) {
 		kind, key, _ := strings.Cut(name, "/")
 		got, err := json.Marshal(db.Snapshot().Get(model.Kind(kind), key))
 		check(t, err)
-		report(t, differences(name, want, decode[any](t, got)))
+		report(t, slices.DeleteFunc(differences(name, want, decode[any](t, got)), func(difference string) bool {
+			return slices.ContainsFunc(removed, func(entry removal) bool { return entry.covers("stored " + difference) })
+		}))
 	}
 }
 

@@ -124,17 +124,12 @@ type upgrade struct {
 	steps []string // what was written to the switches when a server was replaced
 }
 
-// setUp starts n earlier servers with the workload. The first release did not enforce security
-// groups: its ports get none, and must stay open. Later releases close such ports, so theirs
-// get a group that admits the traffic.
+// setUp starts n earlier servers with the workload. Its ports get a group that admits the traffic.
 func (u *upgrade) setUp(n int) error {
 	if err := u.Found(u.ctx, n); err != nil {
 		return err
 	}
 	m := u.Members[0]
-	if isFirstRelease(m.Binary) {
-		return u.Configure(u.ctx, m)
-	}
 	group := json.RawMessage(`{"id": "web", "name": "web", "rules": [
 		{"id": "out", "securityGroupId": "web", "direction": "egress"},
 		{"id": "ping", "securityGroupId": "web", "direction": "ingress", "protocol": "icmp"},

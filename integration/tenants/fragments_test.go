@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,32 @@ func TestFragmentsStayWithTheirTenantUnlessCheckWarns(t *testing.T) {
 	}
 	s.run("IPv4", true, runCases)
 	s.run("IPv6", !leaks, func(s *site) { runCases(s.overIPv6()) })
+}
+
+// Labs ask for the userspace datapath, which accepts its bugs. Here kvnet chooses the datapath, as it does by default.
+func TestFragmentsStayWithTheirTenantByDefault(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "--datapath-type=")
+	buggy := s.leaksFragments()
+	s.Settle()
+	if buggy {
+		s.expectFindings([]string{"fragments"}, []string{"warning", "are dropped", "3.5.4", "--datapath-type=netdev"})
+		s.expectFindings([]string{"ftp-helper"}, []string{"warning", "CVE-2026-34956", "--datapath-type=netdev"})
+	} else {
+		s.expectFindings([]string{"fragments"})
+	}
+	s.run("IPv4", true, func(s *site) { s.expectLeak(false, sendLargeDatagrams) })
+	s.run("IPv6", true, func(s *site) { s.overIPv6().expectLeak(false, sendLargeDatagrams) })
+	if !buggy {
+		return
+	}
+	for _, node := range []string{w1, w2} {
+		out, err := s.Node(node).Shell(s.Ctx, "ovs-appctl dpctl/ipf-get-status; ovs-appctl bridge/dump-flows br-int")
+		s.NoError(err)
+		if strings.Count(out, "frags accepted: 0\n") != 2 || strings.Contains(out, "alg=ftp") || !strings.Contains(out, "alg=tftp") {
+			t.Errorf("conntrack on %s must get no fragment, and have only the TFTP helper:\n%s", node, out)
+		}
+	}
 }
 
 func (s *site) leaksFragments() bool {

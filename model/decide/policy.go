@@ -1,37 +1,20 @@
 package decide
 
 import (
+	"cmp"
+
 	"kvnet/model"
 	"kvnet/model/state"
 )
 
-// Policy decides what holds for the traffic of VMs. asked and guard are the settings of the
-// leader; empty and nil: not given.
-//
-// A store has a policy from its beginning, unless it is from before there were security
-// groups. Then its VMs go on as they did until somebody asks for the rules.
-func Policy(db state.Snapshot, asked model.SecurityGroupMode, guard *bool) *model.Policy {
-	next := &model.Policy{SecurityGroups: model.SecurityGroupsOn}
+// Policy decides what holds for the traffic of VMs. groups and portSecurity are the settings of the leader, and groups may be empty.
+func Policy(db state.Snapshot, groups model.SecurityGroupMode, portSecurity bool) *model.Policy {
+	next := &model.Policy{SecurityGroups: cmp.Or(groups, model.SecurityGroupsOn), Guard: portSecurity}
 	if old := db.Policy(); old != nil {
-		next.Inherited = old.Inherited
 		next.TunnelPorts = old.TunnelPorts
 		next.TunnelPortsPending = old.TunnelPortsPending
 		next.NodeEgressUsed = old.NodeEgressUsed
 		next.FloatingIPsByAge = old.FloatingIPsByAge
-	} else {
-		for range db.Ports() {
-			next.Inherited = true
-			break
-		}
-	}
-	if asked != "" {
-		next.SecurityGroups = asked
-		// Who switches them off hasn't asked for the rules.
-		next.Inherited = next.Inherited && asked == model.SecurityGroupsOff
-	}
-	next.Guard = !next.Inherited
-	if guard != nil {
-		next.Guard = *guard
 	}
 	if next.TunnelPortsPending {
 		next.TunnelPorts, next.TunnelPortsPending = chooseTunnelPorts(db)

@@ -42,7 +42,7 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 		c.add(warning, "megaflows", "Open vSwitch before 3.1.3", "its userspace datapath can keep outdated flows after a change, which stalls their traffic",
 			"upgrade it, or run kvnet agent, which purges them; ovs-appctl revalidator/purge ends a stall").affects("node " + n.Hostname)
 	}
-	c.leakedFragments(ctx, n.Hostname, inventory)
+	c.datapathBugs(n, inventory)
 	for _, i := range inventory.Ports {
 		c.plug(n.Hostname, i)
 	}

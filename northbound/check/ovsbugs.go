@@ -1,30 +1,36 @@
 package check
 
 import (
-	"context"
 	"fmt"
+	"slices"
 
 	"kvnet/internal/ovsbugs"
+	"kvnet/model"
 	"kvnet/southbound/vswitch"
 )
 
-// leakedFragments warns of a host with ovsbugs.LeakedFragments. It asks the running switch for its version, because only
-// ovs-ctl writes one into the database. A host whose bridges do not respond has other findings.
-func (c *checker) leakedFragments(ctx context.Context, host string, inventory vswitch.Inventory) {
-	for _, b := range inventory.Bridges {
-		session := c.Session(b.DPID)
-		if session == nil || leftToHost(inventory, b) {
-			continue
-		}
-		description, err := session.Description(ctx)
-		if err != nil {
-			continue
-		}
-		if ovsbugs.LeakedFragments(description.Software, b.Datapath) { // all nodes share the finding
-			c.add(warning, "fragments", "older Open vSwitch", "its userspace datapath can deliver one tenant's IP fragments to another tenant",
-				"use the kernel datapath, or upgrade to "+ovsbugs.LeakedFragmentsFixedIn+"; see docs/reference/open-vswitch.md#known-bugs").
-				affects(fmt.Sprintf("node %s (%s)", host, description.Software))
-		}
-		return // kvnet's bridges on a host have one datapath
+// datapathBugs reports what the known bugs of a node's datapath cost or risk. All nodes share each finding.
+func (c *checker) datapathBugs(n *model.Node, inventory vswitch.Inventory) {
+	sw, status := c.DB.Switch(n.IntegrationDPID()), c.DB.NodeStatus(n.Hostname)
+	i := slices.IndexFunc(inventory.Bridges, func(b vswitch.BridgeSettings) bool { return b.DPID == n.IntegrationDPID() })
+	if i < 0 || sw == nil || status == nil {
+		return
+	}
+	const (
+		upgrade = "use the kernel datapath, or upgrade to " + ovsbugs.LeakedFragmentsFixedIn
+		accept  = "; --datapath-type=netdev on the servers accepts the risk"
+		manual  = "; see docs/reference/open-vswitch.md#known-bugs"
+	)
+	report := func(check, found, remedy string) {
+		c.add(warning, check, "older Open vSwitch", found, remedy+manual).affects(fmt.Sprintf("node %s (%s)", n.Hostname, sw.Version))
+	}
+	switch {
+	case status.Workarounds.DropFragments:
+		report("fragments", "IP fragments are dropped, because its userspace datapath can deliver them to another tenant", upgrade+accept)
+	case ovsbugs.LeakedFragments(sw.Version, inventory.Bridges[i].Datapath):
+		report("fragments", "its userspace datapath can deliver one tenant's IP fragments to another tenant", upgrade)
+	}
+	if status.Workarounds.NoFTPHelper && c.DB.Policy().UsesHelpers() {
+		report("ftp-helper", "FTP's data connections get no helper, because FTP can corrupt the memory of its userspace datapath (CVE-2026-34956)", upgrade+accept)
 	}
 }

@@ -18,29 +18,14 @@ func (c *checker) policy() {
 	if policy == nil {
 		return
 	}
-	const off = "port security is off, so VMs can send from any MAC and IP address: "
-	turnOn := "list the VMs' extra addresses in allowedAddresses, then " + c.setServers("guard")
-	switch {
-	case policy.Guarded():
-	case policy.Inherited:
-		c.add(warning, "port-security", "all ports", off+"the store is from an earlier release, and --guard=true was not given", turnOn)
-	default:
-		c.add(warning, "port-security", "all ports", off+"--guard is false", turnOn)
+	if !policy.Guarded() {
+		c.add(warning, "port-security", "all ports", "port security is off, so VMs can send from any MAC and IP address: --guard is false",
+			"list the VMs' extra addresses in allowedAddresses, then "+c.setServers("guard"))
 	}
-	closePorts := "give each port a security group, then " + c.setServers("security-groups")
 	if !policy.Enforced() {
-		c.add(warning, "open-ports", "all ports", "security groups are off, so all ports are open: --security-groups is false", closePorts).
+		c.add(warning, "open-ports", "all ports", "security groups are off, so all ports are open: --security-groups is false",
+			"give each port a security group, then "+c.setServers("security-groups")).
 			establishes(fault{faultField, model.Ref{Kind: model.KindPolicy}, "securityGroups"})
-		return
-	}
-	var open []string
-	for p := range c.DB.Ports() {
-		if !policy.Closed() && len(p.SecurityGroups) == 0 && !c.DB.Network(p.NetworkID).IsPlain() {
-			open = append(open, vmOf(p))
-		}
-	}
-	if len(open) > 0 {
-		c.add(warning, "open-ports", spelling.Count(len(open), "port"), "without a security group a port is open, because the store is from an earlier release: "+some(open), closePorts)
 	}
 }
 

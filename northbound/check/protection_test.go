@@ -30,10 +30,9 @@ func portIn(network string, n byte, device model.DeviceID) *model.Port {
 
 func TestWeakPoliciesAreFound(t *testing.T) {
 	for policy, want := range map[model.Policy][]string{
-		{SecurityGroups: model.SecurityGroupsOn, Guard: true}:     nil,
-		{SecurityGroups: model.SecurityGroupsOn}:                  {"warning port-security: --guard is false"},
-		{SecurityGroups: model.SecurityGroupsOff, Guard: true}:    {"warning open-ports: all ports are open"},
-		{SecurityGroups: model.SecurityGroupsOn, Inherited: true}: {"warning port-security: earlier release", "warning open-ports: (VM vm1)"},
+		{SecurityGroups: model.SecurityGroupsOn, Guard: true}:  nil,
+		{SecurityGroups: model.SecurityGroupsOn}:               {"warning port-security: --guard is false"},
+		{SecurityGroups: model.SecurityGroupsOff, Guard: true}: {"warning open-ports: all ports are open"},
 	} {
 		c := checkerOf(t, &policy, portIn("n", 1, ""))
 		c.policy()

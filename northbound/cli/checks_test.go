@@ -116,8 +116,8 @@ func (l exampleLab) observe(check string) {
 	switch check {
 	case "SecurityGroupsOff", "NeedsSecurityGroups":
 		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOff})
-	case "OpenPort", "DenyWithoutPortSecurity":
-		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
+	case "DenyWithoutPortSecurity":
+		l.decide(&model.Policy{SecurityGroups: model.SecurityGroupsOn})
 	case "DeclinedAddress":
 		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Declined: port.IP})
 	case "ConnectionsNotCopied":

@@ -18,7 +18,7 @@ func OfAdoption(db state.Snapshot) (out []string) {
 	slices.Sort(out)
 	var closed []string
 	for p := range db.Ports() {
-		if db.Policy().Closed() && len(p.SecurityGroups) == 0 {
+		if db.Policy().Enforced() && len(p.SecurityGroups) == 0 {
 			closed = append(closed, p.QualifiedVMName())
 		}
 	}

@@ -4,7 +4,6 @@ import "kvnet/northbound/internal/diagnosis"
 
 // Warnings that many ports may have, for callers that summarise them.
 const (
-	PortStaysOpen   = diagnosis.PortStaysOpen
 	PortOnAnyWorker = diagnosis.PortOnAnyWorker
 )
 

@@ -64,7 +64,7 @@ func (f *fabric) plugOf(p *model.Port) plug {
 // needsNoRules reports whether a port of a provider network works without rules on a worker: ports are open,
 // or its machine is behind a gateway.
 func (f *fabric) needsNoRules(p *model.Port) bool {
-	return handlers.TunnelOf(f.DB.View, p.NetworkID) == handlers.Tunnel{} && (!f.DB.Policy().Closed() || handlers.PlaceOf(f.DB.View, p).Worker != "")
+	return handlers.TunnelOf(f.DB.View, p.NetworkID) == handlers.Tunnel{} && (!f.DB.Policy().Enforced() || handlers.PlaceOf(f.DB.View, p).Worker != "")
 }
 
 func unplaced(p *model.Port) string {

@@ -55,7 +55,7 @@ func device(n int) model.DeviceID { return model.DeviceID(model.DPID(n).String()
 // randomCloud draws a state whose router runs on the dedicated gateway "gw", or on the worker "w1" or "w2".
 func randomCloud(r *rand.Rand, gateway string, peered bool) *cloud {
 	c := &cloud{Rand: r, peered: peered, senders: []string{outside, "203.0.113.5", "10.0.1.99", "172.16.0.50", "192.168.1.5"}, services: []string{"203.0.113.5", "198.51.100.1", "172.16.0.100", "10.0.2.99", "172.16.0.50", "192.168.1.5", "192.168.2.5"}}
-	c.add(&model.Policy{SecurityGroups: pick(c, model.SecurityGroupsOn, model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS), Inherited: !c.usually(), Guard: c.usually()})
+	c.add(&model.Policy{SecurityGroups: pick(c, model.SecurityGroupsOn, model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS), Guard: c.usually()})
 	for i, name := range []string{"gw", "w1", "w2"} {
 		n := &model.Node{Hostname: name, Type: model.NodeWorker, DataIP: ip(192, 0, 2, i+1), IntegrationBridge: device(0xa0 + i), TunnelBridge: device(0xb0 + i), PhysIntfs: []model.PhysicalIntf{{Network: "lan"}}}
 		if i == 0 {

@@ -2,7 +2,6 @@ package openflow
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"sync"
@@ -266,19 +265,4 @@ func (s *Session) PortStats(ctx context.Context) ([]PortStats, error) {
 // TableStats reads the counters of all tables.
 func (s *Session) TableStats(ctx context.Context) ([]TableStats, error) {
 	return query(ctx, s, "the statistics of tables", wire.MultipartTable, nil, wire.DecodeTableStats)
-}
-
-// Description reads what the switch says about itself.
-func (s *Session) Description(ctx context.Context) (Description, error) {
-	out, err := query(ctx, s, "the description", wire.MultipartDesc, nil, func(b []byte) ([]Description, error) {
-		d, err := wire.DecodeDesc(b)
-		return []Description{d}, err
-	})
-	if err != nil {
-		return Description{}, err
-	}
-	if len(out) != 1 {
-		return Description{}, errors.New("read the description of switch " + s.dpid.String() + ": it came in several parts")
-	}
-	return out[0], nil
 }

@@ -55,10 +55,13 @@ func (s *Session) handle(h wire.Header, msg []byte) error {
 		return nil
 	case stagePorts:
 		// A port-status before the list of ports is in the list already.
-		if h.Type == wire.TypeMultipartReply && h.XID == s.xid {
+		switch {
+		case h.Type != wire.TypeMultipartReply:
+			return nil
+		case h.XID == s.xid:
 			return s.handlePortDesc(msg)
 		}
-		return nil
+		return s.handleDesc(msg)
 	}
 	return s.handleRunning(h, msg)
 }
@@ -100,6 +103,7 @@ func (s *Session) handleFeatures(msg []byte) error {
 	}
 	s.stage, s.xid = stagePorts, s.calls.newXID()
 	s.sendUrgent(setConfig(s.calls.newXID()))
+	s.sendUrgent(multipartRequest(s.calls.newXID(), wire.MultipartDesc, nil))
 	s.sendUrgent(multipartRequest(s.xid, wire.MultipartPortDesc, nil))
 	return nil
 }
@@ -120,6 +124,17 @@ func (s *Session) waitFor(old *Session) error {
 	case <-t.C:
 		return fmt.Errorf("the connection that this one replaces didn't end within %s", s.cfg.HandshakeTimeout)
 	}
+}
+
+// handleDesc records the switch's version. OVSDB has it only if ovs-ctl has started the switch.
+func (s *Session) handleDesc(msg []byte) error {
+	typ, _, body, err := wire.DecodeMultipart(msg)
+	if err != nil || typ != wire.MultipartDesc {
+		return err
+	}
+	description, err := wire.DecodeDesc(body)
+	s.version = description.Software
+	return err
 }
 
 func (s *Session) handlePortDesc(msg []byte) error {

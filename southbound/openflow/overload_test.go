@@ -277,6 +277,7 @@ func TestNoSessionBeginsBeforeAllEarlierOnesAreOver(t *testing.T) {
 		time.AfterFunc(time.Second, release)
 
 		began := time.Now()
+		third.expect(wire.TypeMultipartRequest) // for the description
 		h, _ := third.expect(wire.TypeMultipartRequest)
 		if time.Since(began) < time.Second {
 			t.Error("the third session begins while the first has yet to report its end")

@@ -2,6 +2,7 @@ package openflow_test
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -124,10 +125,9 @@ func TestPortsFollowTheSwitch(t *testing.T) {
 
 func TestSwitchDescribesItself(t *testing.T) {
 	t.Parallel()
-	_, _, s := real(t)
-	d, err := s.Description(until(t))
-	if err != nil || d.Hardware != "Open vSwitch" || d.Manufacturer != "Nicira, Inc." {
-		t.Errorf("description %+v, %v", d, err)
+	_, c, s := real(t)
+	if version := c.db.Snapshot().Switch(0x42).Version; !regexp.MustCompile(`^\d+\.\d+\.\d+`).MatchString(version) {
+		t.Errorf("the version is %q", version)
 	}
 	if err := s.Bundle(until(t), []openflow.Message{add(t, 1, output(1))}); err != nil {
 		t.Fatal(err)

@@ -101,6 +101,7 @@ func (r *raw) handshake() {
 	r.send(hello())
 	h, _ := r.expect(wire.TypeFeaturesRequest)
 	r.send(featuresReply(h.XID, 8))
+	r.expect(wire.TypeMultipartRequest) // for the description, without which the handshake goes on
 	h, _ = r.expect(wire.TypeMultipartRequest)
 	r.send(message(wire.TypeMultipartReply, h.XID, 0, 13, 0, 0, 0, 0, 0, 0))
 }

@@ -175,7 +175,7 @@ func (s *Session) announce(problem string) {
 	}
 	s.roles.announced = true
 	sw := model.Switch{
-		DPID: s.dpid, Address: s.RemoteAddr(), TLS: s.overTLS(), Connected: true, Role: role, Generation: generation,
+		DPID: s.dpid, Address: s.RemoteAddr(), Version: s.version, TLS: s.overTLS(), Connected: true, Role: role, Generation: generation,
 		Since: time.Now(), LastError: problem, Foreign: foreign,
 	}
 	s.reportAndWait(func() { s.cfg.Observer.SwitchConnected(sw, s.portList()) })

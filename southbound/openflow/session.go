@@ -48,6 +48,7 @@ type Session struct {
 	refusal error  // in stageRefused
 	xid     uint32 // of the request of the present stage
 	ports   map[uint32]model.SwitchPort
+	version string // of the switch's software
 	// predecessorGone is the channel gone of the session that this one replaces, or nil.
 	predecessorGone <-chan struct{}
 

@@ -34,6 +34,9 @@ func TestHandshakeComesInOrder(t *testing.T) {
 	if _, body = r.expect(wire.TypeSetConfig); !bytes.Equal(body, []byte{0, 0, 0xff, 0xff}) {
 		t.Errorf("set-config %x", body)
 	}
+	if _, body = r.expect(wire.TypeMultipartRequest); !bytes.Equal(body, make([]byte, 8)) {
+		t.Errorf("request for the description %x", body)
+	}
 	h, body = r.expect(wire.TypeMultipartRequest)
 	if !bytes.Equal(body, []byte{0, 13, 0, 0, 0, 0, 0, 0}) {
 		t.Errorf("multipart request %x", body)

@@ -53,11 +53,8 @@ func onlySMTPIsDenied(x *exchange) {
 
 var firewallPolicies = []scenario{
 	{name: "a Deny", with: func(c *cluster) { c.denySMTP("red/client", "red/db") }, run: onlySMTPIsDenied},
-	{name: "a Deny without groups and port security", run: onlySMTPIsDenied, with: func(c *cluster) {
-		c.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true})
-		for _, vm := range []string{"red/client", "red/peer"} {
-			edit(c, c.port(vm), func(p *model.Port) { p.SecurityGroups = nil })
-		}
+	{name: "a Deny without port security", run: onlySMTPIsDenied, with: func(c *cluster) {
+		c.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn})
 		c.denySMTP("red/client", "red/db")
 	}},
 	{name: "a missing policy", with: func(c *cluster) {

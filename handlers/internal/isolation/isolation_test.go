@@ -244,6 +244,8 @@ var notForIsolation = []string{
 	"virtualip table=32,",            // an allowed address without a holder
 	"lb-router table=78,",            // a reset of the second copy after a migration
 	"moving table=70,",               // a SYN for a migration target, which would only mislead its conntrack
+	// These matter only while other rules are missing, as in TestADenyHoldsWhileRulesAreMissing.
+	"switching table=20,priority=250,", "switching table=70,priority=250,",
 }
 
 // secondDefences are the kinds of rules whose packets a later table drops too.

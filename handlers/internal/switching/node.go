@@ -58,7 +58,7 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 			uplinks:  handlers.PhysicalNetworksOf(db, n.Hostname),
 			unbound:  handlers.UnboundInterfacesOf(db, s),
 			networks: networks[s.Tenant],
-			open:     !db.Policy().Closed(),
+			open:     !db.Policy().Enforced(),
 			on:       set.On(s.DPID),
 		}
 		b.providers()
@@ -79,7 +79,7 @@ func tunnelFloods(db state.View, network, worker string, out *rule.Output) {
 		if s.Worker != worker || s.Tenant == 0 && s.Learning {
 			continue
 		}
-		b := bridge{Switch: s, open: !db.Policy().Closed(), on: set.On(s.DPID)}
+		b := bridge{Switch: s, open: !db.Policy().Enforced(), on: set.On(s.DPID)}
 		for _, ports := range handlers.LocalPortsOf(db, worker, network) {
 			if ports.Tenant == s.Tenant {
 				m := members{ports, network, segment, handlers.ZoneOf(db, network)}

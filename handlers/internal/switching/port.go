@@ -129,11 +129,11 @@ func reserveMAC(set *rule.Set, p *model.Port, attachments []handlers.Attachment)
 	}
 	var bridges []model.DPID
 	for _, a := range attachments {
-		if a.Learning && a.Interface != "" && (a.UnnamedUplinks || !policy.Closed()) {
+		if a.Learning && a.Interface != "" && (a.UnnamedUplinks || !policy.Enforced()) {
 			bridges = append(bridges, a.DPID)
 		}
 	}
-	if !policy.Closed() {
+	if !policy.Enforced() {
 		bridges = dedup.List(append(bridges, shared.DPIDs(openSwitches.Of(db, p.NetworkID))...))
 	}
 	for _, mac := range handlers.MACsOf(db, p) {

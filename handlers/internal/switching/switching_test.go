@@ -94,9 +94,9 @@ func TestABoundPortIsRecognisedByItsInterfaceAndAnUnboundOneByMACAndTag(t *testi
 
 func TestABoundPortsMACIsRefusedElsewhereAlsoWhereVMsNeedNoPort(t *testing.T) {
 	l := cloud(t)
-	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, Inherited: true})
+	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOff, Guard: true})
 	l.KnowInterfaces("w1", model.UnboundInterface{Name: "veth1", Bridge: model.BridgeIntegration})
-	l.Has("an inherited store", "c1 table=2,priority=100,dl_src="+vmV+",actions=drop")
+	l.Has("without security groups", "c1 table=2,priority=100,dl_src="+vmV+",actions=drop")
 }
 
 func TestAProviderPortFromRESTWithoutAWorkerIsLookedForWhereItMayBe(t *testing.T) {

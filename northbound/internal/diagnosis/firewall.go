@@ -14,12 +14,8 @@ func unenforcedPolicy(db state.Snapshot, _ *model.FirewallPolicy) lint.Findings 
 
 // denyWithoutPortSecurity warns that a VM can send without being recognised as a selected port.
 func denyWithoutPortSecurity(db state.Snapshot, p *model.FirewallPolicy) lint.Findings {
-	switch settings := db.Policy(); {
-	case !p.Denies() || !settings.Enforced():
-	case !settings.Guarded():
+	if settings := db.Policy(); p.Denies() && settings.Enforced() && !settings.Guarded() {
 		return lint.Found("a VM can get past the Deny with another source MAC or address, because port security is off: start the servers with --guard")
-	case !settings.Closed():
-		return lint.Found("a VM without a port gets past the Deny, because the store predates security groups: start the servers with --security-groups=true")
 	}
 	return nil
 }
@@ -97,7 +93,7 @@ func asymmetricPathsEnd(db state.Snapshot, p *model.FirewallPolicy) lint.Finding
 // isOpen reports whether a port passes all protocols in the direction of a list without peers.
 func isOpen(db state.Snapshot, p *model.Port, direction model.AccessList) bool {
 	if len(p.SecurityGroups) == 0 {
-		return !db.Policy().Closed()
+		return !db.Policy().Enforced()
 	}
 	return slices.ContainsFunc(p.SecurityGroups, func(id string) bool {
 		g := db.SecurityGroup(id)

@@ -18,7 +18,6 @@ import (
 
 // Warnings that many ports may have, for callers that summarise them.
 const (
-	PortStaysOpen   = "the port has no security group and stays open until --security-groups=true is given"
 	PortOnAnyWorker = "the port has no deviceId and no interface has its MAC as attached-mac, so it is recognised by its MAC on all workers: " +
 		"a VM on any unbound interface of the network can pose as it"
 )
@@ -47,7 +46,7 @@ func needsGroups(db state.Snapshot, o model.Object) lint.Findings {
 }
 
 func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
-	if len(p.SecurityGroups) > 0 || !db.Policy().Closed() {
+	if len(p.SecurityGroups) > 0 || !db.Policy().Enforced() {
 		return nil
 	}
 	policies, _ := db.FirewallPoliciesOf(p)
@@ -55,13 +54,6 @@ func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
 		return lint.Found("the port has no security group, so its %s has only the traffic that firewall policies allow", p.WorkloadKind())
 	}
 	return lint.Found("the port has no security group, so its %s has no traffic but DHCP and ARP", p.WorkloadKind())
-}
-
-func openPort(db state.Snapshot, p *model.Port) lint.Findings {
-	if len(p.SecurityGroups) == 0 && db.Policy().Enforced() && !db.Policy().Closed() {
-		return lint.Found(PortStaysOpen)
-	}
-	return nil
 }
 
 // sourceWarnings says where port security does not treat the addresses of a port as they are written.
@@ -213,7 +205,7 @@ func workerWithoutUplink(db state.Snapshot, p *model.Port) lint.Findings {
 // namesNoNode reports whether a port's deviceId is wrong. Before the first node is written, none can be right.
 func namesNoNode(db state.Snapshot, p *model.Port) bool {
 	_, isSwitch := p.DeviceID.DPID()
-	if !isSwitch || !db.Policy().Closed() || handlers.PlaceOf(db.View, p).Worker != "" || len(decide.InterfacesOf(db, p)) > 0 {
+	if !isSwitch || !db.Policy().Enforced() || handlers.PlaceOf(db.View, p).Worker != "" || len(decide.InterfacesOf(db, p)) > 0 {
 		return false
 	}
 	return exists(db.Nodes())

@@ -20,7 +20,6 @@ func TestWhatSecurityGroupsMeanForAPortIsSaidSo(t *testing.T) {
 		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, model.Port{AllowedAddresses: allowed}, "no security group, so its VM has no traffic but DHCP and ARP"},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, model.Port{SecurityGroups: []string{"g"}, AllowedAddresses: allowed}, ""},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true}, model.Port{SecurityGroups: []string{"x"}}, "there is no security group x yet"},
-		{model.Policy{SecurityGroups: model.SecurityGroupsOn, Inherited: true}, model.Port{}, "stays open until --security-groups=true is given"},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{SecurityGroups: []string{"g"}}, "securityGroups have no effect: --security-groups is false"},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{}, ""},
 		{model.Policy{SecurityGroups: model.SecurityGroupsOff}, model.Port{AllowedAddresses: allowed}, "restrict nothing: --guard is false"},

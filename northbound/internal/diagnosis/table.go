@@ -160,12 +160,6 @@ var stateChecks = lint.Table{
 		Example: "port/web {securityGroups: null}",
 	},
 	{
-		Name: "OpenPort", Severity: lint.Advisory, Field: "securityGroups", Run: awaited("securityGroups", openPort), Code: model.CodePortOpen,
-		Summary:         "A port has no security group, and is open because the installation predates them.",
-		Example:         "port/web {securityGroups: null}",
-		NotInKubernetes: "it follows from a setting of the servers, so kvnet check reports it once for all VMs",
-	},
-	{
 		Name: "PortSecurityMismatch", Severity: lint.Advisory, Field: "ipAddress", Run: lint.For(sourceWarnings),
 		Summary:         "Port security is off, or does not admit the port's address.",
 		Example:         "port/web {ipAddress: '2001:db8::1'}",

@@ -196,6 +196,8 @@ func (c *conn) handleMultipart(h wire.Header, body []byte) error {
 	var entries [][]byte
 	typ := be.Uint16(body)
 	switch typ {
+	case wire.MultipartDesc:
+		entries = append(entries, make([]byte, wire.DescLen))
 	case wire.MultipartPortDesc:
 		for _, n := range slices.Sorted(maps.Keys(s.ports)) {
 			entries = append(entries, appendPort(nil, s.ports[n]))

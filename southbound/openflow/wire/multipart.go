@@ -51,6 +51,9 @@ func DecodeMultipart(b []byte) (typ uint16, more bool, body []byte, err error) {
 // Desc describes a switch.
 type Desc struct{ Manufacturer, Hardware, Software, Serial, Datapath string }
 
+// DescLen is the length of the body of a DESC reply.
+const DescLen = 4*256 + 32
+
 // DecodeDesc decodes the body of a DESC reply.
 func DecodeDesc(b []byte) (Desc, error) {
 	r := &reader{Data: b}
