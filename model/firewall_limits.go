@@ -65,10 +65,10 @@ func (p *FirewallPolicy) exceedsVersion20() bool {
 func (p *FirewallPolicy) versionedValues() (set []versionedField) {
 	const since = 21
 	if p.Action == FirewallPass { // an older leader would deny
-		set = append(set, versionedField{"action Pass", since})
+		set = append(set, versionedField{path: "action Pass", since: since})
 	}
 	if p.exceedsVersion20() {
-		set = append(set, versionedField{"long list of rules", since})
+		set = append(set, versionedField{path: "long list of rules", since: since})
 	}
 	return set
 }

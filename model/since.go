@@ -44,9 +44,22 @@ func CheckNewFields(stored, next Object, serversBefore func(rulesVersion int) []
 	return nil
 }
 
+// RestrictedSince returns the first rules version that enforces all of an object, or 0 if every version does. An earlier
+// server would ignore a field, and so could admit more than the object says. That holds for each field with the tag since,
+// unless it also has the tag rollback:"safe".
+func RestrictedSince(o Object) (rulesVersion int) {
+	for _, f := range versionedFields(o) {
+		if !f.safeToIgnore {
+			rulesVersion = max(rulesVersion, f.since)
+		}
+	}
+	return rulesVersion
+}
+
 type versionedField struct {
-	path  string
-	since int
+	path         string
+	since        int
+	safeToIgnore bool
 }
 
 // versionedFields returns the fields with the tag since that are set in an object which clients write.
@@ -71,7 +84,7 @@ func versionedFields(o Object) (set []versionedField) {
 				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 				if tag, ok := field.Tag.Lookup("since"); ok {
 					since, _ := strconv.Atoi(tag)
-					set = append(set, versionedField{prefix + name, since})
+					set = append(set, versionedField{path: prefix + name, since: since, safeToIgnore: field.Tag.Get("rollback") == "safe"})
 				}
 				walk(value, prefix+name+".")
 			}
@@ -80,7 +93,7 @@ func versionedFields(o Object) (set []versionedField) {
 	walk(reflect.ValueOf(o), "")
 	if n, ok := o.(*Network); ok && n.ExternalIPv4 && n.Type.IsTunnel() {
 		const onTeamNetworks = 20 // an older leader would reset it, and give the VMs addresses
-		set = append(set, versionedField{"externalIpv4", onTeamNetworks})
+		set = append(set, versionedField{path: "externalIpv4", since: onTeamNetworks})
 	}
 	if p, ok := o.(*FirewallPolicy); ok && p != nil {
 		set = append(set, p.versionedValues()...)

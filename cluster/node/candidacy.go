@@ -84,6 +84,10 @@ func (n *Node) awaitReadable(ctx context.Context) error {
 // unknownText says what a server doesn't know and what to do about it.
 func unknownText(unknown []store.Unreadable) string {
 	u := unknown[0]
+	if errors.Is(u.Err, store.ErrNewer) {
+		return fmt.Sprintf("%s %q has a field of a later release, without which this server could admit more traffic; "+
+			"upgrade again, and remove that release's new fields before you go back; GET /kvnet/v1/unreadable lists all %d objects", u.Kind, u.Name, len(unknown))
+	}
 	return fmt.Sprintf("%d stored objects can't be read, the first is %s %q: %s; GET /kvnet/v1/unreadable lists them, delete them and create them again",
 		len(unknown), u.Kind, u.Name, u.Err)
 }

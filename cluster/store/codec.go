@@ -13,6 +13,22 @@ import (
 // ignore.
 const schemaVersion = 1
 
+// An object that an earlier server would not enforce has model.RestrictedSince as its version instead. That server then
+// cannot read it, and does not lead.
+const (
+	// lastUnmarkedVersion is the rules version of v0.10.0, which stored all its fields with schemaVersion and must still read them.
+	lastUnmarkedVersion = 23
+	// newestVersion is the highest version that an object can have.
+	newestVersion = 23
+)
+
+func versionOf(obj model.Object) int {
+	if since := model.RestrictedSince(obj); since > lastUnmarkedVersion {
+		return since
+	}
+	return schemaVersion
+}
+
 // envelope is the stored form of a value.
 type envelope struct {
 	Version int             `json:"v"`
@@ -23,7 +39,7 @@ type envelope struct {
 // that could not be read again is refused here, because once it is stored every
 // server stumbles over it.
 func encodeObject(obj model.Object, max int) ([]byte, error) {
-	b, err := encodeValue(obj)
+	b, err := encodeVersion(versionOf(obj), obj)
 	if err == nil && len(b) > max {
 		err = fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(b), max)
 	}
@@ -51,11 +67,13 @@ func decodeObject(kind model.Kind, key string, b []byte) (model.Object, error) {
 	return obj, nil
 }
 
-// encodeValue writes the envelope around v. Nothing is escaped for HTML, so that
+func encodeValue(v any) ([]byte, error) { return encodeVersion(schemaVersion, v) }
+
+// encodeVersion writes the envelope around v. Nothing is escaped for HTML, so that
 // a value is hardly longer than the body that it came in.
-func encodeValue(v any) ([]byte, error) {
+func encodeVersion(version int, v any) ([]byte, error) {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, `{"v":%d,"o":`, schemaVersion)
+	fmt.Fprintf(&b, `{"v":%d,"o":`, version)
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
@@ -71,8 +89,8 @@ func decodeValue(b []byte, v any) error {
 	if err := json.Unmarshal(b, &e); err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if e.Version > schemaVersion {
-		return fmt.Errorf("%w: its version is %d, this kvnet supports %d", ErrNewer, e.Version, schemaVersion)
+	if e.Version > newestVersion || e.Version > schemaVersion && e.Version <= lastUnmarkedVersion {
+		return fmt.Errorf("%w: this kvnet does not know its version %d", ErrNewer, e.Version)
 	}
 	if e.Version < 1 || len(e.Value) == 0 {
 		return fmt.Errorf("%w: the value has no version or no content", ErrDamaged)

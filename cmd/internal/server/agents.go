@@ -49,7 +49,7 @@ func (s *server) newAgents(ctx context.Context, openFlow net.Listener, registry 
 			OVSDBPort: c.OVSDBPort, PlaintextOVSDBPort: s.c.OVSDBPort, TLSOnly: c.TLSOnly,
 			Encryption: agentapi.Encryption{Enabled: s.c.Encryption.Enabled, Port: s.c.Encryption.Port},
 		},
-		CheckCorrected: s.checkCorrected,
+		CheckCorrected: s.checkComplete,
 		TunnelPorts:    s.c.TunnelPorts,
 		StoreCreated:   func(ctx context.Context) (time.Time, error) { return s.node.Store().Created(ctx) },
 	}

@@ -31,14 +31,10 @@ func (a *routeAuthority) confirm(ctx context.Context) error {
 	if err := a.s.catchUp(ctx); err != nil {
 		return err
 	}
-	if err := a.s.checkCorrected(ctx); err != nil {
+	if err := a.s.checkComplete(ctx); err != nil {
 		return err
 	}
-	st := a.s.node.Store()
-	if len(st.Unknown()) > 0 {
-		return errors.New("it cannot read some stored objects")
-	}
-	term, _ := st.Leader()
+	term, _ := a.s.node.Store().Leader()
 	own, other := countGateways(before, term.Generation())
 	if own+other > 0 {
 		a.accepted = own > 0

@@ -40,7 +40,7 @@ type Config struct {
 	StoreCreated func(context.Context) (time.Time, error)
 	// CatchUp waits until DB has all that a quorum has stored, or says within a few seconds why it cannot.
 	CatchUp func(context.Context) error
-	// CheckCorrected fails while DB is a backup that Kubernetes has yet to correct.
+	// CheckCorrected fails while DB is a backup that Kubernetes has yet to correct, or lacks an object that the server cannot read.
 	CheckCorrected func(context.Context) error
 	// Settings holds the ports that flags set. The service adds what comes from DB.
 	Settings agentapi.Settings
