@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -85,7 +86,7 @@ func (d *DB) Replace(revision int64, objects []model.Object) error {
 			}
 		}
 		for _, o := range objects {
-			if old, ok := typed(d.t).byKind[o.Kind()].find(reading(txn), o.Key()); ok && *old.Revisions() == *o.Revisions() {
+			if old, ok := typed(d.t).byKind[o.Kind()].find(reading(txn), o.Key()); ok && reflect.DeepEqual(old, o) { // a restored store repeats revisions
 				continue
 			}
 			if err := d.apply(txn, Event{Kind: o.Kind(), Key: o.Key(), Object: o}, ch); err != nil {

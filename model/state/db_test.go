@@ -49,6 +49,16 @@ func TestReplaceTurnsTheDifferenceIntoChanges(t *testing.T) {
 	}
 }
 
+func TestReplaceTakesAnotherValueOfTheSameRevision(t *testing.T) {
+	db := state.New()
+	for _, mtu := range []int32{1400, 1500} { // the store was restored in between
+		must(t, db.Replace(2, []model.Object{&model.Network{Meta: model.Meta{Created: 1, Modified: 2}, ID: "n", MTU: mtu}}))
+		if got := db.Snapshot().Network("n").MTU; got != mtu {
+			t.Errorf("the MTU is %d, want %d", got, mtu)
+		}
+	}
+}
+
 func TestPrefixOfAnotherKeyIsNotFound(t *testing.T) {
 	db := state.New()
 	p := &model.Port{MAC: model.MAC{2, 0, 0, 0, 0, 1}, NetworkID: "net-10", IP: netip.MustParseAddr("10.0.0.1")}
