@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"slices"
 	"strings"
@@ -40,6 +42,16 @@ func (c *Config) externalStore() (store.Config, error) {
 		}
 	}
 	return sc, nil
+}
+
+// MarkStoreRestored is store.MarkRestored for the external etcd of these settings.
+func (c *Config) MarkStoreRestored(ctx context.Context, log *slog.Logger) error {
+	sc, err := c.externalStore()
+	if err != nil {
+		return err
+	}
+	sc.Logger = log
+	return store.MarkRestored(ctx, sc)
 }
 
 func plaintext(endpoint string) bool { return strings.HasPrefix(endpoint, "http://") }

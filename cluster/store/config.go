@@ -83,6 +83,9 @@ type Config struct {
 	// OpenTimeout is the deadline of Open if its context has none. Default 30 s.
 	OpenTimeout time.Duration
 
+	// mustExist makes Open fail instead of creating a store.
+	mustExist bool
+
 	tuning tuning
 }
 
@@ -132,12 +135,7 @@ func (c Config) withDefaults() Config {
 	c.tuning.upkeep = cmp.Or(c.tuning.upkeep, 30*time.Second)
 	c.tuning.check = cmp.Or(c.tuning.check, 10*time.Second)
 	c.tuning.leaderWait = cmp.Or(c.tuning.leaderWait, 4*c.Election)
-	if c.tuning.maxOps == 0 {
-		c.tuning.maxOps = 16384
-		if len(c.Endpoints) > 0 {
-			c.tuning.maxOps = 128 // the default limit of an etcd server
-		}
-	}
+	c.tuning.maxOps = cmp.Or(c.tuning.maxOps, 16384)
 	return c
 }
 

@@ -3,15 +3,22 @@ package store
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"kvnet/cluster/etcd"
+	"kvnet/internal/pause"
 	"kvnet/internal/pemfiles"
 )
 
@@ -56,6 +63,7 @@ func dial(life context.Context, c Config) (*clientv3.Client, error) {
 		DialKeepAliveTime:    10 * time.Second,
 		DialKeepAliveTimeout: 5 * time.Second,
 		MaxCallSendMsgSize:   maxMessage,
+		DialOptions:          []grpc.DialOption{grpc.WithChainUnaryInterceptor(skipLeaderless), grpc.WithChainStreamInterceptor(connectOnce)},
 		Context:              life,
 		Logger:               etcd.Logger(c.Logger),
 	}
@@ -70,6 +78,40 @@ func dial(life context.Context, c Config) (*clientv3.Client, error) {
 		}
 	}
 	return clientv3.New(cfg)
+}
+
+// leaderlessPause keeps a request from spinning while no member has a leader.
+const leaderlessPause = 20 * time.Millisecond
+
+// skipLeaderless repeats a request on the next member if one has no leader, and would hold it until its deadline.
+// Such a member refuses the request before it proposes it, so no write is applied twice.
+func skipLeaderless(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	ctx = clientv3.WithRequireLeader(ctx)
+	for {
+		err := invoke(ctx, method, request, response, conn, opts...)
+		if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) || !pause.For(ctx, leaderlessPause) {
+			return err
+		}
+	}
+}
+
+type connectedKey struct{}
+
+// withoutReconnects makes a watch end with its connection. etcd's client would resume it silently, even on a restored
+// cluster whose revisions now stand for other writes.
+func withoutReconnects(ctx context.Context) context.Context {
+	return context.WithValue(ctx, connectedKey{}, new(atomic.Bool))
+}
+
+// connectOnce enforces withoutReconnects.
+func connectOnce(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if connected, ok := ctx.Value(connectedKey{}).(*atomic.Bool); ok {
+		if connected.Swap(true) {
+			return nil, status.Error(codes.Aborted, "the connection to etcd was lost")
+		}
+		opts = append(opts, grpc.WaitForReady(false))
+	}
+	return open(ctx, desc, conn, method, opts...)
 }
 
 // clientTLS reads the files for https. The own certificate is read again for

@@ -31,6 +31,9 @@ func (s *Store) makeMeta(ctx context.Context, now time.Time) error {
 	if _, _, err := s.readMeta(ctx); !errors.Is(err, errNoMeta) {
 		return err
 	}
+	if s.c.mustExist {
+		return errors.New("it has no data of kvnet")
+	}
 	id := s.engine.ClusterID()
 	var err error
 	if id == "" {

@@ -26,24 +26,24 @@ var errRewound = errors.New("the store is at an earlier revision than before, as
 // follow keeps the tables up to date from revision on until ctx ends.
 func (s *Store) follow(ctx context.Context, revision int64) {
 	wait := s.c.tuning.backoff
-	for {
+	for resumable := true; ; {
 		last := revision
 		var err error
-		revision, err = s.watch(ctx, revision)
-		if ctx.Err() != nil {
-			return
-		}
-		s.watchesLost.Add(1)
-		if errors.Is(err, rpctypes.ErrCompacted) || errors.Is(err, errRewound) || errors.Is(err, errApply) {
-			s.log.Info("cannot resume the store watch; reloading all objects", "revision", revision, "why", err)
+		if !resumable {
 			var now int64
 			if now, err = s.reload(ctx); err == nil {
 				revision = now
 			}
 		}
-		if err != nil && ctx.Err() == nil {
-			s.log.Warn("the watch of the store was lost; trying again", "in", wait, "err", err)
+		if err == nil {
+			revision, err = s.watch(ctx, revision)
+			resumable = s.canResume(err)
 		}
+		if ctx.Err() != nil {
+			return
+		}
+		s.watchesLost.Add(1)
+		s.log.Warn("the watch of the store was lost; trying again", "in", wait, "reload", !resumable, "err", err)
 		if revision != last {
 			wait = s.c.tuning.backoff
 		}
@@ -52,6 +52,12 @@ func (s *Store) follow(ctx context.Context, revision int64) {
 		}
 		wait = min(2*wait, maxBackoff)
 	}
+}
+
+// canResume reports whether a watch that has ended with err can go on from its revision. An external cluster may
+// have been restored meanwhile, and nothing in it tells.
+func (s *Store) canResume(err error) bool {
+	return len(s.c.Endpoints) == 0 && !errors.Is(err, rpctypes.ErrCompacted) && !errors.Is(err, errRewound) && !errors.Is(err, errApply)
 }
 
 func (s *Store) reload(ctx context.Context) (int64, error) {
@@ -72,7 +78,7 @@ func (s *Store) watch(ctx context.Context, revision int64) (int64, error) {
 	// Without a leader an external member can't tell us anything new: then look
 	// for another one. The embedded one is the only one to ask; its watch goes on
 	// when it is in touch again, and doesn't end meanwhile.
-	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
+	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(withoutReconnects(ctx)))
 	defer cancel()
 	s.mu.Lock()
 	s.breakWatch = cancel

@@ -12,7 +12,8 @@ import (
 
 func clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Manage the servers: members, backup and recovery"}
-	cmd.AddCommand(raiseEpochCommand(), membersCommand(), removeCommand(), backupCommand(), recovery.RestoreCommand(), recovery.RecoverCommand())
+	cmd.AddCommand(raiseEpochCommand(), membersCommand(), removeCommand(), backupCommand(), recovery.RestoreCommand(), recovery.RecoverCommand(),
+		markRestoredCommand())
 	return cmd
 }
 
