@@ -13,37 +13,35 @@ import (
 // A stored router outlasts an edit that is refused, and a deletion that must wait. Its consent to a peering must not. So
 // each reconciliation of a router that has left it as it was ends with this file.
 
-// planWithdrawal returns the write that takes from a stored router the peerings that Kubernetes no longer shows.
-// It is zero if there are none.
+// planWithdrawal returns the write that takes from a stored router what Kubernetes no longer offers to its peers.
+// It is zero if there is nothing.
 func planWithdrawal(in source.Input, name string) store.Write {
 	old := in.DB.Router(name)
 	if old == nil || len(old.Peerings) == 0 {
 		return store.Write{}
 	}
-	shown, known := consentOf(in, old)
-	kept := team.CommonPeerings(old.Peerings, shown)
-	if !known || len(kept) == len(old.Peerings) {
+	consent, known := consentOf(in, old)
+	next := consent.Restrict(old)
+	if !known || source.Same(old, next) {
 		return store.Write{}
 	}
-	next := *old
-	next.Peerings = kept
-	return store.Write{Old: old, New: &next}
+	return store.Write{Old: old, New: next}
 }
 
-// consentOf returns the peerings of the object that a stored router came from. known is false for a router of REST, and
+// consentOf returns that of the object that a stored router came from. known is false for a router of REST, and
 // until the objects have been listed.
-func consentOf(in source.Input, r *model.Router) (shown []model.Peering, known bool) {
+func consentOf(in source.Input, r *model.Router) (consent team.Consent, known bool) {
 	isKnown := func(k *source.Kind) bool { return len(unlisted(in.Snapshot, []*source.Kind{k})) == 0 }
 	if ref, ok := team.RefOf(team.Key{Kind: model.KindRouter, ID: r.Name}); ok && ref.Owns(r) {
 		return in.Translator().Consent(source.TeamObject(in.Team(ref))), isKnown(source.TeamKinds[team.KindRouter])
 	}
 	if r.Origin.Kind != source.Routers.OriginKind() {
-		return nil, false
+		return consent, false
 	}
 	if holder := legacy.Holder(in, source.Routers, r); holder != nil {
-		shown = holder.Peerings
+		consent = holder.Consent
 	}
-	return shown, isKnown(source.Routers)
+	return consent, isKnown(source.Routers)
 }
 
 // withdraw writes the result of planWithdrawal, unless the router has been written since. That write queues it again.

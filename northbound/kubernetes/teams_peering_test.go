@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -54,14 +57,29 @@ func (l *teamLab) wantPeered(want bool) {
 	}
 }
 
-// peersOf names the peers that a stored router lists.
+// peersOf names the peers to which a stored router consents.
 func (c *cluster) peersOf(router string) (names []string) {
 	if r := c.db.Snapshot().Router(router); r != nil {
 		for _, p := range r.Peerings {
-			names = append(names, p.Router)
+			if p.Key != defaults.EndedPeeringKey(router) {
+				names = append(names, p.Router)
+			}
 		}
 	}
 	return names
+}
+
+// wantOffDefaultRoute requires of a stored router whether it keeps some addresses of a peer from leaving by its default route.
+func (c *cluster) wantOffDefaultRoute(router string, want bool, addresses ...string) {
+	c.t.Helper()
+	db := c.db.Snapshot()
+	for _, text := range addresses {
+		ip := netip.MustParseAddr(text)
+		routes := handlers.RoutingTableOf(db.In(model.FamilyOf(ip)), router).Routes
+		if got := slices.ContainsFunc(routes, func(r handlers.Route) bool { return r.Destination.Contains(ip) }); got != want && db.Router(router) != nil {
+			c.t.Errorf("%s has a route for %s: %t, want %t", router, ip, got, want)
+		}
+	}
 }
 
 func TestTheStatusOfARouterShowsItsPeerings(t *testing.T) {
@@ -139,9 +157,11 @@ func TestTheStoredFormOfAKeyStays(t *testing.T) {
 	l := newTeamLab(t)
 	l.addBlue()
 	wantEqual(t, "the key", l.db.Snapshot().Router("blue/edge").Peerings[0].Key, "7432fe819720d2bfaf801370c48dde2b86934957919f924578afbd877a2e20f6")
+	l.apply("blue", beingDeleted(edgeYAML("", toRed)))
+	wantEqual(t, "the key of an entry that has ended", l.db.Snapshot().Router("blue/edge").Peerings[0].Key, "d8f5fa6452ddfd6ab5ebc6cd5d95494b147fd157c2a07ddd4255f62cecc07d31")
 }
 
-// withdrawals are the ways in which blue ends its peering with red. keeps are the peers that its router lists afterwards.
+// withdrawals are the ways in which blue ends its peering with red. keeps are the peers to which its router consents afterwards.
 var withdrawals = []struct {
 	name, keeps string
 	do          func(*teamLab)
@@ -157,6 +177,12 @@ var withdrawals = []struct {
 	{"an invalid edit of the cidrs", "[green/edge]", func(l *teamLab) {
 		l.apply("blue", edgeYAML("routeExternal: true", strings.Replace(toRed, "/16", "/25", 1), toGreen))
 	}},
+	{"overlapping cidrs", "[green/edge]", func(l *teamLab) {
+		l.apply("blue", edgeYAML("", strings.Replace(toRed, "[", "[10.50.1.0/24, ", 1), toGreen))
+	}},
+	{"an unreadable list of networks", "[]", func(l *teamLab) {
+		l.apply("blue", strings.Replace(edgeYAML("", toRed, toGreen), "[app]", "app", 1))
+	}},
 	{"an unreadable entry", "[green/edge]", func(l *teamLab) {
 		l.apply("blue", edgeYAML("", strings.Replace(toRed, "/16", "/x", 1), toGreen))
 	}},
@@ -164,7 +190,7 @@ var withdrawals = []struct {
 		l.apply("blue", teamYAML(team.KindRouter, "edge", "{networks: [app], peerings: none}"))
 	}},
 	{"an edit that exceeds a limit", "[green/edge]", func(l *teamLab) {
-		networks := repeat(model.MaxRouterNetworks+1, named)
+		networks := "app, " + repeat(model.MaxRouterNetworks, named)
 		l.apply("blue", strings.Replace(edgeYAML("", toGreen), "[app]", "["+networks+"]", 1))
 	}},
 	{"an edit that gets no address", "[green/edge]", func(l *teamLab) {
@@ -207,6 +233,9 @@ func TestConsentEndsAndNoStoreRevivesIt(t *testing.T) {
 			backup := l.backUp()
 			w.do(l.teamLab)
 			l.wantPeered(false)
+			// Only a valid spec without the entry gives its cidrs back to the default route.
+			dropped := w.name != "an edit" && w.name != "an edit that gets no address"
+			l.wantOffDefaultRoute("blue/edge", dropped, "10.50.0.5", "fd00:50::5")
 			wantEqual(t, "peers", l.peersOf("blue/edge"), w.keeps)
 			wantEqual(t, "writes of a new leader", l.restart(), "0")
 			l.converge()
@@ -217,9 +246,11 @@ func TestConsentEndsAndNoStoreRevivesIt(t *testing.T) {
 			l.must(l.lead(engine.Store))
 			l.wantPeered(false)
 			wantEqual(t, "peers after a restore", l.peersOf("blue/edge"), w.keeps)
+			l.wantOffDefaultRoute("blue/edge", dropped, "10.50.0.5", "fd00:50::5")
 
 			l.replaceStore(nil)
 			l.wantPeered(false)
+			l.wantOffDefaultRoute("blue/edge", dropped, "10.50.0.5", "fd00:50::5")
 		})
 	}
 }
@@ -245,6 +276,54 @@ func TestAPeeringOutlastsWhatDoesNotWithdrawIt(t *testing.T) {
 	l.apply("blue", edgeYAML("externalAddress: nonsense", toGreen, "{router: lab, key: 4f9c27d1, cidrs: [10.70.0.0/16]}", reordered))
 	wantEqual(t, "writes for an invalid Router", l.db.Snapshot().Revision()-before, "0")
 	l.wantStatus(team.KindRouter, "blue/edge", `"reason":"Invalid"`, `"state":"Active"`)
+}
+
+func TestTwoEntriesThatHaveEndedDoNotPeerUntilBothAreCorrected(t *testing.T) {
+	l := newTeamLab(t)
+	l.peerBlueAndRed()
+	l.apply("blue", edgeYAML("routeExternal: true"))
+	l.apply("red", edgeYAML("routeExternal: true"))
+	l.wantPeered(false)
+	l.addRed(toBlue)
+	l.wantPeered(false)
+	db := l.db.Snapshot()
+	for router, peer := range map[string]string{"blue/edge": "red/edge", "red/edge": "blue/edge"} {
+		l.refused(diagnosis.WhyPeeringWaits(db.View, db.Router(router), peer), "the entry of router blue/edge has ended")
+	}
+	l.addBlue()
+	l.wantPeered(true)
+}
+
+func TestARefusedEditStillTakesANetworkFromThePeers(t *testing.T) {
+	offered := func(l *teamLab, router, peer string) []netip.Prefix {
+		return handlers.PeeringStatusOf(l.db.Snapshot().View, peer, router).Prefixes
+	}
+	for name, edit := range map[string]string{
+		"overlapping cidrs":   edgeYAML("", toRed, strings.Replace(toGreen, "10.60.0.0/16", "10.50.1.0/24", 1)),
+		"an unreadable field": edgeYAML("externalAddress: nonsense", toRed),
+		"too many networks":   strings.Replace(edgeYAML("", toRed), "[app]", "[app, "+repeat(model.MaxRouterNetworks, named)+"]", 1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newTeamLab(t)
+			l.peerBlueAndRed()
+			l.apply("blue", teamYAML(team.KindNetwork, "db", `{cidr: 10.10.1.0/24, cidr6: "fd00:10:0:1::/64"}`), strings.Replace(edgeYAML("", toRed), "[app]", "[app, db]", 1))
+			wantEqual(t, "prefixes before", offered(l, "blue/edge", "red/edge"), "[10.10.0.0/24 10.10.1.0/24 fd00:10::/64 fd00:10:0:1::/64]")
+			l.apply("blue", edit)
+			l.wantStatus(team.KindRouter, "blue/edge", `"reason":"Invalid"`)
+			wantEqual(t, "prefixes", offered(l, "blue/edge", "red/edge"), "[10.10.0.0/24 fd00:10::/64]")
+			wantEqual(t, "writes of a new leader", l.restart(), "0")
+		})
+	}
+	t.Run("a VirtualRouter", func(t *testing.T) {
+		l := newTeamLab(t)
+		router := func(fields string) string {
+			return onosYAML("VirtualRouter", "name: a, mac: '02:00:00:00:50:01', peerings: [{router: b, key: 4f9c27d1, cidrs: [10.50.0.0/16]}], "+fields)
+		}
+		l.apply("", router("internal: [app, db]"))
+		l.apply("", router("internal: [app, new], routeExternal: maybe"))
+		wantEqual(t, "networks", l.db.Snapshot().Router("a").Internal, "[app]")
+		wantEqual(t, "peers", l.peersOf("a"), "[b]")
+	})
 }
 
 func TestAValidEditOfAnEntryDoesNotInterruptIt(t *testing.T) {
@@ -312,6 +391,7 @@ func TestTheConsentOfAVirtualRouterEnds(t *testing.T) {
 			c.do(l.teamLab)
 			l.has(model.KindRouter, "a")
 			wantEqual(t, "peers", l.peersOf("a"), c.keeps)
+			l.wantOffDefaultRoute("a", name != "an edit", "10.50.0.5")
 			wantEqual(t, "writes of a new leader", l.restart(), "0")
 			l.openStore(backup)
 			l.must(l.lead(engine.Store))

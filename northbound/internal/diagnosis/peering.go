@@ -6,6 +6,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 
@@ -55,6 +56,8 @@ func peeringOfDifferentMTUs(status handlers.PeeringStatus) string {
 	return "joins networks with different MTUs: TCP works, but a datagram that exceeds the receiver's MTU is lost without an error; give both routers' networks one mtu"
 }
 
+const endedPeering = "the entry of router %s has ended, because its object is invalid or deleted"
+
 // WhyPeeringWaits says what a router's entry for a peer lacks; empty: nothing. It tells whether the peer exists, so it is
 // only for administrators.
 func WhyPeeringWaits(db state.View, r *model.Router, peer string) string {
@@ -63,9 +66,13 @@ func WhyPeeringWaits(db state.View, r *model.Router, peer string) string {
 	case other == nil:
 		return fmt.Sprintf("router %s does not exist", peer)
 	case theirs == nil && other.Origin.Kind != "":
-		return fmt.Sprintf("router %s has no entry for %s in its peerings, or has lost it because its object is invalid", peer, r.Name)
+		return fmt.Sprintf("router %s has no entry for %s in its peerings, or its object is invalid", peer, r.Name)
 	case theirs == nil:
 		return fmt.Sprintf("router %s has no entry for %s in its peerings", peer, r.Name)
+	case r.PeeringWith(peer).Key == defaults.EndedPeeringKey(r.Name):
+		return fmt.Sprintf(endedPeering, r.Name)
+	case theirs.Key == defaults.EndedPeeringKey(peer):
+		return fmt.Sprintf(endedPeering, peer)
 	case theirs.Key != r.PeeringWith(peer).Key:
 		return fmt.Sprintf("the entry of router %s has another key", peer)
 	}

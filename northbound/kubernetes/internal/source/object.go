@@ -45,8 +45,8 @@ type Object struct {
 	Status Status
 	// Plugin is what a NetworkAttachmentDefinition says in spec.config.
 	Plugin Plugin
-	// Peerings are those of a VirtualRouter, valid or not. One that is being deleted has none.
-	Peerings []model.Peering
+	// Consent is that of a VirtualRouter. One that is being deleted has none.
+	Consent team.Consent
 	// ranges is set for a Node.
 	ranges *nodeRanges
 	// Spec and RawStatus are set for the kinds of teams.
@@ -95,7 +95,7 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 		o.ranges = readNodeRanges(raw)
 	}
 	if k == Routers && m.DeletionTimestamp == nil {
-		o.Peerings = peeringsOf(o.Wanted, raw)
+		o.Consent = consentOf(o.Wanted, raw)
 	}
 	var configErr error
 	if k == NetworkDefinitions {

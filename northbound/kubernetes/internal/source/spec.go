@@ -10,6 +10,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/kubernetes/internal/team"
 )
 
 // ONOS's own kinds have the JSON of REST as spec. What they are called there counts, and not
@@ -73,29 +75,47 @@ func routerOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 		return nil, err
 	}
 	if m.DeletionTimestamp != nil { // a finalizer keeps the router, but not its consent
-		r.Peerings = nil
+		for i := range r.Peerings {
+			r.Peerings[i].Key = new(defaults.EndedPeeringKey(r.Key()))
+		}
 	}
 	return router{r}, nil
 }
 
-// peeringsOf returns the entries of a VirtualRouter. If that is invalid, wanted is nil, and each entry is read alone.
-func peeringsOf(wanted Wanted, raw []byte) (out []model.Peering) {
+// consentOf returns that of a VirtualRouter. If that is invalid, wanted is nil, and its networks and each entry are read alone.
+func consentOf(wanted Wanted, raw []byte) (c team.Consent) {
 	if wanted != nil {
-		return wanted.Apply(nil).(*model.Router).Peerings
+		r := wanted.Apply(nil).(*model.Router)
+		return team.Consent{Peerings: r.Peerings, Networks: r.Internal}
 	}
 	var o struct {
 		Spec struct {
+			Internal json.RawMessage   `json:"internal"`
 			Peerings []json.RawMessage `json:"peerings"`
 		} `json:"spec"`
 	}
+	o.Spec.Internal = json.RawMessage("[]")
 	_ = json.Unmarshal(raw, &o) // What cannot be read consents to nothing.
+	networks := routerWith(`"internal":%s`, o.Spec.Internal)
+	if networks == nil {
+		return c
+	}
+	c.Networks = networks.Internal
 	for _, entry := range o.Spec.Peerings {
-		const alone = `{"name":"-","mac":"02:00:00:00:00:01","peerings":[%s]}` // REST has entries within routers only
-		if r, err := api.Decode[api.Router](fmt.Appendf(nil, alone, entry)); err == nil {
-			out = append(out, r.Apply(nil).(*model.Router).Peerings...)
+		if r := routerWith(`"peerings":[%s]`, entry); r != nil {
+			c.Peerings = append(c.Peerings, r.Peerings...)
 		}
 	}
-	return out
+	return c
+}
+
+// routerWith reads one field as REST does, which has it within routers only. It returns nil if the value is invalid.
+func routerWith(field string, value json.RawMessage) *model.Router {
+	r, err := api.Decode[api.Router](fmt.Appendf(nil, `{"name":"-","mac":"02:00:00:00:00:01",`+field+`}`, value))
+	if err != nil {
+		return nil
+	}
+	return r.Apply(nil).(*model.Router)
 }
 
 // Apply implements wanted. A gateway or a MAC of the upstream router is a new wish only if it

@@ -118,7 +118,8 @@ func (t Translator) standIn(o *Object) *Object {
 	out := *o
 	out.Spec = nil
 	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
-		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal, RouteExternal6: r.RouteExternal6}
+		r = t.Consent(o).Restrict(r)
+		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal, RouteExternal6: r.RouteExternal6, storedPeerings: r.Peerings}
 		for _, route := range r.Routes {
 			spec.Routes = append(spec.Routes, Route(route))
 		}
@@ -126,7 +127,6 @@ func (t Translator) standIn(o *Object) *Object {
 			spec.Networks = append(spec.Networks, nameOf(id))
 		}
 		out.Spec = spec
-		out.peerings = CommonPeerings(r.Peerings, o.peerings)
 	}
 	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
 		spec := *written

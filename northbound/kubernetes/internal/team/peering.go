@@ -4,10 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"net/netip"
-	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -22,6 +18,13 @@ import (
 // written returns an entry of a Router in a namespace with the peer's stored name, and the key as the team wrote it.
 func (p Peering) written(namespace string) model.Peering {
 	return model.Peering{Router: defaults.ID(cmp.Or(p.Namespace, namespace), p.Router), Key: p.Key, CIDRs: p.CIDRs}
+}
+
+// stored returns an entry of a Router in a namespace as it is stored.
+func (p Peering) stored(namespace string) model.Peering {
+	entry := p.written(namespace)
+	entry.Key = storedKey(p.Key)
+	return entry
 }
 
 // storedKey keeps a team from peering with a router of REST or a VirtualRouter, whose name may look like namespace/name:
@@ -44,58 +47,16 @@ func (p Peering) validateNames(i int, self Ref, faults *model.Faults) {
 	}
 }
 
-// readPeerings returns the entries of a Router's spec as they are stored. It reads each alone, so that a fault
-// elsewhere costs it nothing.
-func readPeerings(namespace string, rawSpec []byte) (out []model.Peering) {
-	var spec struct {
-		Peerings []json.RawMessage `json:"peerings"`
-	}
-	_ = json.Unmarshal(rawSpec, &spec) // What cannot be read consents to nothing.
-	for _, raw := range spec.Peerings {
-		var p Peering
-		if json.Unmarshal(raw, &p) == nil {
-			entry := p.written(namespace)
-			entry.Key = storedKey(p.Key)
-			out = append(out, entry)
-		}
-	}
-	return out
-}
-
-// clockSkew is how much older than its namespace a Router may seem, because two API servers gave them their times.
-const clockSkew = 5 * time.Second
-
-// isLeftOver reports whether an object has outlived its namespace, whose finalizers were removed, and is now in another of that name.
-func (t Translator) isLeftOver(o *Object) bool {
-	return o.Created.Add(clockSkew).Before(t.Cluster.NamespaceLife(o.Namespace).Created)
-}
-
-// Consent returns the peerings that may be stored for a Router, which may be nil or invalid.
-func (t Translator) Consent(o *Object) []model.Peering {
-	if o == nil || len(o.peerings) == 0 || t.Cluster.NamespaceLife(o.Namespace).Deleted || t.isLeftOver(o) {
-		return nil
-	}
-	return o.peerings
-}
-
-// peerings is Consent for a translation.
-func (t Translator) peerings(r *Result, o *Object) []model.Peering {
-	if len(o.peerings) > 0 && t.isLeftOver(o) {
+// peerings returns the entries of a spec as they are stored. Those without the Router's consent have ended.
+func (t Translator) peerings(r *Result, o *Object, spec *RouterSpec) []model.Peering {
+	if len(o.consent.Peerings) > 0 && t.isLeftOver(o) {
 		r.Warnings.Add(diagnosis.RequestRefused, "peerings has no effect, because the Router is from an earlier namespace of this name: create it again")
 	}
-	return t.Consent(o)
-}
-
-// CommonPeerings returns the stored entries that a spec still has unchanged.
-func CommonPeerings(stored, written []model.Peering) []model.Peering {
-	sorted := func(cidrs []netip.Prefix) []netip.Prefix {
-		return slices.SortedFunc(slices.Values(cidrs), netip.Prefix.Compare)
+	entries := spec.storedPeerings
+	for _, p := range spec.Peerings {
+		entries = append(entries, p.stored(o.Namespace))
 	}
-	return slices.DeleteFunc(slices.Clone(stored), func(had model.Peering) bool {
-		return !slices.ContainsFunc(written, func(p model.Peering) bool {
-			return p.Router == had.Router && p.Key == had.Key && slices.Equal(sorted(p.CIDRs), sorted(had.CIDRs))
-		})
-	})
+	return t.Consent(o).Restrict(&model.Router{Name: o.ID(), Peerings: entries}).Peerings
 }
 
 // maxPeeringPrefixes is the CRD's limit of PeeringStatus.Prefixes: each of the cidrs, and both prefixes of each network.

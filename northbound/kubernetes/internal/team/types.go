@@ -31,8 +31,8 @@ type Object struct {
 	// Allocated is what kvnet has chosen for the object before. It counts where the store has nothing.
 	Allocated Allocated
 
-	// peerings are those of a Router, valid or not, as they are stored. One that is being deleted has none.
-	peerings []model.Peering
+	// consent is that of a Router's spec. One that is being deleted has none.
+	consent Consent
 }
 
 // Spec is the spec of one of the kinds.
