@@ -105,7 +105,7 @@ func (w *world) acceptedObjects() map[string]bool {
 }
 
 // objectsWarnedOfBlanks prints their names.
-const objectsWarnedOfBlanks = `kubectl get events -o json | jq -r '.items[] | select(.message | test("EmptyValue|RuleWithoutPeer")).involvedObject.name'`
+const objectsWarnedOfBlanks = `kubectl get events -o json | jq -r '.items[] | select(.message | test("EmptyValue|admits nobody")).involvedObject.name'`
 
 // expectBlankOutcomes waits until the objects that were written in some ways have their outcomes.
 func (w *world) expectBlankOutcomes(prefix string, ways ...string) {
@@ -147,7 +147,7 @@ func TestEachBlankFieldIsRejectedOrWarnedOfIfItAdmitsMore(t *testing.T) {
 			rules: [{id: a, securityGroupId: g, direction: ingress, remoteIpPrefix: null}]}}`,
 			`{apiVersion: kubevirt.io/v1, kind: SecurityGroupRule, metadata: {name: onos-rule}, spec: {id: b, securityGroupId: g, direction: ingress, protocol: null}}`)
 		w.prints(objectsWarnedOfBlanks, "onos-group", "onos-rule")
-		w.until(networking+"/security-group/g", `"id":"a"`, `"id":"b"`)
+		w.until(networking+"/security-group/g", `"id":"g"`, `!"id":"a"`, `!"id":"b"`)
 	})
 }
 

@@ -48,7 +48,7 @@ func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
 	}
 	_ = json.Unmarshal(o.RawStatus, &present) // what cannot be read is overwritten
 	setCondition(&present.Conditions, c)
-	setDegraded(&present.Conditions, o, slices.Concat(in.warnings, last.warnings))
+	setDegraded(&present.Conditions, o, slices.Concat(in.warnings, last.warnings, o.Warnings))
 	next := team.Status(in.DB.View, spec, last.exposure, present.Conditions)
 	if s, ok := next.(team.FloatingIPStatus); ok && c.Reason == reasonWaiting && leadsToStoppedVM(in.Input, spec.ID()) {
 		s.VMStopped = new(true)

@@ -160,8 +160,9 @@ var Checks = Table{
 	},
 	{
 		Name: "RuleWithoutPeer", Severity: Advisory, Field: "rules[0].cluster",
-		Summary: "A rule's only peer is turned off, so it admits every address. The stored rule does not show that.",
-		Example: "security-group/web {rules: [{direction: ingress, cluster: false}]}",
+		Summary:         "A rule's only peer is turned off, so it admits every address. The stored rule does not show that.",
+		Example:         "security-group/web {rules: [{direction: ingress, cluster: false}]}",
+		NotInKubernetes: "such a rule is left out, which InvalidValue says",
 	},
 	{
 		Name: "AuditGroup", Severity: Advisory, Field: "audit", Run: single(auditGroup),

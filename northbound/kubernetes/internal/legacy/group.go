@@ -91,7 +91,7 @@ func rulesApart(in source.Input, mayDelete MayDelete, group string, stored *mode
 		if !isApart(r) {
 			continue
 		}
-		if o := in.ByUID(source.SecurityGroupRules, r.Origin.UID); synced && byID[r.ID] == nil && (o == nil || o.Err == nil) {
+		if o := in.ByUID(source.SecurityGroupRules, r.Origin.UID); synced && byID[r.ID] == nil && (o == nil || o.Err == nil || errors.Is(o.Err, source.ErrAdmitsNobody)) {
 			if kept = defined(); kept == nil {
 				continue
 			}

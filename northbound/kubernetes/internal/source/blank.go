@@ -3,12 +3,14 @@ package source
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -32,17 +34,56 @@ func (e *BlankError) Error() string {
 	return e.Path + " has no value: " + blankAdvice
 }
 
+// ErrAdmitsNobody marks the error of a SecurityGroupRule that is left out of its group.
+var ErrAdmitsNobody = errors.New("the rule admits nobody")
+
 // checkBlankValues names the keys of a spec that look like a setting and are none, as a template with an unset variable makes them.
-// Some in a selector or in a FirewallPolicy make the object invalid instead.
+// Some in a selector or in a FirewallPolicy make the object invalid instead. A security rule that would admit more is left out.
 func (o *Object) checkBlankValues(raw []byte, lastApplied string) warning.List {
 	blanks := findBlanks(o.Kind, raw, lastApplied)
 	if blanks.invalid == "" || o.Spec == nil {
-		return blanks.found
+		return append(o.leaveOut(blanks.rules), blanks.found...)
 	}
 	o.Err = cmp.Or(o.Err, error(&BlankError{Path: blanks.invalid}))
 	o.Spec.Err = o.Err
 	o.Spec.Spec = nil // as for a selector that cannot be read
 	return nil
+}
+
+// blankRule is a security rule that lacks a restriction, because a key is blank or false.
+type blankRule struct {
+	// path is empty for a SecurityGroupRule.
+	path string
+	why  error
+}
+
+// leaveOut takes rules out of a group or a SecurityGroupRule, and returns the warnings about them.
+func (o *Object) leaveOut(rules []blankRule) (found warning.List) {
+	if len(rules) == 0 {
+		return nil
+	}
+	isBlank := map[string]bool{}
+	for _, r := range rules {
+		isBlank[r.path] = true
+		found.Add(diagnosis.InvalidValue, "%v", r.why)
+	}
+	switch group := o.Wanted.(type) {
+	case Rule:
+		o.Wanted, o.Err = nil, fmt.Errorf("spec: %w", rules[0].why)
+		return nil
+	case *api.SecurityGroup:
+		written := group.Rules
+		group.Rules = []api.SecurityGroupRule{}
+		for i, rule := range written {
+			if !isBlank[fmt.Sprintf("rules[%d]", i)] {
+				group.Rules = append(group.Rules, rule)
+			}
+		}
+	}
+	if o.Spec != nil {
+		o.Spec.LeaveOutRules(isBlank)
+	}
+	return found
 }
 
 func findBlanks(k *Kind, raw []byte, lastApplied string) blankFinder {
@@ -58,6 +99,7 @@ type blankFinder struct {
 	isPolicy bool
 	hasRules bool
 	found    warning.List
+	rules    []blankRule
 	invalid  string // the path of the first key that makes the object invalid
 }
 
@@ -82,17 +124,43 @@ func (b *blankFinder) walk(path string, live, applied any, isRule bool) {
 	case []any:
 		written, _ := applied.([]any)
 		areRules := b.hasRules && slices.Contains([]string{"ingress", "egress", "rules"}, path)
+		same := make([]any, len(live))
+		if len(written) == len(live) {
+			copy(same, written)
+		}
+		if areRules {
+			findMovedRules(same, live, written)
+		}
 		for i, element := range live {
-			var same any
-			if len(written) == len(live) {
-				same = written[i]
-			}
-			b.walk(fmt.Sprintf("%s[%d]", path, i), element, same, areRules)
+			b.walk(fmt.Sprintf("%s[%d]", path, i), element, same[i], areRules)
 		}
 	case map[string]any:
 		written, _ := applied.(map[string]any)
 		b.walkObject(path, live, written, isRule)
 	}
+}
+
+// findMovedRules corrects same, which has the written rule at the position of each live one. A patch may have moved the
+// rules without updating the manifest.
+func findMovedRules(same, live, written []any) {
+	byValues := map[string]any{}
+	for _, rule := range written {
+		byValues[valuesOf(rule)] = rule
+	}
+	for i, rule := range live {
+		values := valuesOf(rule)
+		if moved, ok := byValues[values]; ok && (same[i] == nil || valuesOf(same[i]) != values) {
+			same[i] = moved
+		}
+	}
+}
+
+// valuesOf returns a text that is equal for rules which differ only in keys without a value.
+func valuesOf(rule any) string {
+	fields, _ := rule.(map[string]any)
+	fields = maps.Clone(fields)
+	maps.DeleteFunc(fields, func(_ string, value any) bool { return value == nil })
+	return fmt.Sprintf("%#v", fields)
 }
 
 func (b *blankFinder) walkObject(path string, live, written map[string]any, isRule bool) {
@@ -102,23 +170,40 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 			all[key] = nil
 		}
 	}
-	hasPeer := slices.ContainsFunc(peerKeys, func(key string) bool { return filled(live[key]) && live[key] != false })
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		at := strings.TrimPrefix(path+"."+model.Shown(key), ".")
-		switch isPeer := isRule && slices.Contains(peerKeys, key); {
-		case all[key] == nil && b.invalidates(path, key, live):
-			b.invalid = cmp.Or(b.invalid, at)
-		case all[key] != nil && !isPeer:
+		switch {
+		case isRule && widensRule(all, key):
+			b.rules = append(b.rules, blankRule{path, blankRuleError(at, all[key])})
+		case isRule && slices.Contains(peerKeys, key): // the rule has another peer
+		case all[key] != nil:
 			b.walk(at, live[key], written[key], false)
-		case len(b.found) > MaxReasons, isPeer && hasPeer:
-		case isPeer && all[key] == false:
-			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "false")))
-		case isPeer:
-			b.found = append(b.found, warning.Warning(lint.OpenRule(at, "empty")))
-		case isRule && (key == "port" || key == "protocol"):
-			b.found.Add(diagnosis.EmptyValue, "%s has no value, so the rule admits every %s: %s", at, key, blankAdvice)
-		default:
+		case b.invalidates(path, key, live):
+			b.invalid = cmp.Or(b.invalid, at)
+		case len(b.found) <= MaxReasons:
 			b.found.Add(diagnosis.EmptyValue, "%s has no value, so it counts as absent: %s", at, blankAdvice)
 		}
 	}
+}
+
+// widensRule reports whether a key of a security rule is blank or turned off, and the rule would admit more without it.
+func widensRule(rule map[string]any, key string) bool {
+	namesPeer := func(key string) bool { return filled(rule[key]) && rule[key] != false }
+	switch {
+	case slices.Contains(peerKeys, key):
+		return !slices.ContainsFunc(peerKeys, namesPeer)
+	case rule[key] != nil:
+		return false
+	case key == "portRangeMin" || key == "portRangeMax":
+		return lint.RestrictsRule(key, func(other string) string { return fmt.Sprint(cmp.Or[any](rule[other], "")) })
+	}
+	return key == "port" || key == "protocol"
+}
+
+func blankRuleError(path string, value any) error {
+	state := "has no value"
+	if value == false {
+		state = "is false"
+	}
+	return fmt.Errorf("%s %s, so %w: set it, or remove it if all are meant, and apply the file again", path, state, ErrAdmitsNobody)
 }

@@ -18,6 +18,17 @@ func (s *SecurityGroupSpec) directions() iter.Seq2[string, []Rule] {
 	}
 }
 
+// LeaveOutRules makes those rules of a SecurityGroup admit nobody whose paths, such as "ingress[0]", are in a set.
+func (o *Object) LeaveOutRules(paths map[string]bool) {
+	if spec := specOf[*SecurityGroupSpec](o); spec != nil {
+		for direction, rules := range spec.directions() {
+			for i := range rules {
+				rules[i].leftOut = paths[rulePath{direction, i}.String()]
+			}
+		}
+	}
+}
+
 // withoutPeer translates all of a rule but Network and SecurityGroup.
 func (r Rule) withoutPeer(direction string, f model.Family) model.SecurityGroupRule {
 	rule := model.SecurityGroupRule{Direction: direction, RemoteIPPrefix: r.CIDR}
@@ -57,6 +68,9 @@ func (t Translator) translateGroup(r *Result, o *Object, spec *SecurityGroupSpec
 	var paths, paths6 []string
 	for direction, written := range spec.directions() {
 		for i, w := range written {
+			if w.leftOut {
+				continue
+			}
 			rule, rule6 := w.withoutPeer(direction, model.IPv4), w.withoutPeer(direction, model.IPv6)
 			path := fmt.Sprintf("%s[%d]", direction, i)
 			var peer Ref

@@ -43,15 +43,15 @@ examples:
 - check: IdleSourceRange
   says: 'loadBalancerSourceRanges 0.0.0.0/32 admits no client'
   objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, loadBalancerSourceRanges: [0.0.0.0/32]}}]
-- check: RuleWithoutPeer
-  says: 'ingress[0].cluster is false'
+- check: InvalidValue
+  says: 'ingress[0].cluster is false, so the rule admits nobody'
   objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: 22, cluster: false}]}}]
-- check: RuleWithoutPeer
-  says: 'egress[1].cidr is empty'
+- check: InvalidValue
+  says: 'egress[1].cidr has no value, so the rule admits nobody: set it, or remove it if all are meant, and apply the file again'
   objects: [{<<: *group, spec: {vmSelector: {}, egress: [{protocol: ICMP}, {protocol: TCP, cidr: null}]}}]
 - check: EmptyValue
-  says: 'ingress[0].port has no value, so the rule admits every port: give it one or remove it, and apply the file again'
-  objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: null}]}}]
+  says: 'egress has no value, so it counts as absent: give it one or remove it, and apply the file again'
+  objects: [{<<: *group, spec: {vmSelector: {}, egress: null, ingress: []}}]
 - check: UnusableAddress
   says: 'ipAddress 10.10.0.255 is the broadcast address'
   objects:
