@@ -109,7 +109,8 @@ spec:
                 maxItems: 64
                 type: array
               grantedMacs:
-                description: The ranges, inside which VMs may have allowedMacs.
+                description: The ranges, inside which VMs may have allowedMacs, and
+                  a vendor's MAC or one of 52:54:00 as their own.
                 items:
                   description: MACRange is a range of unicast MACs, both ends included.
                   properties:

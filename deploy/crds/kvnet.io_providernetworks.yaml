@@ -274,9 +274,9 @@ spec:
                 maxItems: 64
                 type: array
               grantedMacs:
-                description: The ranges, inside which VMs may have allowedMacs. No
-                  host of the physical network may have a MAC there. At most 64. Defaults
-                  to none.
+                description: |-
+                  The ranges, inside which VMs may have allowedMacs, and, unless ipv4Mode is External, a vendor's MAC or one of 52:54:00 as their own.
+                  No host of the physical network may have a MAC there. At most 64. Defaults to none.
                 items:
                   description: MACRange is a range of unicast MACs, both ends included.
                   properties:

@@ -171,3 +171,10 @@ func (v View) ReservedAddress(o *source.Object, iface string) (address team.Clai
 func (v View) HasReservedMAC(vm *source.Object, mac model.MAC) bool {
 	return slices.ContainsFunc(v.ledger.Reservations.Of(string(vm.UID)), func(value reservation.Value) bool { return value.MAC == mac })
 }
+
+// HasReservedPortMAC reports whether a MAC is reserved for a VM because its port in a network had it.
+func (v View) HasReservedPortMAC(vm *source.Object, network string, mac model.MAC) bool {
+	return slices.ContainsFunc(v.ledger.Reservations.Of(string(vm.UID)), func(value reservation.Value) bool {
+		return value.Use == reservation.PortMAC && value.Network == network && value.MAC == mac
+	})
+}

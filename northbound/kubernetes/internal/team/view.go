@@ -243,7 +243,7 @@ type AvailableNetworkStatus struct {
 	// If External, kvnet gives VMs no IPv4 addresses: they have static ones, or use the network's own DHCP server.
 	// +kubebuilder:validation:Enum=DHCP;External
 	IPv4Mode IPv4Mode `json:"ipv4Mode,omitempty"`
-	// The ranges, inside which VMs may have allowedMacs.
+	// The ranges, inside which VMs may have allowedMacs, and a vendor's MAC or one of 52:54:00 as their own.
 	// +kubebuilder:validation:MaxItems=64
 	GrantedMACs []MACRange `json:"grantedMacs,omitempty"`
 	// The prefixes, inside which VMs may have allowedAddresses.

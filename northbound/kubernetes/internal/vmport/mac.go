@@ -1,6 +1,7 @@
 package vmport
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -19,11 +20,11 @@ import (
 
 // chooseMAC returns the MAC for an interface for which KubeVirt reports none.
 func (r *request) chooseMAC() model.MAC {
-	if r.old != nil {
+	if r.old != nil && r.checkGrantedMAC(r.old.MAC) == nil {
 		return r.old.MAC
 	}
 	if former := (team.Claim{MAC: r.former.MAC}); former.HasValue() && !r.former.MACRequested {
-		err := r.checkFreeMAC(former.MAC)
+		err := cmp.Or(r.checkGrantedMAC(former.MAC), r.checkFreeMAC(former.MAC))
 		if err == nil && !r.restoring && r.claims.IsOutranked(r.vm, former) {
 			err = claim.ErrOutranked
 		}
@@ -36,7 +37,7 @@ func (r *request) chooseMAC() model.MAC {
 	for sum := sha256.Sum256([]byte(string(r.vm.UID) + "/" + r.Name)); ; sum = sha256.Sum256(sum[:]) {
 		mac := model.MAC(sum[:])
 		mac[0] = mac[0]&^1 | 2 // unicast, locally administered
-		if r.checkFreeMAC(mac) == nil {
+		if !needsGrant(mac) && r.checkFreeMAC(mac) == nil {
 			return mac
 		}
 	}
@@ -46,6 +47,30 @@ func (r *request) chooseMAC() model.MAC {
 func (r *request) checkFreeMAC(mac model.MAC) error {
 	if r.infrastructureWith(mac) != "" || r.awaitsOtherVM(mac, nil) {
 		return errors.New("it is in use")
+	}
+	return nil
+}
+
+// needsGrant reports whether a host of a physical network is likely to have a MAC: it is a vendor's, or one of QEMU's.
+func needsGrant(mac model.MAC) bool {
+	const locallyAdministered = 2
+	return mac[0]&locallyAdministered == 0 || [3]byte(mac[:3]) == [3]byte{0x52, 0x54, 0x00}
+}
+
+// checkGrantedMAC refuses a MAC in a ProviderNetwork that may be a host's, such as its router's. The port would get the
+// frames that other teams send to that host. An interface keeps the MAC that it has, or has had, in that network.
+func (r *request) checkGrantedMAC(mac model.MAC) error {
+	if !needsGrant(mac) || !team.IsProvider(r.attachment.network) {
+		return nil
+	}
+	n, holder := r.in.DB.Network(r.attachment.network), r.in.DB.Port(mac)
+	switch {
+	case n.ExternalIPv4, slices.ContainsFunc(n.GrantedMACs, func(granted model.MACRange) bool { return granted.Contains(mac) }):
+	case holder != nil && holder.NetworkID == n.ID: // claimMAC decides whose port that is
+	case r.restoring && mac == r.shown.MAC, r.pod.isConfigured(), r.claims.HasReservedPortMAC(r.vm, n.ID, mac):
+	default:
+		return fmt.Errorf("its MAC %s may be that of a host, and is not within the grantedMacs of ProviderNetwork %s: "+
+			"request none or one that begins with 02, or ask the administrator to grant it", mac, r.Network)
 	}
 	return nil
 }
@@ -71,6 +96,9 @@ func (r *request) awaitsOtherVM(mac model.MAC, allowedIn *model.Network) bool {
 // claimMAC reports whether the interface may have a port with its MAC now. inherited is the port with that MAC if
 // its guest has migrated into this VM.
 func (r *request) claimMAC() (ok bool, inherited *model.Port, err error) {
+	if err := r.checkGrantedMAC(r.MAC); err != nil {
+		return false, nil, err
+	}
 	if r.old != nil && r.old.MAC == r.MAC {
 		return true, nil, nil
 	}
@@ -160,7 +188,7 @@ func MACOf(in source.Input, claims Claims, namespace, id string) (mac model.MAC,
 			return i.MAC, true
 		}
 		_, ports := scope(in, vm.Path())
-		r, _ := newRequest(in, claims, vm, i, presentPort(in, ports, vm, i.Name)) // the MAC does not depend on the network
+		r, _ := newRequest(in, claims, vm, i, presentPort(in, ports, vm, i.Name)) // it gets a MAC even without a network
 		return r.chooseMAC(), true
 	}
 	return mac, false

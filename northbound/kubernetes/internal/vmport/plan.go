@@ -31,6 +31,7 @@ type Claims interface {
 	CheckRequest(*source.Object, team.Claim) error
 	HasReserved(*source.Object, team.Claim) bool
 	HasReservedMAC(*source.Object, model.MAC) bool
+	HasReservedPortMAC(vm *source.Object, network string, mac model.MAC) bool
 	ReservedAddress(vm *source.Object, iface string) (address team.Claim, isGranted bool)
 	IsMACReserved(*source.Object, model.MAC, *model.Network) bool
 	IsPrefixReserved(*source.Object, netip.Prefix, *model.Network) bool
