@@ -153,3 +153,54 @@ func TestARefusedChangeOfAVMPreservesNeitherGroupsNorAccess(t *testing.T) {
 	l.apply("", namespaceYAML("red", "{}"))
 	l.wantPorts("guest", "")
 }
+
+func TestAnInvalidProviderNetworkOffersItsFormerTermsToNobodyNew(t *testing.T) {
+	const onlyBlue, typo = "namespaceSelector: {matchLabels: {team: blue}}, ", "namespaceSelector: {}, mtu: typo, "
+	l := newTeamLab(t)
+	outside := func(fields string) {
+		l.apply("", teamYAML(team.KindProviderNetwork, "wan", "{physicalNetwork: wan, cidr: 198.51.100.0/24, pool: {start: 198.51.100.100, end: 198.51.100.199}, external: true, "+fields+"}"))
+	}
+	users := func() (names []string) {
+		for _, namespace := range seededTeams {
+			names = append(names, fmt.Sprint(l.port(namespace, "vm") != nil, l.db.Snapshot().Router(namespace+"/edge").External != nil))
+		}
+		return names
+	}
+	l.offerLAN(onlyBlue + "ipv4Mode: External")
+	outside(onlyBlue)
+	for i, namespace := range seededTeams {
+		l.apply(namespace, instanceYAML("vm", "lan", macOf(i+1), true, ""), teamYAML(team.KindRouter, "edge", "{networks: [], external: wan}"))
+	}
+	l.offerLAN(typo)
+	outside(typo + "blockedPrefixes: [10.0.0.0/8]")
+	wantEqual(t, "with stricter terms", users(), "[true true false false]")
+	l.offerLAN(typo + "ipv4Mode: External")
+	outside(typo)
+	wantEqual(t, "with the same terms", users(), "[true true true true]")
+}
+
+func TestAnInvalidServiceThatMayBeInternalPublishesNothingNew(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.apply("blue", serviceYAML("web", "", "selector: {app: web}, ports: [{port: 80}], loadBalancerSourceRanges: [192.0.2.0/24]"))
+	before := l.writes
+	l.apply("blue", serviceYAML("web", "kvnet.io/internal: ture", "selector: {app: web}, ports: [{port: 80}, {port: 22}]"))
+	wantEqual(t, "writes", l.writes-before, "0")
+	l.apply("blue", instanceYAML("web-3", "app", macOf(9), true, webLabel))
+	wantEqual(t, "members", len(l.db.Snapshot().LoadBalancer("blue/web").Members), "2")
+}
+
+func TestAStaticRouteWithoutItsNextHopStaysOffTheDefaultRoute(t *testing.T) {
+	l := newTeamLab(t)
+	l.addBlue()
+	routes := func(hop, hop6 string) {
+		l.apply("blue", edgeYAML(fmt.Sprintf("external: outside, routes: [{destination: 10.99.0.0/24, nextHop: %s}, {destination: 'fd00:99::/64', nextHop: '%s'}]", hop, hop6)))
+		l.wantStatus(team.KindRouter, "blue/edge", `"reason":"Invalid"`, "routes[0].nextHop")
+	}
+	routes("10.11.0.9", "fd00:11::9")
+	l.wantOffDefaultRoute("blue/edge", true, "10.99.0.5", "fd00:99::5")
+	routes("10.10.0.1", "fd00:10::1")
+	l.wantOffDefaultRoute("blue/edge", true, "10.99.0.5", "fd00:99::5")
+	routes("203.0.113.9", "fd00:10::9")
+	l.wantOffDefaultRoute("blue/edge", false, "10.99.0.5")
+}

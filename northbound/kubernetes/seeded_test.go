@@ -26,7 +26,7 @@ var update = flag.Bool("update", false, "rewrite testdata/seeded.txt")
 var seededValues = map[string][]string{
 	"NET":    {"app", "db"},
 	"ANY":    {"app", "app", "db", "lan", "blue/app", "other", "blue/old"},
-	"NETS":   {"app", "db", "app, db"},
+	"NETS":   {"app", "db", "app, db", "app, far", "app, db, far"},
 	"ROUTER": {"edge", "edge", "second"},
 	"NAME":   {"web", "second"},
 	"VM":     {"web-1", "web-2", "db-1", "two"},
@@ -41,16 +41,23 @@ var seededValues = map[string][]string{
 	"OF_NETWORK": {"", "dnsDomain: corp", "namespaceSelector: {}", "cidr6: 'fd00:1::/64'", "defaultRoute: false", "clusterIngress: true", "mtu: 1450",
 		"namespaceSelector: {matchLabels: {team: red}}", "dnsServers: [127.0.0.53]", "ipv6Mode: typo", "ipv4Mode: External"},
 	"OF_ROUTER": {"", "external: outside", "external: outside", "external: outside, routeExternal: true",
-		"external: outside, routes: [{destination: 10.99.0.0/24, nextHop: 10.10.0.9}]"},
+		"external: outside, routes: [{destination: 10.99.0.0/24, nextHop: 10.10.0.9}]", "external: outside, routes: [{destination: 10.99.0.0/24, nextHop: 10.20.0.9}]"},
+	"PEERS":      {"10.50.0.0/15", "10.50.0.0/15", "10.50.0.0/15, 'fd00:1::/64'", "10.51.0.0/16"},
+	"KEY":        {"4f9c27d1", "4f9c27d1", "4f9c27d1", "77e01b3a"},
+	"CLIENTS":    {"", "198.51.100.0/24", "192.0.2.0/24"},
+	"DIRECTION":  {"ingress", "egress"},
 	"OF_SERVICE": {"", `kvnet.io/internal: "true"`, "kvnet.io/network: db", "kvnet.io/share-address: router", "kvnet.io/internal: typo"},
-	"OF_OUTSIDE": {"", "dnsServers: [192.0.2.53]", "floatingPool: {start: 198.18.0.1, end: 198.18.0.250}", "routedPrefixes: [10.0.0.0/8]"},
-	"OF_LAN":     {"", "ipv4Mode: External", "dnsDomain: lan", `grantedMacs: [{start: "52:54:00:00:00:00", end: "52:54:00:00:00:ff"}]`},
-	"OF_OLD":     {"", `,"sharedWith":["red"]`, `,"sharedWith":[]`, `,"grantedAddresses":["10.10.0.0/24"]`, ",typo"},
+	"OF_OUTSIDE": {"", "dnsServers: [192.0.2.53]", "floatingPool: {start: 198.18.0.1, end: 198.18.0.250}", "routedPrefixes: [10.0.0.0/8]",
+		"blockedPrefixes: [198.51.100.0/24]"},
+	"OF_LAN": {"", "ipv4Mode: External", "dnsDomain: lan", `grantedMacs: [{start: "52:54:00:00:00:00", end: "52:54:00:00:00:ff"}]`},
+	"OF_OLD": {"", `,"sharedWith":["red"]`, `,"sharedWith":[]`, `,"grantedAddresses":["10.10.0.0/24"]`, ",typo"},
 	"ASKS": {`"ipAddress":"10.10.0.9"`, `"ipAddress":"10.10.0.1"`, `"allowedAddresses":["10.10.0.10"]`, `"allowedAddresses":["10.10.0.0/28"]`,
 		`"allowedMacs":["52:54:00:00:00:01"]`, `"bandwidth":{"egress":"1M"}`, `"ipAddress":7`},
 }
 
-// seededManifests returns objects of a namespace, whose number is $N, and objects of the cluster.
+var seededTeams = []string{"blue", "red"}
+
+// seededManifests returns objects of a namespace, whose number is $N and whose peer is $OTHER, and objects of the cluster.
 func seededManifests() (namespaced, global []string) {
 	const asks = `labels: {app: $APP}, annotations: {interfaces: '[{"network":"app",$ASKS}]'}`
 	const twoInterfaces = `{domain: {devices: {interfaces: [{name: a}, {name: b}]}},
@@ -59,11 +66,12 @@ func seededManifests() (namespaced, global []string) {
 		teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24, $OF_NETWORK}"),
 		teamYAML(team.KindNetwork, "db", "{cidr: $CIDR, $OF_NETWORK}"),
 		teamYAML(team.KindRouter, "$ROUTER", "{networks: [$NETS], $OF_ROUTER}"),
+		teamYAML(team.KindRouter, "edge", "{networks: [$NETS], peerings: [{namespace: $OTHER, router: edge, key: $KEY, cidrs: [$PEERS]}], $OF_ROUTER}"),
 		teamYAML(team.KindFloatingIP, "web-1", "{vm: $VM}"),
 		teamYAML(team.KindFloatingIP, "second", "{vm: $VM, externalAddress: 203.0.113.150}"),
 		teamYAML(team.KindFloatingIP, "second", "{network: $NET, address: $IP}"),
-		teamYAML(team.KindSecurityGroup, "$NAME", "{vmSelector: {matchLabels: {app: $APP}}, ingress: [{protocol: TCP, port: $PORT, $PEER}]}"),
-		serviceYAML("$NAME", "$OF_SERVICE", "selector: {app: $APP}, ports: [{port: $PORT}]"),
+		teamYAML(team.KindSecurityGroup, "$NAME", "{vmSelector: {matchLabels: {app: $APP}}, $DIRECTION: [{protocol: TCP, port: $PORT, $PEER}]}"),
+		serviceYAML("$NAME", "$OF_SERVICE", "selector: {app: $APP}, ports: [{port: $PORT}], loadBalancerSourceRanges: [$CLIENTS]"),
 		serviceYAML("$NAME", `kvnet.io/internal: "true"`, "selector: {app: $APP}, ports: [{port: $PORT}], loadBalancerIP: $IP"),
 		instanceYAML("web-1", "$ANY", "02:00:00:00:0$N:01", true, "labels: {app: $APP}"),
 		instanceYAML("web-2", "app", "02:00:00:00:0$N:02", true, asks),
@@ -79,7 +87,13 @@ func seededManifests() (namespaced, global []string) {
 		teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: $SELECT, $OF_LAN}"),
 		namespaceYAML("$TEAM", "{team: $TEAM}"),
 		definitionText("blue", "old", 10, "$OF_OLD", "kvnet"),
+		teamYAML(team.KindFirewallPolicy, "deny", "{priority: 1, action: Deny, namespaceSelector: $SELECT, $DIRECTION: [{protocol: TCP, port: $PORT}]}"),
+		"{kind: Node, metadata: {name: w2}, status: {addresses: [{type: InternalIP, address: 192.168.0.12}]}}",
 		onosYAML("SecurityGroup", "id: o, name: o"),
+		onosYAML("SecurityGroupRule", "id: r, securityGroupId: o, direction: $DIRECTION, protocol: TCP, portRangeMin: $PORT"),
+		onosYAML("LoadBalancer", "name: o, networkId: old, vip: 10.10.0.200, members: [$IP], rules: [{protocol: TCP, portRangeMin: $PORT, portRangeMax: 8080}]"),
+		onosYAML("FloatingIP", "id: o, routerName: none, networkName: none, floatingIp: 192.0.2.9, fixedIp: $IP"),
+		onosYAML("VirtualRouter", `name: o, mac: "fe:00:00:00:00:01", internal: [old], peerings: [{router: p, key: $KEY, cidrs: [$PEERS]}]`),
 		onosYAML("VirtualRouter", `name: o, mac: "fe:00:00:00:00:01", internal: [old], routes: [{destination: 10.99.0.0/24, nexthop: $IP}]`),
 	}
 	return namespaced, global
@@ -103,27 +117,34 @@ func newSeededLab(t *testing.T, seed uint64) *seededLab {
 
 func (l *seededLab) pick(list []string) string { return list[l.random.IntN(len(list))] }
 
-// change makes one change, reconciles what that queues, and describes it.
-func (l *seededLab) change() string {
-	n := l.random.IntN(2)
-	namespace := []string{"blue", "red"}[n]
+// draw returns the manifest of an object of the cluster, or of one in a team's namespace.
+func (l *seededLab) draw(isGlobal bool) (namespace, manifest string) {
+	n := l.random.IntN(len(seededTeams))
 	manifests, global := seededManifests()
-	switch x := l.random.IntN(30); {
-	case x == 0:
-		agent := model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1400 + 100*n}}}
-		l.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: agent}}})
-		l.drain()
-		return fmt.Sprint("an agent reports ", agent.MTUs)
-	case x < 7:
-		namespace = ""
-		manifests = global
+	if namespace = seededTeams[n]; isGlobal {
+		namespace, manifests = "", global
 	}
-	text := os.Expand(l.pick(manifests), func(name string) string {
-		if name == "N" {
+	return namespace, os.Expand(l.pick(manifests), func(name string) string {
+		switch name {
+		case "N":
 			return fmt.Sprint(n + 1)
+		case "OTHER":
+			return seededTeams[1-n]
 		}
 		return l.pick(seededValues[name])
 	})
+}
+
+// change makes one change, reconciles what that queues, and describes it.
+func (l *seededLab) change() string {
+	x := l.random.IntN(30)
+	if x == 0 {
+		agent := model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1400 + 100*l.random.IntN(2)}}}
+		l.db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: agent}}})
+		l.drain()
+		return fmt.Sprint("an agent reports ", agent.MTUs)
+	}
+	namespace, text := l.draw(x < 9)
 	o := manifestIn(l.t, namespace, text)[0]
 	if l.random.IntN(7) == 0 && o.Kind != source.Namespaces {
 		l.delete(o.Kind, o.Path())
@@ -263,14 +284,17 @@ func TestNothingIsFollowedForWhatIsGone(t *testing.T) {
 
 var namespacedName = regexp.MustCompile(`\b(blue|red)/[\w:-]+`)
 
-// expectNoForeignNames allows a VM only the networks that it names itself. In an ONOS-style network, names are global.
+// expectNoForeignNames allows a VM only the networks that it names itself, and a Router its peers. In an ONOS-style network, names are global.
 func (l *seededLab) expectNoForeignNames() {
 	for _, line := range l.picture() {
 		names := namespacedName.FindAllStringSubmatch(line, -1)
-		if len(names) == 0 || !strings.HasPrefix(line, "event ") && !strings.HasPrefix(line, "status ") {
+		if len(names) == 0 || strings.HasPrefix(line, "status FirewallPolicy ") || !strings.HasPrefix(line, "event ") && !strings.HasPrefix(line, "status ") {
 			continue
 		}
 		var written []string
+		if strings.HasSuffix(strings.TrimSuffix(names[0][0], ":"), "/edge") {
+			written = []string{"blue/edge", "red/edge"}
+		}
 		if vm := l.latest().VM(strings.TrimSuffix(names[0][0], ":")); vm != nil {
 			written = append(written, "blue/app") // where it may be until it restarts
 			for _, i := range vm.VM.Interfaces {

@@ -29,6 +29,10 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		GrantedMACs       json.RawMessage `json:"grantedMacs"`
 		GrantedAddresses  json.RawMessage `json:"grantedAddresses"`
 		External          bool            `json:"external"`
+		Plain             any             `json:"plain"`
+		IPv4Mode          json.RawMessage `json:"ipv4Mode"`
+		BlockedPrefixes   json.RawMessage `json:"blockedPrefixes"`
+		AllowedPrefixes   json.RawMessage `json:"allowedPrefixes"`
 	}
 	if json.Unmarshal(raw, &s) != nil {
 		return nil
@@ -37,11 +41,13 @@ func readableSpec(kind Kind, raw []byte) Spec {
 	if s.NamespaceSelector != nil && namespaces.UnmarshalJSON(s.NamespaceSelector) != nil {
 		return nil
 	}
+	var mode IPv4Mode
+	_ = json.Unmarshal(s.IPv4Mode, &mode) // one that is absent or unreadable is not External
 	switch kind {
 	case KindNetwork:
-		return &NetworkSpec{NamespaceSelector: namespaces}
+		return &NetworkSpec{NamespaceSelector: namespaces, IPv4Mode: mode, Plain: s.Plain == true}
 	case KindProviderNetwork:
-		p := &ProviderNetworkSpec{NamespaceSelector: namespaces, External: s.External}
+		p := &ProviderNetworkSpec{NamespaceSelector: namespaces, External: s.External, IPv4Mode: mode}
 		if s.RouterBandwidth != nil && json.Unmarshal(s.RouterBandwidth, &p.RouterBandwidth) != nil {
 			p.RouterBandwidth.Ingress = "unreadable" // which is no valid rate either
 		}
@@ -51,6 +57,12 @@ func readableSpec(kind Kind, raw []byte) Spec {
 		}
 		if s.GrantedAddresses != nil && json.Unmarshal(s.GrantedAddresses, &p.GrantedAddresses) != nil {
 			p.GrantedAddresses = everything
+		}
+		if s.BlockedPrefixes != nil && json.Unmarshal(s.BlockedPrefixes, &p.BlockedPrefixes) != nil {
+			p.BlockedPrefixes = everything
+		}
+		if s.AllowedPrefixes != nil && json.Unmarshal(s.AllowedPrefixes, &p.AllowedPrefixes) != nil {
+			p.AllowedPrefixes = nil
 		}
 		if s.FloatingPool != nil && json.Unmarshal(s.FloatingPool, &p.FloatingPool) != nil {
 			p.FloatingPool = Pool{Start: netip.IPv4Unspecified()} // which is no valid pool either
@@ -133,6 +145,7 @@ func (t Translator) standIn(o *Object) *Object {
 		address := stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID()))
 		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil && (written.Internal || !written.wantsOnlyIPv6() || !lb.VIP6.IsValid()), cmp.Or(address, &model.FloatingIP{}).ShareKey
 		spec.HealthCheck, spec.PreserveClientAddress = new(lb.HealthCheck != nil), lb.PreserveClientAddress
+		spec.frozen = written.mayBeInternal && address != nil || written.Network != "" && written.Network != spec.Network
 		out.Spec = &spec
 	}
 	return &out
@@ -161,6 +174,13 @@ func (t Translator) withoutRevoked(o *Object) *model.Network {
 		return nil
 	}
 	return &n
+}
+
+// isStricterThan reports whether the spec of an invalid ProviderNetwork may forbid something that the stored one, which may
+// be nil, allows. Its selector may be wider too, and was not meant for those terms.
+func (s *ProviderNetworkSpec) isStricterThan(n *model.Network) bool {
+	return n != nil && (n.ExternalIPv4 && s.IPv4Mode != IPv4External ||
+		!slices.Equal(s.BlockedPrefixes, n.BlockedPrefixes) || !slices.Equal(s.AllowedPrefixes, n.AllowedPrefixes))
 }
 
 // commonPrefixes returns the parts of the stored prefixes that are still granted.

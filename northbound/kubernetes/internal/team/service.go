@@ -58,6 +58,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		vm.Ready = (vm.Ready || spec.PublishNotReadyAddresses) && (vm.Pod == nil || !vm.Pod.Terminating)
 		namesCurrent = namesCurrent || slices.Contains(vm.Networks, current)
 		for _, p := range ports {
+			if spec.frozen && !hasMember(old, p.NetworkID, p.IP) {
+				continue
+			}
 			b := backend{p, vm}
 			// The kubelet probes a pod on eth0, so it is Ready without this interface too.
 			if b.isReadyPod() && t.Cluster.PodLacksInterface(p) {
@@ -79,6 +82,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 		r.dropUnusable(old.VIP, network.ID)
 	} else if network != nil {
 		lb := t.withTargetNumbers(spec, old, backends[network.ID]).balancer(r, o.ID(), old, dualStack)
+		if spec.frozen {
+			lb.Rules, lb.SourceRanges, lb.VIP6 = old.Rules, old.SourceRanges, old.VIP6
+		}
 		if lb.NetworkID = network.ID; old.NetworkID == network.ID {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}

@@ -65,6 +65,10 @@ type ServiceSpec struct {
 	PreserveClientAddress bool   `json:"-"`
 	ShareKey              string `json:"-"`
 	rangesFromAnnotation  bool
+	// mayBeInternal is also set if that annotation cannot be read.
+	mayBeInternal bool
+	// frozen says that the Service is invalid, and stays published where this spec may not want it. So it serves nothing new.
+	frozen bool
 }
 
 // ServicePort is a port of a Service.
