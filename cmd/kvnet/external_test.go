@@ -209,3 +209,28 @@ func TestBadCredentialsForAnExternalStoreNameTheirFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestAServerLeadsOnAnExternalStoreThatWasMarkedAsRestored(t *testing.T) {
+	t.Parallel()
+	endpoint := externalEtcd(t)
+	if _, err := kvnet(t, "cluster", "mark-restored", "--store-endpoints", endpoint); err == nil || !strings.Contains(err.Error(), "no data of kvnet") {
+		t.Fatalf("for an etcd that kvnet has never used: %v", err)
+	}
+	t.Run("before the restore", func(t *testing.T) {
+		c := start(t, t.TempDir(), "--store-endpoints", endpoint)
+		if code, body := call(t, c, http.MethodPost, "/onos/kubevirtnetworking/router", `{"name":"r","mac":"02:00:00:00:00:01"}`); code != http.StatusCreated {
+			t.Fatalf("%d %s", code, body)
+		}
+	})
+	if out, err := kvnet(t, "cluster", "mark-restored", "--store-endpoints", endpoint); err != nil || !strings.Contains(out, "Start the servers") {
+		t.Fatalf("%s: %v", out, err)
+	}
+	c := start(t, t.TempDir(), "--store-endpoints", endpoint)
+	eventually(t, "it leads", func() bool {
+		code, _ := call(t, c, http.MethodGet, "/kvnet/v1/flows", "")
+		return code == http.StatusOK
+	})
+	if code, body := call(t, c, http.MethodGet, "/onos/kubevirtnetworking/router/r", ""); code != http.StatusOK {
+		t.Errorf("the router: %d %s", code, body)
+	}
+}

@@ -13,12 +13,17 @@ import (
 // damage makes a stored value unreadable.
 func damage(t *testing.T, endpoint, key string) {
 	t.Helper()
+	putRaw(t, endpoint, key, "{")
+}
+
+func putRaw(t *testing.T, endpoint, key, value string) {
+	t.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = client.Close() }()
-	if _, err := client.Put(t.Context(), key, "{"); err != nil {
+	if _, err := client.Put(t.Context(), key, value); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -51,6 +56,17 @@ func TestAServerThatCannotReadAnObjectLeadsOnceItIsDeleted(t *testing.T) {
 	eventually(t, "it leads", func() bool {
 		code, _ := call(t, c, http.MethodGet, "/kvnet/v1/flows", "")
 		return code == http.StatusOK
+	})
+}
+
+func TestAServerDoesNotLeadAfterARollbackPastARestriction(t *testing.T) {
+	t.Parallel()
+	endpoint := externalEtcd(t)
+	putRaw(t, endpoint, "/kvnet/v1/router/r", `{"v":1000,"o":{"name":"r","mac":"02:00:00:00:00:01","laterRestriction":true}}`)
+	c := start(t, t.TempDir(), "--store-endpoints", endpoint)
+	eventually(t, "it says why it does not lead", func() bool {
+		code, body := call(t, c, http.MethodGet, "/kvnet/v1/flows", "")
+		return code == http.StatusServiceUnavailable && strings.Contains(body, `router \"r\" has a field of a later release`)
 	})
 }
 
