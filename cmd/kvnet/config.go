@@ -18,6 +18,7 @@ import (
 	"kvnet/cmd/internal/settings"
 	"kvnet/cmd/internal/usage"
 	"kvnet/handlers/dhcp"
+	"kvnet/internal/hostport"
 	"kvnet/model"
 )
 
@@ -50,8 +51,9 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.Name, "name", host, "name of this server in the cluster")
 	f.StringVar(&c.DataDir, "data-dir", "", "directory of the store; default: ./kvnet-data if it exists, else /var/lib/kvnet for root, else kvnet in the user's state directory")
 	f.StringVar(&c.RESTListen, "rest-listen", "127.0.0.1:8181", "listen address for REST")
-	f.StringVar(&c.OpenFlowListen, "openflow-listen", "0.0.0.0:6653", "listen address for plaintext OpenFlow; - disables it")
+	f.StringVar(&c.OpenFlowListen, "openflow-listen", "127.0.0.1:6653", "listen address for plaintext OpenFlow; - disables it; with --plaintext=true, the default is "+plaintextListen)
 	f.StringVar(&c.MetricsListen, "metrics-listen", "127.0.0.1:9300", "listen address for metrics; - disables them")
+	f.BoolVar(&c.MetricsTraffic, "metrics-traffic", false, "export the traffic of each VM, router, floating IP and load balancer, with names and addresses; default: true if the metrics listen on loopback")
 	f.StringVar(&c.GossipListen, "gossip-listen", "127.0.0.1:7946", "listen address for gossip (TCP and UDP)")
 	f.StringVar(&c.Advertise, "advertise", "", "host name or address at which other servers reach this one; default: derived from the listen addresses")
 	f.StringSliceVar(&c.Join, "join", nil, "gossip address of another server; may be repeated")
@@ -63,7 +65,8 @@ func (c *serverFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.StorePeerCA, "store-peer-ca", "", "CA file that verifies embedded etcd peers (PEM)")
 	externalStoreFlags(f, &c.Config.Config)
 	f.StringVar(&c.UsersFile, "users-file", "", "file of accounts: name:bcrypt-hash:role[,role] per line")
-	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept the default accounts onos:rocks and guest:guest even if REST listens beyond loopback")
+	f.StringVar(&c.AdminPasswordFile, "admin-password-file", "", "file with one line: the password of the account admin, which replaces the default accounts; ignored with --users-file")
+	f.BoolVar(&c.AllowDefaultAccounts, "allow-default-accounts", false, "accept the default accounts onos:rocks and guest:guest also beyond loopback, through a domain name, and beside other accounts")
 	f.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig file; default: the pod's service account, else the API configuration in REST")
 	c.kubernetesFlags(f)
 	c.bridgeFlags(f)
@@ -152,6 +155,9 @@ func (c *serverFlags) check(f *pflag.FlagSet) error {
 		return usage.Errorf("--rest-tls-cert and --rest-tls-key must be set together")
 	}
 	c.NoHelpers = !c.helpers
+	if !f.Changed("metrics-traffic") {
+		c.MetricsTraffic = hostport.OnLoopback(c.MetricsListen)
+	}
 	for _, name := range []string{"gossip-listen", "gossip-key-file", "advertise"} {
 		c.GossipGiven = c.GossipGiven || f.Changed(name)
 	}

@@ -16,6 +16,8 @@ import (
 const (
 	defaultCAConfigMap = "kvnet-ca"
 	minCertLifetime    = 10 * time.Second
+	// plaintextListen is the default of --openflow-listen with --plaintext=true.
+	plaintextListen = "0.0.0.0:6653"
 )
 
 func (c *serverFlags) agentFlags(f *pflag.FlagSet) {
@@ -26,17 +28,24 @@ func (c *serverFlags) agentFlags(f *pflag.FlagSet) {
 	f.DurationVar(&a.CertLifetime, "agent-cert-lifetime", 30*24*time.Hour, "lifetime of a node's certificate, at least 10s; agents renew it after half")
 	f.StringVar(&c.agentAccount, "agent-service-account", "", "NAMESPACE/NAME of the agents' service account; default: only join tokens are accepted")
 	f.StringVar(&a.CAConfigMap, "agent-ca-configmap", defaultCAConfigMap, "ConfigMap in that namespace to which the server CA is written")
-	f.BoolVar(&c.plaintext, "plaintext", true, "allow OpenFlow and OVSDB without TLS")
+	f.BoolVar(&c.plaintext, "plaintext", true, "true: accept OpenFlow without TLS from any host; false: require TLS for OpenFlow and OVSDB; default: accept OpenFlow without TLS only at --openflow-listen")
+	f.Lookup("plaintext").DefValue = "" // the default is neither true nor false
 }
 
 // checkAgents validates the agent flags and applies --plaintext.
 func (c *serverFlags) checkAgents(f *pflag.FlagSet) error {
 	a := &c.Agents
-	if !c.plaintext {
+	switch {
+	case !c.plaintext:
 		if a.Listen == "" && (c.OpenFlowTLSListen == "" || c.ManageBridges && c.OVSDBTLSCert == "") {
 			return errors.New("--plaintext=false needs --agent-listen, or --openflow-tls-listen and --ovsdb-tls-cert")
 		}
 		a.TLSOnly, c.OpenFlowListen = true, "-"
+	case f.Changed("openflow-listen"):
+	case f.Changed("plaintext"):
+		c.OpenFlowListen = plaintextListen
+	default:
+		c.OpenFlowLocalOnly = true
 	}
 	if a.Listen == "" {
 		var errs []error

@@ -8,10 +8,13 @@ gossip-key-file: @SYSCONFDIR@/kvnet/gossip-key
 agent-listen: 0.0.0.0:8184
 plaintext: false
 
+# The account admin has the password in @SYSCONFDIR@/kvnet/admin-password. A users file replaces it.
+# users-file: @SYSCONFDIR@/kvnet/users
+
 # Encrypts the tunnels with WireGuard. The nodes must reach each other at UDP port 8186.
 # encrypt-tunnels: true
 
-# For a cluster of three, copy the gossip key to each server before its first start, and add:
+# For a cluster of three, copy gossip-key and admin-password to each server before its first start, and add:
 # name: a
 # advertise: 192.0.2.1
 # gossip-listen: 0.0.0.0:7946

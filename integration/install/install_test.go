@@ -118,6 +118,8 @@ func TestServicesOfTheRPM(t *testing.T) {
 		again is_complete
 		ovs-vsctl get-controller br-int | grep ^ssl:
 		test "$(stat -c '%U %a' /etc/kvnet/gossip-key)" = 'kvnet 600'
+		test "$(stat -c '%U %a' /etc/kvnet/admin-password)" = 'kvnet 600'
+		(KVNET_USER=onos KVNET_PASSWORD=rocks command kvnet get nodes 2>&1 || true) | grep 'wrong user name or password'
 		rpm --dbpath "$SCRATCH/rpm" --erase kvnet
 		absent /usr/bin/kvnet{,-cni} /usr/lib/systemd/system/kvnet-* /usr/share/doc/kvnet`)
 }

@@ -45,6 +45,9 @@ type Config struct {
 	Teams bool
 }
 
+// trustAllNamespaces lets a test define ONOS-style networks in any namespace.
+const trustAllNamespaces = "--legacy-namespaces=*"
+
 // outside is the network of deploy/examples that the gateways lead to.
 const outside = "outside"
 
@@ -86,7 +89,7 @@ func StartCluster(ctx context.Context, c Config) (k *Cluster, err error) {
 			return k, err
 		}
 	}
-	k.Servers, err = cluster.OnBareHosts(ctx, k.Bare, server.Config{Binary: c.Binary, SecurityGroups: server.Default, Args: []string{"--kubeconfig", account}}, c.Servers)
+	k.Servers, err = cluster.OnBareHosts(ctx, k.Bare, server.Config{Binary: c.Binary, SecurityGroups: server.Default, Args: []string{"--kubeconfig", account, trustAllNamespaces}}, c.Servers)
 	return k, err
 }
 

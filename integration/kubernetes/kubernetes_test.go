@@ -43,7 +43,7 @@ func newWorldWith(t testing.TB, c server.Config, teams bool) *world {
 	w, kubeconfig := newWorldWithoutKvnet(harness.Context(t, 10*time.Minute), t, teams)
 	c.Dir = t.TempDir()
 	c.Name = "kvnet"
-	c.Args = []string{"--kubeconfig", kubeconfig}
+	c.Args = []string{"--kubeconfig", kubeconfig, trustAllNamespaces}
 	w.kvnet = harness.StartServers(w.ctx, t, c)[0]
 	return w
 }

@@ -72,7 +72,7 @@ func newTakeoverBench(t testing.TB) *takeoverBench {
 	for i := range 3 {
 		s, err := server.New(server.Config{
 			Dir: t.TempDir(), Name: fmt.Sprint("s", i+1), SecurityGroups: server.Default,
-			Args: []string{"--kubeconfig", kubeconfig, "--gossip-key-file", key, "--advertise", "127.0.0.1"},
+			Args: []string{"--kubeconfig", kubeconfig, trustAllNamespaces, "--gossip-key-file", key, "--advertise", "127.0.0.1"},
 			Env:  []string{"GOGC=", "GOMEMLIMIT=1740MiB"}, // as in the chart's 2 GiB
 		})
 		b.check(err)

@@ -53,7 +53,7 @@ const Default = "default"
 // data at the same addresses.
 type Server struct {
 	Config
-	// REST, OpenFlow, Metrics, Store and Gossip are the server's addresses.
+	// REST, OpenFlow, Metrics, Store and Gossip are the server's addresses. OpenFlow may be Default.
 	REST, OpenFlow, Metrics, Store, Gossip string
 
 	client *http.Client
@@ -86,9 +86,11 @@ func New(c Config) (*Server, error) {
 func (s *Server) Arguments() []string {
 	args := []string{
 		"server", "--name", s.Name, "--data-dir", s.DataDir(),
-		"--rest-listen", s.REST, "--openflow-listen", s.OpenFlow,
-		"--metrics-listen", s.Metrics, "--store-listen", s.Store,
+		"--rest-listen", s.REST, "--metrics-listen", s.Metrics, "--store-listen", s.Store,
 		"--gossip-listen", s.Gossip, fmt.Sprintf("--manage-bridges=%t", s.ManageBridges),
+	}
+	if s.OpenFlow != Default {
+		args = append(args, "--openflow-listen", s.OpenFlow)
 	}
 	if s.SecurityGroups != Default {
 		args = append(args, "--security-groups="+cmp.Or(s.SecurityGroups, "false"))

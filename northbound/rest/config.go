@@ -41,6 +41,8 @@ type Config struct {
 	// MetricsListen is the address of the metrics. Default 127.0.0.1:9300;
 	// "-": none.
 	MetricsListen string
+	// MetricsTraffic enables /metrics/traffic, whose series name tenants' objects.
+	MetricsTraffic bool
 
 	Store     Store
 	DB        *state.DB

@@ -89,7 +89,7 @@ func (m *metrics) observe(route, method string, status int, d time.Duration) {
 	m.latency.WithLabelValues(route, method, strconv.Itoa(status)).Observe(d.Seconds())
 }
 
-// metricsHandler serves the registry at /metrics, and the traffic metrics.
+// metricsHandler serves the registry at /metrics, and the traffic metrics unless traffic is nil.
 func metricsHandler(r *prometheus.Registry, traffic http.Handler) http.Handler {
 	metrics := promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 8, Timeout: 10 * time.Second})
 	paths := map[string]http.Handler{"/metrics": metrics, trafficMetricsPath: traffic}
@@ -102,6 +102,8 @@ func metricsHandler(r *prometheus.Registry, traffic http.Handler) http.Handler {
 		if paths[req.URL.Path] != nil {
 			e = refuse(http.StatusMethodNotAllowed, "method %s is not allowed", model.Shown(req.Method))
 			w.Header().Set("Allow", "GET, HEAD")
+		} else if req.URL.Path == trafficMetricsPath {
+			e = refuse(http.StatusNotFound, "the traffic metrics are off; start the server with --metrics-traffic")
 		}
 		b, err := api.Marshal(errorJSON{e.code, e.message})
 		if err != nil {

@@ -141,7 +141,11 @@ func New(c Config) (*Server, error) {
 		s.log.Warn("REST uses plain HTTP on a non-loopback address, so passwords are sent unencrypted; set --rest-tls-cert and --rest-tls-key", "listen", c.Listen)
 	}
 	if c.MetricsListen != "-" {
-		if s.stats, err = s.listen(c.MetricsListen, metricsHandler(c.Registry, trafficMetrics{c.DB, c.Traffic, maxExported}.handler())); err != nil {
+		var traffic http.Handler
+		if c.MetricsTraffic {
+			traffic = trafficMetrics{c.DB, c.Traffic, maxExported}.handler()
+		}
+		if s.stats, err = s.listen(c.MetricsListen, metricsHandler(c.Registry, traffic)); err != nil {
 			return nil, errors.Join(fmt.Errorf("listen for metrics on %s: %w", c.MetricsListen, err), s.Close())
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // Controllers knows where the servers of the cluster take the connections of switches.
 type Controllers interface {
 	// Controllers returns the addresses of all servers for the bridges of a host, as
-	// tcp:192.0.2.1:6653. It returns none as long as they are not known.
-	Controllers(host netip.Addr) []string
+	// tcp:192.0.2.1:6653. An error says why there are none, and leaves the bridges as they are.
+	Controllers(host netip.Addr) ([]string, error)
 	// ControllersChanged returns a channel that is closed when they may have changed.
 	ControllersChanged() <-chan struct{}
 }
@@ -332,9 +332,9 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		h.unmanaged = "the node is of type " + string(n.Type) + ": its bridges stay as they are"
 		return
 	}
-	controllers := m.c.Controllers.Controllers(a)
-	if len(controllers) == 0 {
-		h.unmanaged = "the addresses of the servers are not known yet"
+	controllers, err := m.c.Controllers.Controllers(a)
+	if err != nil {
+		h.unmanaged = err.Error()
 		return
 	}
 	if m.awaitsTunnelPorts(snap.Policy()) {

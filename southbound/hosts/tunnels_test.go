@@ -17,7 +17,9 @@ import (
 
 type oneController struct{}
 
-func (oneController) Controllers(netip.Addr) []string     { return []string{"tcp:127.0.0.1:16653"} }
+func (oneController) Controllers(netip.Addr) ([]string, error) {
+	return []string{"tcp:127.0.0.1:16653"}, nil
+}
 func (oneController) ControllersChanged() <-chan struct{} { return nil }
 
 func tunnelNetwork(segment string, dedicated bool) *model.Network {

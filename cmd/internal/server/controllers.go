@@ -3,9 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +24,8 @@ type controllers struct {
 	port   string // of this server
 	// agentPort is where every server listens for nodes with an agent.
 	agentPort string
+	// localOnly is the address of the plaintext listener if it is only for this machine's switch.
+	localOnly string
 
 	mu sync.Mutex
 	// own is the host of this server. It is empty if only the way to a node tells it.
@@ -40,35 +44,90 @@ func newControllers(listen net.Addr, c *Config) *controllers {
 	if c.OpenFlowListen == "-" {
 		out.method = "ssl"
 	}
+	if c.OpenFlowLocalOnly {
+		out.localOnly = listen.String()
+		host, _, _ = net.SplitHostPort(c.Agents.OpenFlowListen) // all other switches connect there
+	}
 	if !hostport.Unspecified(host) {
 		out.own = host
 	}
 	return out
 }
 
+// The reasons why the bridges of a host get no controllers.
+var (
+	errServersUnknown = errors.New("the addresses of the servers are not known yet")
+	errNeedsPlaintext = errors.New("the node has no agent, and OpenFlow without TLS listens only on loopback: " +
+		"start an agent, or start the servers with --plaintext=true or --openflow-listen")
+	errOnlyLoopback = errors.New("the node cannot reach the servers at a loopback address: " +
+		"check their --openflow-listen, --agent-openflow-listen and --openflow-advertise")
+)
+
 // Controllers implements hosts.Controllers.
-func (c *controllers) Controllers(host netip.Addr) []string {
+func (c *controllers) Controllers(host netip.Addr) ([]string, error) {
+	all, err := c.candidates(host)
+	if err != nil || !slices.ContainsFunc(all, isLoopbackController) || isThisMachine(host) {
+		return all, err
+	}
+	if all = slices.DeleteFunc(all, isLoopbackController); len(all) > 0 {
+		return all, nil
+	}
+	if c.localOnly != "" && c.phaseOf(host) == withoutAgent {
+		return nil, errNeedsPlaintext
+	}
+	return nil, errOnlyLoopback
+}
+
+// candidates returns the controllers for the transport of a host, including those on loopback.
+func (c *controllers) candidates(host netip.Addr) ([]string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.known {
-		return nil
-	}
 	own := cmp.Or(c.own, sourceTo(host))
-	if own == "" {
-		return nil
+	if !c.known || own == "" {
+		return nil, errServersUnknown
 	}
 	var all []string
 	phase := c.transports[host].phase
 	for _, a := range append([]string{net.JoinHostPort(own, c.port)}, c.others...) {
-		if phase != withAgent {
+		if phase != withAgent && c.localOnly == "" {
 			all = append(all, c.method+":"+a)
 		}
 		if server, _, err := net.SplitHostPort(a); phase != withoutAgent && err == nil {
 			all = append(all, "ssl:"+net.JoinHostPort(server, c.agentPort))
 		}
 	}
+	// In a cluster, a bridge that reaches only this server would be lost to the next leader.
+	if phase != withAgent && c.localOnly != "" && len(c.others) == 0 {
+		all = append(all, c.method+":"+c.localOnly)
+	}
+	if len(all) == 0 {
+		return nil, errNeedsPlaintext
+	}
 	slices.Sort(all)
-	return slices.Compact(all)
+	return slices.Compact(all), nil
+}
+
+func (c *controllers) phaseOf(host netip.Addr) phase {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.transports[host].phase
+}
+
+func isLoopbackController(target string) bool {
+	_, address, _ := strings.Cut(target, ":")
+	return hostport.OnLoopback(address)
+}
+
+// isThisMachine reports whether an address is one of this network namespace.
+func isThisMachine(host netip.Addr) bool {
+	if host.IsLoopback() {
+		return true
+	}
+	addresses, err := net.InterfaceAddrs()
+	return err == nil && slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		prefix, ok := a.(*net.IPNet)
+		return ok && prefix.IP.Equal(host.AsSlice())
+	})
 }
 
 // ControllersChanged implements hosts.Controllers.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -17,8 +18,8 @@ func TestControllersAreAllMembers(t *testing.T) {
 	c := newControllers(listen, &Config{OpenFlowListen: "0.0.0.0:6653"})
 	want := func(what string, all ...string) {
 		t.Helper()
-		if got := c.Controllers(node); !slices.Equal(got, all) {
-			t.Errorf("%s: %q, want %q", what, got, all)
+		if got, err := c.Controllers(node); !slices.Equal(got, all) || (err == nil) != (len(all) > 0) {
+			t.Errorf("%s: %q, %v, want %q", what, got, err, all)
 		}
 	}
 	want("before the members are known")
@@ -57,4 +58,35 @@ func TestControllersAreAllMembers(t *testing.T) {
 	c = newControllers(listen, &Config{OpenFlowListen: "-"})
 	c.set(nil)
 	want("switches may only use TLS", "ssl:127.0.0.1:6653")
+}
+
+func TestOnlyThisMachineGetsALoopbackController(t *testing.T) {
+	local, remote := netip.MustParseAddr("127.0.0.9"), netip.MustParseAddr("192.0.2.11")
+	const plain, secure, other = "tcp:127.0.0.1:6653", "ssl:192.0.2.1:6654", "192.0.2.2:6653"
+	for name, test := range map[string]struct {
+		given  bool // --openflow-listen is on loopback by its flag
+		host   netip.Addr
+		phase  phase
+		others []string
+		want   []string
+		err    error
+	}{
+		"local":                   {host: local, want: []string{plain}},
+		"local, getting an agent": {host: local, phase: movingToAgent, want: []string{secure, plain}},
+		"local, in a cluster":     {host: local, others: []string{other}, err: errNeedsPlaintext},
+		"remote":                  {host: remote, err: errNeedsPlaintext},
+		"remote, in a cluster":    {host: remote, others: []string{other}, err: errNeedsPlaintext},
+		"remote, with an agent":   {host: remote, phase: withAgent, others: []string{other}, want: []string{secure, "ssl:192.0.2.2:6654"}},
+		"given, local":            {given: true, host: local, want: []string{plain}},
+		"given, remote":           {given: true, host: remote, err: errOnlyLoopback},
+	} {
+		c := newControllers(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6653},
+			&Config{OpenFlowLocalOnly: !test.given, Agents: AgentConfig{OpenFlowListen: "192.0.2.1:6654"}})
+		c.agentPort = "6654"
+		c.set(test.others)
+		c.setTransport(test.host, transport{"w1", test.phase})
+		if got, err := c.Controllers(test.host); !slices.Equal(got, test.want) || !errors.Is(err, test.err) {
+			t.Errorf("%s: %q, %v, want %q, %v", name, got, err, test.want, test.err)
+		}
+	}
 }

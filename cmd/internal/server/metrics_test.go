@@ -16,11 +16,12 @@ import (
 	"go.uber.org/goleak"
 
 	"kvnet/cmd/internal/server/servertest"
+	"kvnet/southbound/stats"
 )
 
 func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	start(t, registry)
+	start(t, registry, func(c *Config) { c.MetricsTraffic = true })
 	descs := make(chan *prometheus.Desc)
 	go func() {
 		registry.Describe(descs)
@@ -61,6 +62,16 @@ func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 	}
 	if len(described) < 30 {
 		t.Errorf("the page has only %q", slices.Sorted(maps.Keys(described)))
+	}
+}
+
+func TestONOSGaugesNeedMetricsTraffic(t *testing.T) {
+	for _, traffic := range []bool{false, true} {
+		registry := prometheus.NewRegistry()
+		start(t, registry, func(c *Config) { c.MetricsTraffic = traffic })
+		if exported := registry.Unregister(stats.NewGauges(nil)); exported != traffic {
+			t.Errorf("--metrics-traffic=%t: exported: %t", traffic, exported)
+		}
 	}
 }
 

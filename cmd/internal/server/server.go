@@ -116,13 +116,17 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 	if s.bgp, err = bgp.New(c.BGP, bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm, SuppliedElsewhere: s.suppliedElsewhere}); err != nil {
 		return fmt.Errorf("--bgp: %w", err)
 	}
-	registry.MustRegister(collector{s}, s.gauges, s.bgp)
+	registry.MustRegister(collector{s}, s.bgp)
+	if c.MetricsTraffic {
+		registry.MustRegister(s.gauges)
+	}
 	api, err := rest.New(rest.Config{
 		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
 		Diagnoser: diagnoser{s}, Traffic: diagnoser{s}.traffic, Session: diagnoser{s}.session, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
-		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AllowDefaults: c.AllowDefaultAccounts},
+		MetricsTraffic: c.MetricsTraffic,
+		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AdminPasswordFile: c.AdminPasswordFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
 		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,
 		Capturer: s.capture, Connections: s.connections,

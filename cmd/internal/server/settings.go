@@ -27,6 +27,10 @@ func (c *Config) checkBridgeSettings() (out []api.Finding) {
 	} else if name := datapathNames[c.DatapathType]; name != "" {
 		out = append(out, c.settingWarning(fmt.Sprintf("--datapath-type %s is not a datapath type of Open vSwitch", c.DatapathType), "write "+name))
 	}
+	// With managed bridges, each node that is affected says so.
+	if c.OpenFlowLocalOnly && !c.ManageBridges && c.OpenFlowTLSListen == "" && c.Agents.Listen == "" {
+		out = append(out, c.settingWarning("OpenFlow listens only on loopback, so the switches of other hosts cannot connect", "set --plaintext=true or --openflow-listen"))
+	}
 	if _, err := netip.ParseAddr(strings.Trim(c.OpenFlowAdvertise, "[]")); err != nil && strings.ContainsAny(c.OpenFlowAdvertise, ":/, ") {
 		out = append(out, c.settingWarning(fmt.Sprintf("--openflow-advertise %q is neither a host name nor an address, so switches cannot connect", c.OpenFlowAdvertise),
 			"write one host, without a protocol, a port or a prefix length"))

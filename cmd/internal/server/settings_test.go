@@ -42,6 +42,8 @@ func TestBridgeSettingsThatCannotWorkGetAWarning(t *testing.T) {
 		{&Config{ManageBridges: true, DatapathType: "kernel"}, "write system"},
 		{&Config{ManageBridges: true, DatapathType: "netdev"}, ""},
 		{&Config{DatapathType: "system"}, ""},
+		{&Config{OpenFlowLocalOnly: true}, "--plaintext=true"},
+		{&Config{OpenFlowLocalOnly: true, ManageBridges: true}, ""},
 		{&Config{DatapathType: "netdev"}, "no effect with --manage-bridges=false"},
 		{&Config{OpenFlowAdvertise: "tcp:192.0.2.1:6653"}, "neither a host name nor an address"},
 		{&Config{OpenFlowAdvertise: "192.0.2.1/24"}, "neither a host name nor an address"},

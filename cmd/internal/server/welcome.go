@@ -9,7 +9,11 @@ import (
 // logWelcome tells a new user where Swagger UI is, and how to sign in. "make run" waits for this line.
 func (s *server) logWelcome(rest net.Addr) {
 	attributes := []any{"swagger", swaggerURL(s.c, rest)}
-	if s.c.UsersFile == "" {
+	switch {
+	case s.c.UsersFile != "":
+	case s.c.AdminPasswordFile != "":
+		attributes = append(attributes, "account", "admin", "password-file", s.c.AdminPasswordFile)
+	default:
 		// Support bundles have the log, and promise to hold no password.
 		attributes = append(attributes, "account", "onos", "password", "ONOS's default, which kvnet server --help shows")
 	}

@@ -18,6 +18,7 @@ func TestTheLogNamesSwaggerUIAndTheDefaultAccount(t *testing.T) {
 	}{
 		{Config{}, net.IPv4(127, 0, 0, 1), "http://127.0.0.1:8181/onos/v1/docs/" + account},
 		{Config{AllowDefaultAccounts: true}, net.IPv6zero, "http://localhost:8181/onos/v1/docs/" + account},
+		{Config{AdminPasswordFile: "file"}, net.IPv6loopback, "http://[::1]:8181/onos/v1/docs/ account=admin password-file=file"},
 		{Config{UsersFile: "users"}, net.IPv6loopback, "http://[::1]:8181/onos/v1/docs/"},
 		{Config{UsersFile: "users", RESTTLSCert: "rest.pem", Config: node.Config{Advertise: "n1"}}, net.IPv4zero, "https://n1:8181/onos/v1/docs/"},
 	} {

@@ -19,9 +19,6 @@
 {{- if and (not .Values.capture) (ne $capturePort 8185) }}
 {{- $found = append $found "ports.capture has no effect without capture=true" }}
 {{- end }}
-{{- if and .Values.metrics.traffic (not .Values.metrics.podMonitor.enabled) }}
-{{- $found = append $found "metrics.traffic has no effect without metrics.podMonitor.enabled=true" }}
-{{- end }}
 {{- if and (not .Values.rest.tls) (or .Values.rest.existingSecret .Values.rest.dnsNames) }}
 {{- $found = append $found "rest.existingSecret and rest.dnsNames have no effect with rest.tls=false: REST uses plain HTTP" }}
 {{- else if and .Values.rest.existingSecret .Values.rest.dnsNames }}

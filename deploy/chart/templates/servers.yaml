@@ -72,6 +72,9 @@
 {{- end }}
 {{- $_ := set $settings "encrypt-tunnels" true }}
 {{- end }}
+{{- if .Values.metrics.traffic }}
+{{- $_ := set $settings "metrics-traffic" true }}
+{{- end }}
 {{- if .Values.plainNetworks }}
 {{- $_ := set $settings "plain-networks" true }}
 {{- end }}

@@ -91,8 +91,8 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 		if notes := c.Run(t, dryRun); strings.Contains(notes, "\nWARNING") {
 			t.Errorf("the README's values get a warning:\n%s", notes[strings.Index(notes, "NOTES:")+1:])
 		}
-		c.Until(t, dryRun+" --set nodeEgressSelector.a=typo,ports.gossip=8181,ports.capture=9000,metrics.traffic=true",
-			"selects no node", "are both 8181", "ports.capture has no effect", "metrics.traffic has no effect")
+		c.Until(t, dryRun+" --set nodeEgressSelector.a=typo,ports.gossip=8181,ports.capture=9000",
+			"selects no node", "are both 8181", "ports.capture has no effect")
 		c.Run(t, "kubectl delete kpnet node-egress")
 		c.Until(t, "kubectl get kpnet node-egress -o 'jsonpath={.spec.namespaceSelector}'", "kvnet.io/node-egress")
 		c.Run(t, "kubectl label namespace blue kvnet.io/node-egress=true")

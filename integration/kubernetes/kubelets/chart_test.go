@@ -10,13 +10,13 @@ import (
 	"kvnet/integration/kubernetes/internal/testcluster"
 )
 
-// shortCertificates makes agents renew several times during the test.
-const shortCertificates = "--set servers.settings.agent-cert-lifetime=1m"
+// chartValues make agents renew several times during the test, and export what the dashboard shows.
+const chartValues = "--set servers.settings.agent-cert-lifetime=1m,metrics.traffic=true"
 
 // The subtests share one installation. Each one starts its own VMs and can run alone.
 func TestChart(t *testing.T) {
 	c := testcluster.Start(t, "cp1", "w1", "w2")
-	c.Install(t, shortCertificates)
+	c.Install(t, chartValues)
 	c.Apply(t, outside+red.manifest()+green.manifest())
 
 	for _, sub := range []struct {

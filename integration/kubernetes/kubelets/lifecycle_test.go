@@ -168,7 +168,7 @@ func testUninstall(t *testing.T, c *testcluster.Cluster) {
 			t.Errorf("still there:\n%s", left)
 		}
 		testcluster.StartTraffic(t, c.External, red.floatingIP()).RequireNoLoss(t)
-		c.Install(t, shortCertificates)
+		c.Install(t, chartValues)
 		waitReconciled(t, c)
 	})
 	if c.Run(t, secrets) != secretsBefore || c.Run(t, objects) != objectsBefore {

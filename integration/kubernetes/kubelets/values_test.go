@@ -76,6 +76,7 @@ func TestValuesReachTheManifests(t *testing.T) {
 	for _, c := range []struct{ flags, want, absent string }{
 		{"", `KVNET_BOOTSTRAP_EXPECT value: "3"`, "PodDisruptionBudget"},
 		{"--set 'servers.nodes={a}'", `KVNET_BOOTSTRAP_EXPECT value: "1"`, "KVNET_JOIN"},
+		{"--set metrics.traffic=true", `KVNET_METRICS_TRAFFIC value: "true"`, ""},
 		{"--set 'legacyNamespaces={a,kvnet}'", `KVNET_LEGACY_NAMESPACES value: "kvnet,a"`, ""},
 		{"--set 'legacyNamespaces={a,*}'", `KVNET_LEGACY_NAMESPACES value: "*"`, ""},
 		{`--set-json 'agents.settings={"conntrack-zone-limit":2000000}'`, `KVNET_CONNTRACK_ZONE_LIMIT value: "2000000"`, ""},
