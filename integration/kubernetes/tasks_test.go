@@ -168,10 +168,10 @@ var throughANode = regexp.MustCompile(`(?s)## Through a node.*?\n## `)
 var clientPod = regexp.MustCompile(`(?m)^\$ kubectl run .*\n`)
 
 // taskCommands adapts the pages' commands to the lab. Its nodes have their uplinks already, so helm only checks the
-// values. Its guests run no real servers, so ssh and curl only connect and wait for a response.
+// values, and renders them beside deploy/base. Its guests run no real servers, so ssh and curl only connect and wait for a response.
 const taskCommands = `
 kvnet() { KVNET_PASSWORD=rocks "$binary" "$@"; }
-helm() { [ "$1" != template ] || { command helm "$@"; return; }; command helm template $(sed 's/^upgrade//; s/--reuse-values//' <<<"$*") --kube-version 1.34.0 --set existingSecret=x >/dev/null; }
+helm() { [ "$1" != template ] || { command helm "$@" --take-ownership --set 'plaintext=true,servers.nodes={w1}'; return; }; command helm template $(sed 's/^upgrade//; s/--reuse-values//' <<<"$*") --kube-version 1.34.0 --set existingSecret=x >/dev/null; }
 connect() { echo | ip netns exec "$external" timeout 5 busybox nc "$1" "${2:-80}" | grep .; }
 ssh() { connect "${1#*@}" 22; }
 curl() { connect $(tr :/ ' ' <<<"${1#http:}"); }

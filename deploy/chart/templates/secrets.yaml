@@ -1,7 +1,17 @@
 {{- /* Existing values are reused, and uninstalling keeps the Secrets: the store and all certificates depend on the gossip key. */}}
 
+{{- /*
+Without access to the cluster, as under Argo CD, each rendering generates new values. The API server then refuses to apply
+them to an existing Secret: one from such a rendering is immutable, and any other has another type, which cannot change.
+*/}}
+{{- $offline := dict }}
+{{- if not (lookup "v1" "Namespace" "" "kube-system") }}
+{{- $offline = dict "type" "kvnet.io/generated-once" "immutable" true }}
+{{- end }}
+
 {{- if not .Values.existingSecret }}
-{{- $data := (lookup "v1" "Secret" .Release.Namespace "kvnet").data | default dict }}
+{{- $old := lookup "v1" "Secret" .Release.Namespace "kvnet" }}
+{{- $data := $old.data | default dict }}
 {{- if not (hasKey $data "gossip-key") }}
 {{- $_ := set $data "gossip-key" (randBytes 32 | b64enc) }}
 {{- end }}
@@ -15,11 +25,12 @@
 {{- end }}
 apiVersion: v1
 kind: Secret
+{{ pick ($old | default $offline | default (dict "type" "Opaque")) "type" "immutable" | toYaml }}
 metadata:
   name: kvnet
   namespace: {{ .Release.Namespace }}
   labels: {{- include "kvnet.labels" . | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep}
+  annotations: {{- include "kvnet.keep" . | nindent 4 }}
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}
 
@@ -36,13 +47,13 @@ data: {{- toYaml $data | nindent 2 }}
 ---
 apiVersion: v1
 kind: Secret
-type: kubernetes.io/tls
+{{ pick ($old | default $offline | default (dict "type" "kubernetes.io/tls")) "type" "immutable" | toYaml }}
 metadata:
   name: kvnet-rest
   namespace: {{ .Release.Namespace }}
   labels: {{- include "kvnet.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "kvnet.keep" . | nindent 4 }}
     kvnet.io/dns-names: {{ join "," $names | quote }}
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}
