@@ -22,6 +22,11 @@ var (
 	kvnet []byte
 )
 
+// AllRoutes is one OpenAPI 3 description of all routes.
+//
+//go:embed openapi.json
+var AllRoutes []byte
+
 // Descriptions lists the descriptions: ONOS's two apps, and what kvnet adds to
 // them.
 func Descriptions() []Description {

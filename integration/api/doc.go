@@ -1,3 +1,3 @@
-// Package api tests a real server against its Swagger descriptions and its manual. The Go tests
-// send the examples, and the script run sends generated requests.
+// Package api tests a real server against its API descriptions and its manual. The Go tests
+// send the examples and use a generated client, and the script run sends generated requests.
 package api

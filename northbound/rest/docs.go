@@ -31,6 +31,7 @@ func (s *Server) docsRoutes() []route {
 		{method: http.MethodGet, path: docsPath + "/:file", public: true, stateless: true, handle: s.docsFile},
 		{method: http.MethodGet, path: docsPath + "/apis", public: true, stateless: true, output: true, handle: s.listAPIs},
 		{method: http.MethodGet, path: docsPath + "/apis/:context/:app/swagger.json", public: true, stateless: true, output: true, handle: s.describeAPI},
+		{method: http.MethodGet, path: ownPath + "/openapi.json", public: true, stateless: true, output: true, handle: getOpenAPI},
 	}
 }
 
@@ -167,6 +168,19 @@ func (s *Server) describeAPI(c *gin.Context) error {
 	}
 	return refuse(http.StatusNotFound, "REST API not found for /%s", model.Shown(key))
 }
+
+// getOpenAPI serves the description for client generators.
+//
+// @ID       getOpenAPI
+// @Summary  Get the description of all routes in OpenAPI 3 format
+// @Tags     docs
+// @Produce  json
+// @Success  200 {object} object{openapi=string} "the description"
+// @Failure  503
+// @x-public true
+// @x-added  true
+// @Router   /kvnet/v1/openapi.json [get]
+func getOpenAPI(c *gin.Context) error { return answerRaw(c, openapi.AllRoutes) }
 
 // answerRaw writes JSON that is written already.
 func answerRaw(c *gin.Context, content []byte) error {

@@ -25,6 +25,20 @@ func Build(directories ...string) (map[string][]byte, error) {
 	}
 	read := p.GetSwagger()
 
+	added := map[*spec.Operation]bool{}
+	for path, item := range read.Paths.Paths {
+		for method, op := range operations(&item) {
+			if err := complete(method, op); err != nil {
+				return nil, fmt.Errorf("%s %s: %w", method, path, err)
+			}
+			added[op] = take(op, "x-added")
+		}
+	}
+	combined, err := buildAllRoutes(read.Paths.Paths, read.Definitions)
+	if err != nil {
+		return nil, fmt.Errorf("write %s: %w", allRoutes.file, err)
+	}
+
 	built := map[string]*spec.Swagger{}
 	for _, d := range documents {
 		built[d.file] = d.empty()
@@ -38,10 +52,7 @@ func Build(directories ...string) (map[string][]byte, error) {
 	}
 	for path, item := range read.Paths.Paths {
 		for method, op := range operations(&item) {
-			if err := complete(method, op); err != nil {
-				return nil, fmt.Errorf("%s %s: %w", method, path, err)
-			}
-			add(method, path, take(op, "x-added"), op)
+			add(method, path, added[op], op)
 			if r, ok := repeats[op.ID]; ok {
 				add(method, path, true, r.of(op))
 			}
@@ -50,16 +61,11 @@ func Build(directories ...string) (map[string][]byte, error) {
 	if err := addExamples(built); err != nil {
 		return nil, err
 	}
-	files := map[string][]byte{}
+	files := map[string][]byte{allRoutes.file: combined}
 	for name, doc := range built {
-		if err := addModels(doc, read.Definitions); err != nil {
+		if files[name], err = write(doc, read.Definitions); err != nil {
 			return nil, fmt.Errorf("write %s: %w", name, err)
 		}
-		content, err := write(doc)
-		if err != nil {
-			return nil, fmt.Errorf("write %s: %w", name, err)
-		}
-		files[name] = content
 	}
 	return files, nil
 }
@@ -100,7 +106,11 @@ func take(op *spec.Operation, name string) bool {
 	return ok
 }
 
-func write(doc *spec.Swagger) ([]byte, error) {
+// write adds the models and tags that a document uses, and encodes it.
+func write(doc *spec.Swagger, models spec.Definitions) ([]byte, error) {
+	if err := addModels(doc, models); err != nil {
+		return nil, err
+	}
 	for _, t := range tags {
 		if usesTag(doc, t.Name) {
 			doc.Tags = append(doc.Tags, t)

@@ -13,8 +13,8 @@ func TestTheDescriptionsAreGenerated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != len(documents) {
-		t.Errorf("%d files were made, want %d", len(files), len(documents))
+	if want := len(documents) + 1; len(files) != want {
+		t.Errorf("%d files were made, want %d", len(files), want)
 	}
 	for name, want := range files {
 		got, err := os.ReadFile(filepath.Join("../..", name))

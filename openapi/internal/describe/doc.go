@@ -15,4 +15,6 @@
 //
 // The example of each request body is in examples.json, and that of a parameter in its
 // annotation. Together they must succeed in the order of the page, which integration/api tests.
+//
+// The page shows three Swagger 2.0 documents. A fourth has all routes in OpenAPI 3, for client generators.
 package describe
