@@ -2,6 +2,7 @@ package flow
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/model"
 )
@@ -191,30 +192,32 @@ type CT struct {
 	Helper Helper
 	// Force deletes a connection to which the packet is a reply, and commits a new one. It needs Commit.
 	Force bool
-	// LabelFrom is a register whose value goes into the ct_label of the connection, from LabelBit on. It needs Commit,
-	// and excludes MarkFrom.
+	// LabelFrom is a register whose value goes into the ct_label of the connection, from LabelBit on. It needs Commit.
 	LabelBit  uint8
 	LabelFrom Field
 }
 
-// nestedMove returns the action that MarkFrom or LabelFrom stands for.
-func (a CT) nestedMove() (m Move, ok bool) {
-	if a.LabelFrom != "" {
-		return Move{From: a.LabelFrom, To: FieldCTLabel, Bits: 32, ToBit: a.LabelBit}, true
+// nestedMoves returns the actions that MarkFrom and LabelFrom stand for, in that order.
+func (a CT) nestedMoves() (moves []Move) {
+	if a.MarkFrom != "" {
+		moves = append(moves, Move{From: a.MarkFrom, To: FieldCTMark})
 	}
-	return Move{From: a.MarkFrom, To: FieldCTMark}, a.MarkFrom != ""
+	if a.LabelFrom != "" {
+		moves = append(moves, Move{From: a.LabelFrom, To: FieldCTLabel, Bits: 32, ToBit: a.LabelBit})
+	}
+	return moves
 }
 
-// setNestedMove is the inverse of nestedMove. It reports false for a move that a CT cannot express.
-func (a *CT) setNestedMove(m Move) bool {
+// addNestedMove is the inverse of nestedMoves. It reports false for a move that a CT cannot express after those that it has.
+func (a *CT) addNestedMove(m Move) bool {
+	want := append(a.nestedMoves(), m)
 	if m.To == FieldCTLabel {
 		a.LabelFrom = m.From
 		a.LabelBit = m.ToBit
 	} else {
 		a.MarkFrom = m.From
 	}
-	stored, _ := a.nestedMove()
-	return stored == m
+	return slices.Equal(a.nestedMoves(), want)
 }
 
 // NAT is the nat action nested in CT. Its zero value means "no nat".

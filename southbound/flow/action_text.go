@@ -112,8 +112,12 @@ func (a CT) String() string {
 	if a.NAT.Kind != NATNone {
 		parts = append(parts, a.NAT.String())
 	}
-	if move, ok := a.nestedMove(); ok {
-		parts = append(parts, "exec("+move.String()+")")
+	var moves []string
+	for _, move := range a.nestedMoves() {
+		moves = append(moves, move.String())
+	}
+	if len(moves) > 0 {
+		parts = append(parts, "exec("+strings.Join(moves, ",")+")")
 	}
 	if a.Helper != "" {
 		parts = append(parts, "alg="+string(a.Helper))

@@ -77,16 +77,14 @@ func appendCT(b []byte, a CT) ([]byte, error) {
 	}
 	b = be.AppendUint16(append(b, table, 0, 0, 0), helpers[a.Helper].port)
 	b = appendNAT(b, a.NAT)
-	move, ok := a.nestedMove()
-	if !ok {
-		return b, nil
+	for _, move := range a.nestedMoves() {
+		nested, err := appendMove(beginAction(b, nicira(ofwire.NiciraMove)), move)
+		if err != nil {
+			return nil, err
+		}
+		b = endAction(nested, len(b))
 	}
-	start := len(b)
-	b, err := appendMove(beginAction(b, nicira(ofwire.NiciraMove)), move)
-	if err != nil {
-		return nil, err
-	}
-	return endAction(b, start), nil
+	return b, nil
 }
 
 func appendNAT(b []byte, n NAT) []byte {

@@ -140,20 +140,20 @@ func decodeCT(body *ofwire.Reader) Action {
 	return ct
 }
 
-// decodeNested reads an action inside ct: at most one nat, then at most one move to ct_mark or ct_label.
+// decodeNested reads an action inside ct: at most one nat, then at most one move each to ct_mark and ct_label.
 func (a *CT) decodeNested(typ uint16, r *ofwire.Reader) error {
 	vendor, sub := r.U32(), r.U16()
-	known := typ == ofwire.ActionExperimenter && vendor == ofwire.ExperimenterNicira && a.MarkFrom == "" && a.LabelFrom == ""
+	known := typ == ofwire.ActionExperimenter && vendor == ofwire.ExperimenterNicira
 	switch {
-	case known && sub == ofwire.NiciraNAT && a.NAT.Kind == NATNone:
+	case known && sub == ofwire.NiciraNAT && a.NAT.Kind == NATNone && len(a.nestedMoves()) == 0:
 		a.NAT = decodeNAT(r)
 	case known && sub == ofwire.NiciraMove:
 		m, _ := decodeMove(r).(Move)
-		if !a.setNestedMove(m) || !m.From.isRegister() || r.More() {
+		if !a.addNestedMove(m) || !m.From.isRegister() || r.More() {
 			r.Fail("a move that is not from a register to ct_mark or ct_label")
 		}
 	default:
-		r.Fail("something else in it than one nat and one move to ct_mark or ct_label")
+		r.Fail("something else in it than one nat and moves to ct_mark and ct_label")
 	}
 	return r.Err
 }

@@ -188,8 +188,8 @@ func parseCT(in string) (Action, error) {
 			c.NAT.Kind = NATKnown
 		case strings.HasPrefix(w, "nat(") && strings.HasSuffix(w, ")"):
 			c.NAT, err = parseNAT(w[len("nat(") : len(w)-1])
-		case strings.HasPrefix(w, "exec(move:") && strings.HasSuffix(w, ")"):
-			err = c.parseNestedMove(w[len("exec(move:") : len(w)-1])
+		case strings.HasPrefix(w, "exec(") && strings.HasSuffix(w, ")"):
+			err = c.parseNestedMoves(w[len("exec(") : len(w)-1])
 		default:
 			err = fmt.Errorf("it is not part of ct that kvnet knows")
 		}
@@ -200,13 +200,22 @@ func parseCT(in string) (Action, error) {
 	return c, nil
 }
 
-// parseNestedMove reads the operands of a move to ct_mark or ct_label.
-func (a *CT) parseNestedMove(arg string) error {
-	parsed, err := parseMove(arg)
-	if m, _ := parsed.(Move); err == nil && !a.setNestedMove(m) {
-		err = fmt.Errorf("only a whole register can be moved, and only to ct_mark or ct_label")
+// parseNestedMoves reads what stands between the parentheses of exec.
+func (a *CT) parseNestedMoves(in string) error {
+	for word := range strings.SplitSeq(in, ",") {
+		operands, isMove := strings.CutPrefix(word, "move:")
+		if !isMove {
+			return fmt.Errorf("%q is not a move", word)
+		}
+		parsed, err := parseMove(operands)
+		if err != nil {
+			return err
+		}
+		if m, _ := parsed.(Move); !a.addNestedMove(m) {
+			return fmt.Errorf("only a whole register can be moved, and only to ct_mark and then to ct_label")
+		}
 	}
-	return err
+	return nil
 }
 
 // parseNAT reads what stands between the parentheses of nat. One address or port

@@ -150,8 +150,8 @@ func (c actionCheck) ct(a CT) error {
 	if a.MarkFrom != "" && (!a.Commit || !a.MarkFrom.isRegister()) {
 		return fmt.Errorf("setting ct_mark needs commit and a register")
 	}
-	if (a.LabelFrom != "" || a.LabelBit != 0) && (!a.Commit || !a.LabelFrom.isRegister() || a.LabelBit > 32 || a.MarkFrom != "") {
-		return fmt.Errorf("setting ct_label needs commit, a register that fits its low half, and no ct_mark")
+	if (a.LabelFrom != "" || a.LabelBit != 0) && (!a.Commit || !a.LabelFrom.isRegister() || a.LabelBit > 32) {
+		return fmt.Errorf("setting ct_label needs commit, and a register that fits its low half")
 	}
 	if err := c.helper(a); err != nil {
 		return err

@@ -189,6 +189,7 @@ func ruleKinds() map[string]flow.Rule {
 		"ct tftp":          {proto(flow.ProtoUDP, flow.Match{}), []flow.Action{flow.CT{Commit: true, Helper: flow.HelperTFTP}}},
 		"ct mark":          {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, SameZone: true, MarkFrom: flow.FieldReg3}}},
 		"ct label":         {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, SameZone: true, LabelFrom: flow.FieldReg4, LabelBit: 32}}},
+		"ct mark, label":   {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, NAT: ranged(flow.NATSource), MarkFrom: flow.FieldReg2, LabelFrom: flow.FieldReg7}}},
 		"ct nat mark":      {ip(flow.Match{}), []flow.Action{flow.CT{Commit: true, Table: 200, NAT: ranged(flow.NATSource), MarkFrom: flow.FieldReg0}}},
 		"write pkt_mark":   {flow.Match{}, []flow.Action{flow.Load{Field: flow.FieldPktMark, Value: 7}, flow.Move{From: flow.FieldPktMark, To: flow.FieldReg1}, flow.Move{From: flow.FieldReg1, To: flow.FieldPktMark, Bits: 24}}},
 		"move vlan id":     {flow.Match{}, []flow.Action{flow.Move{From: flow.FieldVLANTCI, To: flow.FieldReg4, Bits: 12}}},

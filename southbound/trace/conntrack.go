@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"math"
 	"net/netip"
 
 	"kvnet/southbound/flow"
@@ -27,6 +28,7 @@ type connection struct {
 	original, reply tuple
 	answered        bool
 	mark            uint32
+	label           uint64 // its low half
 }
 
 // entry is the key of a connection. Each has two, one for each direction.
@@ -41,6 +43,7 @@ type tracking struct {
 	state    uint32
 	zone     uint16
 	mark     uint32
+	label    uint64
 	original tuple
 }
 
@@ -76,7 +79,10 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 	if a.MarkFrom != "" {
 		conn.mark = uint32(c.Get(a.MarkFrom))
 	}
-	out.mark = conn.mark
+	if a.LabelFrom != "" {
+		conn.label = conn.label&^(math.MaxUint32<<a.LabelBit) | c.Get(a.LabelFrom)<<a.LabelBit
+	}
+	out.mark, out.label = conn.mark, conn.label
 	next := conn.reply.reversed()
 	if seen != conn.original {
 		conn.answered, next = true, conn.original.reversed()
