@@ -23,7 +23,7 @@ func TestADuplicateChangesNoRuleOfTheOlderObject(t *testing.T) {
 	}{
 		"a router's MAC": {
 			func(l *handlertest.Lab) { copied(l, func(r *model.Router) { r.External.IPText = "172.16.0.101" }) },
-			"dl_dst=" + (&model.Router{Name: "a-copy"}).SubstituteMAC().String() + ",actions=ct(commit,zone=9,nat(src=172.16.0.101))",
+			"dl_dst=" + (&model.Router{Name: "a-copy"}).SubstituteMAC().String() + ",actions=resubmit(,24),ct(commit,zone=9,nat(src=172.16.0.101),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))",
 		},
 		"a SNAT address": {
 			func(l *handlertest.Lab) { copied(l, func(r *model.Router) { r.MAC[4]++ }) },

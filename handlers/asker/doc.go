@@ -4,7 +4,7 @@
 // A gateway that takes a router over begins without connections. A packet from outside in the
 // middle of one has only the SNAT address, and the handler snat brings it to the leader. The
 // asker sends an empty keepalive in the name of the far side: the VM whose connection it is
-// answers, and by that answer the gateway knows it again. No VM sees the data of another one. The
+// answers, and by that answer the gateway knows it again. Workers deliver the keepalive only to that VM. The
 // handler loadbalancer does the same for clients in the network of a balancer's members.
 //
 // If two VMs have the same source port to the same port of a server, SNAT gives one of the

@@ -76,11 +76,11 @@ func (w *work) takePortReport(db state.View, r *model.Router, p packet, now time
 // unreachable is an ICMP error from the receiver of s that quotes s. It has the MAC addresses of s.
 func (s segment) unreachable() ([]byte, error) {
 	const ethernetHeader = 14
-	quote, err := frame(frames.Ethernet{}, s.far, s.to, &layers.TCP{Seq: s.seq, SYN: true})
+	quote, err := frame(frames.Ethernet{}, s.far, s.to, defaultTTL, &layers.TCP{Seq: s.seq, SYN: true})
 	if err != nil {
 		return nil, err
 	}
-	header := frames.IPv4{Link: frames.Ethernet{Src: s.router, Dst: s.next}, Src: s.to.Addr(), Dst: s.far.Addr(), Protocol: flow.ProtoICMP, TTL: 64}
+	header := frames.IPv4{Link: frames.Ethernet{Src: s.router, Dst: s.next}, Src: s.to.Addr(), Dst: s.far.Addr(), Protocol: flow.ProtoICMP, TTL: defaultTTL}
 	return header.Frame(&layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(layers.ICMPv4TypeDestinationUnreachable, layers.ICMPv4CodePort)}, quote[ethernetHeader:])
 }
 

@@ -125,3 +125,17 @@ func otherPort(db state.View, r *model.Router, is func(model.OtherPort) bool) (m
 	}
 	return model.OtherPort{}, false
 }
+
+// remappedFrom returns the VMs that have a connection from a port to far, to which SNAT has given another port. Their
+// workers would take the probe for the connection that has kept the port for one of theirs.
+func remappedFrom(db state.View, r *model.Router, port uint16, far netip.AddrPort) map[netip.Addr]bool {
+	vms := map[netip.Addr]bool{}
+	if st := db.RouterStatus(r.Name); st != nil {
+		for _, o := range st.OtherPorts {
+			if o.VM.Port() == port && o.Far == far {
+				vms[o.VM.Addr()] = true
+			}
+		}
+	}
+	return vms
+}

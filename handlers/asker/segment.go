@@ -6,6 +6,7 @@ import (
 
 	"github.com/gopacket/gopacket/layers"
 
+	"kvnet/handlers"
 	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -65,9 +66,9 @@ func parse(b []byte) (s segment, err error) {
 
 // keepalive is the frame that asks whether the connection of s is known: an empty segment with
 // the number before the next one (RFC 9293, section 3.8.4). Whoever has the connection answers.
-// The rules write where it goes.
+// The rules write where it goes, and by its TTL workers keep it from all other VMs.
 func (s segment) keepalive() ([]byte, error) {
-	return frame(frames.Ethernet{Src: s.router}, s.far, s.to,
+	return frame(frames.Ethernet{Src: s.router}, s.far, s.to, handlers.RecoveryProbeTTL,
 		&layers.TCP{Seq: s.seq - 1, Ack: s.ack, ACK: true, Window: s.window, Urgent: connlog.RecoveryProbe})
 }
 
@@ -78,10 +79,12 @@ func (s segment) reset() ([]byte, error) {
 	if !s.acks {
 		tcp = &layers.TCP{RST: true, ACK: true, Ack: s.seq + s.length}
 	}
-	return frame(frames.Ethernet{Dst: s.router, VLAN: s.tag}, s.to, s.far, tcp)
+	return frame(frames.Ethernet{Dst: s.router, VLAN: s.tag}, s.to, s.far, defaultTTL, tcp)
 }
 
-func frame(link frames.Ethernet, from, to netip.AddrPort, tcp *layers.TCP) ([]byte, error) {
+const defaultTTL = 64
+
+func frame(link frames.Ethernet, from, to netip.AddrPort, ttl uint8, tcp *layers.TCP) ([]byte, error) {
 	tcp.SrcPort, tcp.DstPort = layers.TCPPort(from.Port()), layers.TCPPort(to.Port())
-	return frames.IP{Link: link, Src: from.Addr(), Dst: to.Addr(), Protocol: flow.ProtoTCP, TTL: 64}.Frame(tcp, nil)
+	return frames.IP{Link: link, Src: from.Addr(), Dst: to.Addr(), Protocol: flow.ProtoTCP, TTL: ttl}.Frame(tcp, nil)
 }

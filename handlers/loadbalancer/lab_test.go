@@ -222,10 +222,10 @@ func lbT(n int, mac, ip, segment, data, port string, served ...string) (rules st
 func lbF(n int, ip, hexIP string, group uint32, matches ...string) string {
 	rules := `
 A table=31,priority=41500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=FIP,` + fromRouter + `ct(table=26,zone=16385,nat)
-A table=31,priority=41600,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,` + fromRouter + `ct(commit,zone=1,nat(src=172.16.0.100)),ct(table=26,zone=16385,nat)
+A table=31,priority=41600,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,` + fromRouter + `resubmit(,24),ct(commit,zone=1,nat(src=172.16.0.100),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31])),ct(table=26,zone=16385,nat)
 A table=31,priority=41601,tcp,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,tcp_flags=+rst,` + fromRouter + `ct(table=33,zone=1,nat)
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)
-A table=31,priority=41701,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,nw_dst=172.16.0.100,` + fromRouter + `ct(table=32,zone=1,nat)
+A table=31,priority=41701,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,nw_dst=172.16.0.100,` + fromRouter + `set_field:fe:00:00:00:00:02->eth_dst,load:0->NXM_NX_REG1[],ct(table=22,zone=1,nat)
 A table=33,priority=41400,tcp,reg1=GROUP,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=FIP))
 A table=33,priority=41600,ip,dl_src=R,nw_dst=FIP,actions=drop
 A table=33,priority=41601,ct_state=+trk+snat,ip,dl_src=R,nw_dst=FIP,actions=ct(table=26,zone=16385,nat)`

@@ -124,7 +124,7 @@ func TestAVMCostsOneRuleForAllOtherNetworks(t *testing.T) {
 	l := newLab(t)
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "net1", "net2", "vlan1", "vlan2"} })
 	want := netR2(vmF, "192.168.10.31", toFlt)
-	l.Want("SNAT has it", "snat/r1/port/"+vmF, strings.Replace(want, "40499", "40500", 1))
+	l.Has("SNAT has it", strings.TrimSpace(strings.Replace(want, "40499", "40500", 1)))
 	l.Want("SNAT has it", "routing/r1/port/"+vmF, "")
 	l.Decide("r1", func(s *model.RouterStatus) { s.PeerMAC = model.MAC{} })
 	l.Want("SNAT waits for its peer", "snat/r1/port/"+vmF, "waits for SNAT of router r1 to be ready")

@@ -30,6 +30,7 @@ const (
 	priorityUnlogged = 62000 + iota
 	priorityBypassGroups
 	priorityDivert
+	priorityForeignProbe
 )
 
 // node computes what each bridge of a worker needs besides the rules for its ports.
@@ -41,6 +42,7 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 	for _, s := range handlers.SwitchesOn(db, n.Hostname) {
 		bridge := set.On(s.DPID)
 		stages(bridge)
+		dropForeignProbes(bridge)
 		connections(bridge)
 		records(bridge, handlers.ConntrackHelpersOn(db, n.Hostname))
 		if db.Family() == model.IPv4 { // only dual-stack networks track floods of IPv6
@@ -65,6 +67,12 @@ func stages(bridge rule.Draft) {
 		bypassEgress(bridge.EthType(ethType))
 		bypassIngress(bridge.EthType(ethType))
 	}
+}
+
+// dropForeignProbes keeps a probe of connection recovery from the VMs that do not have its connection. A gateway sends it
+// to all VMs of a router, and whichever acknowledges it gets the connection.
+func dropForeignProbes(bridge rule.Draft) {
+	bridge.In(flow.TableGroupRules, priorityForeignProbe).If(reg.AnyIngress).Not(flow.CTEst).Midstream().TTL(handlers.RecoveryProbeTTL).Drop()
 }
 
 func bypassEgress(packets rule.Draft) {

@@ -1,9 +1,6 @@
 package securitygroup
 
 import (
-	"cmp"
-	"encoding/binary"
-	"hash/fnv"
 	"slices"
 
 	"kvnet/handlers"
@@ -111,17 +108,10 @@ func (v *vm) errorsAboutReplies(port rule.Draft) {
 	}
 }
 
-// markOf is the conntrack mark of a port. It is never 0, and another one for a later port with the MAC.
-func markOf(p *model.Port) uint32 {
-	h := fnv.New32a()
-	h.Write(binary.BigEndian.AppendUint64(slices.Clone(p.MAC[:]), cmp.Or(uint64(p.Incarnation), uint64(p.Created))))
-	return max(h.Sum32(), 1)
-}
-
 // ownConnections mark the connections that a port opens from its address. A reply with another port's mark
 // is evaluated again as the first packet of a connection.
 func (v *vm) ownConnections(port rule.Draft) {
-	mark := markOf(v.Port)
+	mark := handlers.PortMark(v.Port)
 	allowed := port.In(flow.TableGroupAllowed, priorityOwnMark).IP()
 
 	egress := allowed.If(reg.Egress)

@@ -11,8 +11,8 @@ import (
 func TestHelpersFollowThePolicyAndSNAT(t *testing.T) {
 	l := handlertest.NewCloud(t, snat.NewHelpers())
 	l.Put(&model.Policy{})
-	l.Has("FTP", "tp_dst=21,actions=ct(commit,zone=1,")
-	l.Has("TFTP", "tp_dst=69,actions=ct(commit,zone=1,")
+	l.Has("FTP", "tp_dst=21,actions=resubmit(,24),ct(commit,zone=1,")
+	l.Has("TFTP", "tp_dst=69,actions=resubmit(,24),ct(commit,zone=1,")
 	l.Put(&model.Policy{NoHelpers: true})
 	l.Want("turned off", "", "")
 	l.Put(&model.Policy{})

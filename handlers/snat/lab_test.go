@@ -2,11 +2,15 @@ package snat_test
 
 import (
 	"fmt"
+	"net"
+	"net/netip"
 	"strings"
 	"testing"
 
+	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/snat"
+	"kvnet/model"
 )
 
 func newLab(t *testing.T) *handlertest.Lab { return handlertest.NewCloud(t, snat.New()) }
@@ -24,13 +28,13 @@ func snatA(n int, ip string, hexIP string) string {
 
 func snatU(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=ct(commit,zone=%d,nat(src=%[3]s)),set_field:%[3]s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
+		a%d table=31,priority=40500,ip,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,actions=resubmit(,24),ct(commit,zone=%d,nat(src=%[3]s),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31])),set_field:%[3]s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
 }
 
 // snatR are the two rules of Snat-R.
 func snatR(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%[1]d table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=%[2]d,nat)
+		a%[1]d table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=resubmit(,24),ct(table=36,zone=%[2]d,nat)
 		a%[1]d table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:%[3]s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`, n, zone, ip)
 }
 
@@ -45,21 +49,24 @@ func snatQ(n int, ip string, zone int) string {
 // snatB are Snat-B and Snat-N.
 func snatB(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=load:0x1->NXM_NX_REG7[],ct(commit,table=36,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG7[]->NXM_NX_CT_MARK[]))
+		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=resubmit(,24),load:0x1->NXM_NX_REG2[],ct(commit,table=36,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG2[]->NXM_NX_CT_MARK[],move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
 		a%[1]d table=36,priority=300,ct_state=-rel-inv+trk+snat,tcp,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=clone(move:NXM_NX_CT_NW_SRC[]->NXM_OF_IP_SRC[],ct(zone=32768),ct(table=37,zone=%[3]d)),resubmit(,34)
 		a%[1]d table=36,priority=200,ct_state=-inv+trk,ct_mark=0x2,tcp,dl_dst=fa:00:00:00:00:0a,actions=resubmit(,34)
 		a%[1]d table=36,priority=100,ct_state=-rel-inv+trk+snat,tcp,dl_dst=fa:00:00:00:00:0a,actions=clone(resubmit(,34)),goto_table:250
-		a%[1]d table=37,priority=200,ct_state=+new-inv+trk,ct_mark=0x1,tcp,dl_dst=fa:00:00:00:00:0a,actions=load:0x2->NXM_NX_REG7[],ct(commit,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG7[]->NXM_NX_CT_MARK[]))
+		a%[1]d table=37,priority=200,ct_state=+new-inv+trk,ct_mark=0x1,tcp,dl_dst=fa:00:00:00:00:0a,actions=load:0x2->NXM_NX_REG2[],ct(commit,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG2[]->NXM_NX_CT_MARK[],move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
 		a%[1]d table=37,priority=100,tcp,dl_dst=fa:00:00:00:00:0a,actions=goto_table:250
 		a%[1]d table=37,priority=200,ct_state=+rel-inv+trk,icmp,in_port=CONTROLLER,dl_dst=fa:00:00:00:00:0a,actions=move:NXM_NX_CT_NW_SRC[]->NXM_NX_REG11[],move:NXM_NX_CT_TP_SRC[]->NXM_NX_REG10[0..15],set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128
 		a%[1]d table=250,priority=40590,tcp,dl_dst=fa:00:00:00:00:0a,tcp_flags=+syn-ack,actions=meter:%[4]d,set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128
-		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+fin-syn,actions=ct(commit,table=36,zone=%[3]d,nat(src=%[2]s))
+		a%[1]d table=31,priority=40590,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+fin-syn,actions=resubmit(,24),ct(commit,table=36,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
 		a%[1]d table=250,priority=40500,ct_state=-rel-inv+trk,tcp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,move:NXM_NX_CT_NW_SRC[]->NXM_NX_REG11[],move:NXM_NX_CT_TP_SRC[]->NXM_NX_REG10[0..15],set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
 }
 
 func snatD(n int, ip string, zone int) string {
 	return fmt.Sprintf(`
-		a%d table=31,priority=40500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=%s,actions=set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=%d,nat)`, n, ip, zone)
+		a%d table=31,priority=40500,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=%s,actions=set_field:fa:00:00:00:00:0a->eth_src,ct(table=22,zone=%d,nat)
+		a%[1]d table=22,priority=100,ip,actions=move:NXM_NX_CT_LABEL[0..31]->NXM_NX_REG7[],goto_table:23
+		a%[1]d table=23,priority=100,ip,reg7=0,actions=resubmit(,32)
+		a%[1]d table=23,priority=0,ip,actions=drop`, n, ip, zone)
 }
 
 func drops(n int, prefixes ...string) string {
@@ -79,7 +86,16 @@ func snatPT(n int, ip, mac string) string {
 
 func toVM(n int, ip, mac, way string) string {
 	return fmt.Sprintf(`
-		a%d table=32,priority=40500,ip,dl_src=fa:00:00:00:00:0a,nw_dst=%s,actions=set_field:%s->eth_dst,%s`, n, ip, mac, way)
+		a%d table=32,priority=40500,ip,dl_src=fa:00:00:00:00:0a,nw_dst=%s,actions=set_field:%s->eth_dst,%s`, n, ip, mac, way) + labels(n, ip, mac)
+}
+
+// labels are the rules for the label of a port of the first revision.
+func labels(n int, ip, mac string) string {
+	address, _ := net.ParseMAC(mac)
+	mark := handlers.PortMark(&model.Port{Meta: model.Meta{Created: 1}, MAC: model.MAC(address)})
+	return fmt.Sprintf(`
+		a%[1]d table=24,priority=200,ip,dl_dst=fa:00:00:00:00:0a,nw_src=%[2]s,actions=load:%#[3]x->NXM_NX_REG7[]
+		a%[1]d table=23,priority=200,ip,reg7=%#[3]x,actions=resubmit(,32)`, n, ip, mark^handlers.AddressBits(netip.MustParseAddr(ip)))
 }
 
 func snatT(n int, ip, mac, segment, data, port string) string {

@@ -36,7 +36,7 @@ func TestS3TagsArePoppedAndPushed(t *testing.T) {
 		return handlertest.Network(model.NetworkVLAN, id, segment, "192.168.11.0/24")
 	}
 	const (
-		out = "actions=ct(commit,zone=1,nat(src=172.16.0.100)),set_field:172.16.0.100->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
+		out = "actions=resubmit(,24),ct(commit,zone=1,nat(src=172.16.0.100),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31])),set_field:172.16.0.100->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,"
 	)
 	snatU := func(match, actions string) string { return "table=31,priority=40500,ip," + match + actions }
 
@@ -91,7 +91,7 @@ func TestF5EachGatewayHasAMACOfItsOwn(t *testing.T) {
 func TestS4DownstreamOfAVLANMatchesIPAndPopsTheTag(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"))
-	l.Has("HEAD's form", "a1 table=31,priority=40500,ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.100,actions=pop_vlan,set_field:fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)")
+	l.Has("HEAD's form", "a1 table=31,priority=40500,ip,in_port=\"int-to-external\",dl_vlan=100,nw_dst=172.16.0.100,actions=pop_vlan,set_field:fa:00:00:00:00:0a->eth_src,ct(table=22,zone=1,nat)")
 	l.Put(handlertest.Network(model.NetworkVLAN, "ext-net", "x", "172.16.0.0/24"))
 	l.HasNot("no VLAN id", "nw_dst=172.16.0.100")
 	l.Has("no VLAN id", "waits for a VLAN id in segmentId of network ext-net")
@@ -188,13 +188,13 @@ func TestS12EachRouterHasItsZone(t *testing.T) {
 	l.Put(r2)
 	l.Complete("r2", "gw1", 7)
 	for _, want := range []string{
-		"ct(commit,zone=1,nat(src=172.16.0.100))", "fa:00:00:00:00:0a->eth_src,ct(table=32,zone=1,nat)",
-		"ct(commit,zone=7,nat(src=172.16.0.200))", "fa:00:00:00:00:0b->eth_src,ct(table=32,zone=7,nat)",
+		"resubmit(,24),ct(commit,zone=1,nat(src=172.16.0.100),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))", "fa:00:00:00:00:0a->eth_src,ct(table=22,zone=1,nat)",
+		"resubmit(,24),ct(commit,zone=7,nat(src=172.16.0.200),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))", "fa:00:00:00:00:0b->eth_src,ct(table=22,zone=7,nat)",
 	} {
 		l.Has("zone", want)
 	}
 	l.HasNot("never zone 0", "ct(commit,nat")
-	l.HasNot("never zone 0", "ct(table=32,nat")
+	l.HasNot("never zone 0", "ct(table=22,nat")
 }
 
 func TestS13TheWayOutIsNamedAndWaitedFor(t *testing.T) {
@@ -249,8 +249,8 @@ func TestS20ResetsLeaveOnlyIfTheirConnectionIsKnown(t *testing.T) {
 	vlan := handlertest.Network(model.NetworkVLAN, "vlan1", "101", "192.168.11.0/24")
 	l.Put(vlan, handlertest.Network(model.NetworkVLAN, "ext-net", "100", "172.16.0.0/24"))
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "vlan1"} })
-	l.Has("untagged", "table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=ct(table=36,zone=1,nat)")
-	l.Has("of a VLAN network", "table=31,priority=40600,tcp,dl_vlan=101,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=pop_vlan,ct(table=36,zone=1,nat)")
+	l.Has("untagged", "table=31,priority=40600,tcp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=resubmit(,24),ct(table=36,zone=1,nat)")
+	l.Has("of a VLAN network", "table=31,priority=40600,tcp,dl_vlan=101,dl_dst=fa:00:00:00:00:0a,tcp_flags=+rst,actions=pop_vlan,resubmit(,24),ct(table=36,zone=1,nat)")
 	l.Has("the outer tag is pushed later", `table=34,priority=40500,ct_state=+trk+snat,ip,dl_dst=fa:00:00:00:00:0a,actions=set_field:172.16.0.100->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)`)
 }
 

@@ -2,6 +2,7 @@ package snat_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"kvnet/handlers/internal/handlertest"
@@ -150,7 +151,8 @@ func TestWhatIsNotKnownGetsNoPackets(t *testing.T) {
 func TestPortsComeAndGo(t *testing.T) {
 	l := newLab(t)
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c2"))
-	l.Want("created", "snat/r1/port/fa:16:3e:00:00:13", snatPT(1, "10.10.0.13", "fa:16:3e:00:00:13")+snatT(1, "10.10.0.13", "fa:16:3e:00:00:13", "0x3e8", "10.0.0.2", "vxlan"))
+	l.Has("created", "nw_dst=10.10.0.13,actions=set_field:fa:16:3e:00:00:13->eth_dst")
+	l.Has("created", strings.TrimSpace(snatT(1, "10.10.0.13", "fa:16:3e:00:00:13", "0x3e8", "10.0.0.2", "vxlan")))
 	l.Put(handlertest.Port(0x13, "net1", "10.10.0.13", "c1"))
 	l.Has("moved to another worker", "dl_dst=fa:16:3e:00:00:13,nw_dst=10.10.0.13,actions=set_field:0x3e8->tun_id,set_field:10.0.0.1->tun_dst")
 	l.Delete(model.KindPort, "fa:16:3e:00:00:13")

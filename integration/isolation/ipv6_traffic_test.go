@@ -20,7 +20,7 @@ var (
 )
 
 var shapes6 = slices.Concat(named(shapes, "unicast", "routed", "routed between tunnel networks", "to a VIP", "static route", routedAnywhere,
-	"to a routed prefix", "routed within a network"), messages, []variation{
+	"to a routed prefix", privateSource, "routed within a network"), messages, []variation{
 	{"multicast", 3, func(d *draft) {
 		d.toGroup(pick(d.dice, []netip.Addr{netip.IPv6LinkLocalAllNodes(), netip.MustParseAddr("ff05::1:1")}))
 	}},

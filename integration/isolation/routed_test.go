@@ -29,12 +29,10 @@ func (t *topology) keepsSource(f frame, source *network) bool {
 }
 
 // refusesSource reports whether a router drops what the external network sends from an address. It does so for its
-// own networks, if it has routeExternal or another tenant routes the prefix.
+// own networks, and for the cidrs of its peerings apart from its static route.
 func (t *topology) refusesSource(r *router, ip netip.Addr) bool {
-	has := func(keep func(*network) bool) bool {
-		return slices.ContainsFunc(t.networks, func(n *network) bool { return n.cidr.Contains(ip) && keep(n) })
-	}
-	return has(func(n *network) bool { return n.router == r && (t.works(n) || !n.isTunnel()) }) && (r.routeExternal || has(t.isRouted))
+	isOwn := slices.ContainsFunc(t.networks, func(n *network) bool { return n.router == r && n.cidr.Contains(ip) && (t.works(n) || !n.isTunnel()) })
+	return isOwn || t.lists(r, ip) && (r.nexthop == nil || !t.prefix(behindVM).Contains(ip))
 }
 
 // toFloatingIP follows a frame of the external network to the port with its destination as floating IP, if any.

@@ -29,6 +29,7 @@ const (
 	routedAnywhere  = "routed to any address"
 	toSharedAddress = "to a shared address"
 	routedOnLink    = "routed to an external address"
+	privateSource   = "from outside, with a private source"
 )
 
 var shapes = []variation{
@@ -105,6 +106,7 @@ var shapes = []variation{
 			d.dstIP = p.network.address(vipHost)
 		}
 	}},
+	{privateSource, 6, (*draft).fromOutsideWithPrivateSource},
 	{"routed within a network", 2, (*draft).toRouter},
 	{"ARP request", 3, func(d *draft) {
 		d.arp(arpRequest, broadcast)
@@ -176,6 +178,33 @@ var forgeries = []variation{
 			d.tags = []int{d.network.segment}
 		}
 	}},
+}
+
+// fromOutsideWithPrivateSource sends to any address by which a host outside reaches a VM. The source is one that the
+// router has inside, or one that only other tenants have.
+func (d *draft) fromOutsideWithPrivateSource() {
+	type entrance struct {
+		router *router
+		mac    mac
+		ip     netip.Addr
+	}
+	var entrances []entrance
+	for _, p := range d.ports {
+		r := p.network.router
+		if p.floating.IsValid() {
+			entrances = append(entrances, entrance{r, p.mac, p.floating})
+		}
+		if d.isRouted(p.network) {
+			entrances = append(entrances, entrance{r, r.externalMAC, pick(d.dice, []netip.Addr{p.ip, p.ip, p.network.address(vipHost)})})
+		}
+	}
+	for _, x := range d.forwards {
+		entrances = append(entrances, entrance{x.network.router, broadcast, x.address})
+	}
+	to := pick(d.dice, entrances)
+	inside := pick(d.dice, d.portsBehind(to.router.name))
+	source := pick(d.dice, []netip.Addr{inside.ip, inside.network.address(gatewayHost), pick(d.dice, d.ports).ip, d.prefix(behindVM).Addr().Next()})
+	d.frame = frame{lan: external, src: lanHostMAC, dst: to.mac, etherType: d.typeIP(), srcIP: source, dstIP: to.ip, udpPort: d.udpPort}
 }
 
 func (d *draft) neighbour() *port {

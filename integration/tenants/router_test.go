@@ -88,6 +88,12 @@ func TestRouter(t *testing.T) {
 		{"passive FTP works with a floating IP", ftpWithFloatingIP, short, common},
 		{"TFTP opens the announced connection", tftpHelper, short, common},
 
+		{"no host outside passes for a neighbour", insideSourcesFromOutside, short, common},
+		{"no host outside passes for a health check", forgedHealthCheck, short, common},
+		{"errors may come from an internal address", errorsFromInsideSources, short, common},
+		{"the next holder of an address gets no flow", nextHolderOfAddress, short, common},
+		{"the next holder of a virtual address gets no flow", nextHolderOfVirtualAddress, short, common},
+
 		{"no path exceeds the recirculation budget", recirculationBudget, short, recirculationLayouts},
 		{"a peered packet costs as much as a routed one", peeredCost, short, tunnels},
 

@@ -88,8 +88,8 @@ func (f *fabric) whyDropped(l leg) string {
 func (f *fabric) whyNotRouted(l leg) string {
 	p := l.path.Packet
 	asked := f.DB.RouterByMAC(p.EthDst)
-	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority == flow.PrioritySpoofed {
-		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router", p.Src)
+	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority >= flow.PrioritySpoofed {
+		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router, or in the cidrs of its peerings", p.Src)
 	}
 	if l.path.Last().Table == flow.TableGwLeave && (p.Dst == limitedBroadcast || p.Dst.IsMulticast()) {
 		return "a router forwards neither broadcast nor multicast"

@@ -247,7 +247,7 @@ func (o *oracle) compare(b *trace.Bridge, in trace.Port, p trace.Packet) {
 
 var (
 	cookieLine = regexp.MustCompile(`(?m)^ *\d+\. .*cookie (0x\w+)`)
-	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*table=.*)\n(?:.*\n){0,3}?.*will be resumed at table (\d+)`)
+	forkLine   = regexp.MustCompile(`(?m)^ *(ct\(.*table=.*)\n(?:.*\n){0,5}?.*will be resumed at table (\d+)`)
 	flowLine   = regexp.MustCompile(`(?m)^Flow: (.*)`)
 	bucketLine = regexp.MustCompile(`using bucket (\d+)`)
 	silentSNAT = regexp.MustCompile(`ct\(commit,zone=\d+,nat\(src=([\da-f.:]+)\)(?:\)|,exec)`)
@@ -294,7 +294,7 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 			original["nw_src"], original["tp_src"] = f["ct_nw_src"], f["ct_tp_src"]
 		}
 		if strings.Contains(fork[1], "CT_MARK") {
-			next["ct_mark"] = next["reg7"]
+			next["ct_mark"] = next["reg2"]
 		}
 		if fork[2] == fmt.Sprint(flow.TableGwOtherPort) { // no port counts as taken, so the copy finds its connection
 			if next["ct_mark"] = f["ct_mark"]; f["tp_src"] != f["ct_tp_src"] { // unless it is a forwarded one

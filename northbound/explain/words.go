@@ -21,7 +21,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 	for i, s := range l.path.Steps {
 		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
 		rest := l.path.Steps[i+1:]
-		for len(rest) > 0 && (isLimit(rest[0]) || rest[0].Hop == nil && rest[0].Table == flow.TableUntag) { // it reads as a part of this step
+		for len(rest) > 0 && (isLimit(rest[0]) || isSubroutine(rest[0])) { // it reads as a part of this step
 			rest = rest[1:]
 		}
 		if len(rest) > 0 {
@@ -37,7 +37,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		default:
 			step.Table, step.Owner, step.Rule = new(s.Table), string(f.ownerOf(s)), s.Rule.String()
 			step.Does, step.Minor = f.does(s, after, len(rest) > 0 && rest[0].Hop == nil)
-			step.Minor = step.Minor || s.Table == flow.TableUntag || isFallbackLookup(l.path.Steps[:i+1])
+			step.Minor = step.Minor || isSubroutine(s) || isFallbackLookup(l.path.Steps[:i+1])
 		}
 		if stage := f.stageLabel(l.path.Steps[:i+1]); s.Hop == nil && stage != "" {
 			step.Does = stage + ": " + step.Does
@@ -45,6 +45,11 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		w.Steps = append(w.Steps, step)
 	}
 	return w
+}
+
+// isSubroutine reports whether a step only prepares the later actions of the rule before it.
+func isSubroutine(s trace.Step) bool {
+	return s.Hop == nil && (s.Table == flow.TableUntag || s.Table == flow.TableGwSenderLabel)
 }
 
 // isFallbackLookup reports whether the last step looks up the upstream router's MAC, in case the next hop's is unknown.

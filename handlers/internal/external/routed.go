@@ -2,7 +2,6 @@ package external
 
 import (
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
@@ -60,49 +59,4 @@ func (w *writer) hairpin(floating netip.Addr) {
 var routesExternally = state.NewFamilyFact(func(db state.View, router string) bool {
 	r := db.Router(router)
 	return r != nil && r.RouteExternal
-})
-
-// spoofed drops what comes from the external network with a source of an internal one. Security groups would take
-// it for a neighbour's.
-func (w *writer) spoofed(db state.View) {
-	for _, prefix := range exposedPrefixes.Of(db, w.Router) {
-		w.gateway.In(flow.TableGwDrop, flow.PrioritySpoofed).If(w.network).FromMAC(w.MAC).From(prefix).Drop()
-	}
-}
-
-// unroutable are the IPv6 sources that a guest takes for a neighbour's.
-var unroutable = []netip.Prefix{netip.MustParsePrefix("fe80::/10"), flow.Host(netip.IPv6Unspecified())}
-
-// exposedPrefixes are the internal prefixes of a router that need that check: all if it has routeExternal, and else
-// those from which the VMs of another router can send.
-var exposedPrefixes = state.NewFamilyFact(func(db state.View, router string) (out []netip.Prefix) {
-	table, all := handlers.RoutingTableOf(db, router), routesExternally.Of(db, router)
-	done := map[netip.Prefix]bool{}
-	if db.Family() == model.IPv6 {
-		out = append(out, unroutable...)
-	}
-	for _, s := range slices.Concat(table.Internal, behindVMs(table)) {
-		exposed := all || overlapsRouted.Of(db, s.Prefix)
-		if exposed && !done[s.Prefix] && !s.Prefix.Overlaps(table.External.Prefix) {
-			done[s.Prefix], out = true, append(out, s.Prefix)
-		}
-	}
-	return out
-})
-
-// behindVMs returns the routed prefixes that belong to static routes.
-func behindVMs(table handlers.RoutingTable) []handlers.Subnet {
-	return slices.DeleteFunc(slices.Clone(table.Routed), func(s handlers.Subnet) bool {
-		return !slices.ContainsFunc(table.Routes, func(r handlers.Route) bool { return r.Destination == s.Prefix })
-	})
-}
-
-// overlapsRouted reports whether any router routes an address of a prefix.
-var overlapsRouted = state.NewFamilyFact(func(db state.View, p netip.Prefix) bool {
-	for st := range db.RouterStatusesNear(p) {
-		if slices.ContainsFunc(handlers.RoutingTableOf(db, st.Name).Routed, func(s handlers.Subnet) bool { return s.Prefix.Overlaps(p) }) {
-			return true
-		}
-	}
-	return false
 })

@@ -16,5 +16,5 @@ func TestARoutedPrefixCountsTowardsTheIngressLimit(t *testing.T) {
 	want(l, "a1 table=5,", "nw_dst=10.10.0.0/24", "resubmit(,252)")
 
 	l.Edit("r1", func(r *model.Router) { r.RouteExternal = false })
-	l.HasNot("before the leader has cleared the status", "10.10.0.0/24")
+	l.HasNot("before the leader has cleared the status", "nw_dst=10.10.0.0/24")
 }

@@ -42,6 +42,13 @@ func (x *exchange) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace
 	return x.follow(socket{b, out}, p)
 }
 
+// change replaces the rules with those of a changed cluster. Conntrack keeps its entries. The scenario must have no with.
+func (x *exchange) change(edit func(*cluster)) {
+	c := newCluster(x.T, x.layout)
+	edit(c)
+	x.fabric = newFabric(c)
+}
+
 func (x *exchange) failf(format string, args ...any) {
 	x.failures = append(x.failures, fmt.Sprintf(format, args...))
 }

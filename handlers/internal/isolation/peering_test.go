@@ -33,6 +33,11 @@ var peerings = []scenario{
 			x.stops("to a floating IP", f.from(ip("198.51.100.41")))
 		}
 	}},
+	{name: "a peer's address from behind a static route", with: withPeeringAndDefaultRoute, run: func(x *exchange) {
+		f := x.tcp("red/vlan-appliance", "198.51.100.41")
+		x.delivers(f.from(x.ip("192.0.2.77")), "red/public", lan)
+		x.stops("through the gateway", f.from(x.ip("203.0.113.41")), lan)
+	}},
 	{name: "peering without consent", with: withAnotherKey, run: func(x *exchange) {
 		x.delivers(x.tcp("red/public", "192.0.2.9"), external)
 		x.stops("to the other router", x.tcp("red/public", "203.0.113.41"))
@@ -55,6 +60,14 @@ func withPeeringAndRoute(c *cluster) {
 	appliance := ip("198.51.100.44")
 	c.Edit("red", func(r *model.Router) {
 		r.Routes = []model.Route{{Destination: behind[0], Nexthop: appliance}, {Destination: behind[1], Nexthop: in6(appliance)}}
+	})
+}
+
+func withPeeringAndDefaultRoute(c *cluster) {
+	withPeering(c)
+	appliance := ip("10.0.3.34")
+	c.Edit("red", func(r *model.Router) {
+		r.Routes = []model.Route{{Destination: prefix("0.0.0.0/0"), Nexthop: appliance}, {Destination: prefix("::/0"), Nexthop: in6(appliance)}}
 	})
 }
 

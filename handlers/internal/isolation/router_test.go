@@ -3,6 +3,7 @@ package isolation
 import (
 	"net/netip"
 
+	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -104,6 +105,14 @@ var routers = []scenario{
 			x.stops("from no address", f.from(netip.IPv6Unspecified()))
 		}
 	}},
+	{name: "probes of connection recovery", run: func(x *exchange) {
+		f := x.tcp("red/client", "10.0.1.13")
+		response := x.response("red/remote", x.delivers(f, "red/remote"))
+		x.delivers(response, "red/client")
+		probe := response.withFlags(flow.TCPAck).withTTL(handlers.RecoveryProbeTTL)
+		x.delivers(probe, "red/client")
+		x.stops("at a VM without the connection", probe.to(x.ip("10.0.1.12")).toMAC(x.mac("red/peer")))
+	}},
 	{name: "blocked destinations", with: withBlockedPrefixes, run: func(x *exchange) {
 		senders := []string{"red/public", "blue/public"}
 		if x.family == model.IPv4 {
@@ -129,6 +138,12 @@ func withBlockedPrefixes(c *cluster) {
 		n.BlockedPrefixes, n.AllowedPrefixes = bothFamilies("192.0.2.0/25"), bothFamilies("192.0.2.64/26")
 		n.DNSes = []netip.Addr{ip("192.0.2.53"), in6(ip("192.0.2.53"))}
 	})
+}
+
+func withoutRoutedPrefixes(c *cluster) {
+	for _, name := range tenants {
+		c.Edit(name, func(r *model.Router) { r.RouteExternal, r.RouteExternal6 = false, false })
+	}
 }
 
 func withoutSNAT(c *cluster) { c.Edit("red", func(r *model.Router) { r.EnableSNAT = false }) }
@@ -188,6 +203,34 @@ var translation = []scenario{
 		expect(x, "the source of the other tenant's VM", x.delivers(x.tcp("blue/remote", "192.0.2.9"), external).Src, ip("172.16.0.22"))
 		x.stops("on another uplink", f.enteringBy(x.interfaces[lan]))
 		x.stops("from an internal address", f.from(ip("10.0.1.11")))
+	}},
+	{name: "internal sources at external addresses", only: "IPv4", with: withoutRoutedPrefixes, run: func(x *exchange) {
+		for address, vm := range map[string]string{"172.16.0.12": "red/remote", "172.16.0.10": "red/server"} {
+			f := x.tcp(external, address).asUDP()
+			x.delivers(f, vm)
+			x.delivers(f.from(ip("172.16.0.77")), vm)
+			for _, source := range []string{"10.0.1.11", "10.0.2.1", "10.0.3.31"} {
+				x.stops("from an internal address", f.from(ip(source)))
+				x.stops("the same in a fragment", f.from(ip(source)).firstFragment())
+			}
+		}
+	}},
+	{name: "the next holder of an address", only: "IPv4", run: func(x *exchange) {
+		f := x.tcp("red/client", "192.0.2.9")
+		stream, synAck := x.response(external, x.delivers(f.asUDP(), external)), x.response(external, x.delivers(f, external))
+		other := x.response(external, x.delivers(x.tcp("red/peer", "192.0.2.10").asUDP(), external))
+		x.delivers(stream, "red/client")
+		x.change(func(c *cluster) {
+			former := c.port("red/client")
+			c.Delete(model.KindPort, former.Key())
+			c.plug(c.newPort("red/client", former.NetworkID, former.MAC, "w2"))
+		})
+		stream.entry, synAck.entry, other.entry = x.interfaces[external], x.interfaces[external], x.interfaces[external]
+		x.stops("the former VM's stream", stream)
+		x.stops("the response to its SYN", synAck)
+		x.delivers(other, "red/peer")
+		samePorts := x.delivers(x.tcp("red/client", "192.0.2.9"), external, leader) // the gateway cannot tell whether SNAT has kept the port
+		x.delivers(x.response(external, samePorts), "red/client")
 	}},
 	{name: "forwarded ports", only: "IPv4", run: func(x *exchange) {
 		in, out := x.tcp(external, "172.16.0.10"), x.tcp("red/client", "192.0.2.10").ports(8080, 443)

@@ -129,11 +129,12 @@ const (
 	hairpin     Register = 0
 	Scratch     Register = 2 // holds a value between two actions of one rule
 	FloatingIP  Register = 2 // the AddressBits of the floating IP whose fragment passes conntrack
+	SNATMark    Register = 2 // the mark to commit in the SNAT zone
 	resolved    Register = 3
 	RouterFlags Register = 4
 	NextHop     Register = 5 // the AddressBits of a static route's next hop in the external network; 0: none
 	External    Register = 6 // the key of the external network
-	SNATMark    Register = 7 // the mark to commit in the SNAT zone
+	SNATLabel   Register = 7 // the label of a connection in the SNAT zone
 	BlockList   Register = 7 // from flow.TableGwLeave on: the list of blocked destinations
 	Neighbour   Register = 7 // after that: the IPv4 next hop
 )
