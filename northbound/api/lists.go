@@ -10,14 +10,6 @@ import (
 
 // The lists of ONOS are sets: equal elements collapse.
 
-// appendNew appends v unless list has it.
-func appendNew[T comparable](list []T, v T) []T {
-	if slices.Contains(list, v) {
-		return list
-	}
-	return append(list, v)
-}
-
 // sortedSet is list without duplicates, ascending.
 func sortedSet[T cmp.Ordered](list []T) []T {
 	if len(list) == 0 {

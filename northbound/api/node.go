@@ -3,6 +3,7 @@ package api
 import (
 	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 )
 
@@ -104,8 +105,9 @@ func (n *Node) Model() *model.Node {
 		if intf.PhysBridge == "" {
 			intf.PhysBridge = model.BridgeDeviceID(intf.Network + intf.Intf + out.Hostname)
 		}
-		out.PhysIntfs = appendNew(out.PhysIntfs, intf)
+		out.PhysIntfs = append(out.PhysIntfs, intf)
 	}
+	out.PhysIntfs = dedup.List(out.PhysIntfs)
 	return out
 }
 

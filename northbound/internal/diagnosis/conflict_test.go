@@ -46,7 +46,7 @@ func vlanNetwork(id, vlan, physical string) *model.Network {
 func nodeWith(name string, kind model.NodeType, uplinks ...string) *model.Node {
 	n := &model.Node{Hostname: name, Type: kind, IntegrationBridge: "of:00000000000000a1"}
 	for _, u := range uplinks {
-		n.PhysIntfs = append(n.PhysIntfs, model.PhysicalIntf{Network: u})
+		n.PhysIntfs = append(n.PhysIntfs, model.PhysicalIntf{Network: u, Intf: "eth-" + u})
 	}
 	return n
 }

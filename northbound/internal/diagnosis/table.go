@@ -87,6 +87,12 @@ var stateChecks = lint.Table{
 		NotInKubernetes: "no team writes a Node, which gets the event",
 	},
 	{
+		Name: "UnusableUplink", Severity: lint.OnWrite, Field: "phyIntfs", Run: lint.For(unusableUplinks),
+		Summary:         "An uplink cannot be connected as it is written.",
+		Example:         "node/w1 {phyIntfs: [{network: lan, intf: eth1}, {network: dmz, intf: eth1}]}",
+		NotInKubernetes: lint.NoWriter,
+	},
+	{
 		Name: "UplinkConflict", Severity: lint.OnWrite, Field: "phyIntfs", Run: lint.For(networksOnNode),
 		Summary:         "A node's uplinks are ambiguous for a network, or join two networks.",
 		Example:         "network/db {type: VLAN}; node/w1 {phyIntfs: [{network: lan, intf: eth1}, {network: wan, intf: eth2}]}",
