@@ -222,7 +222,7 @@ func LintBalancedProtocols(l *LoadBalancer) (out fieldtext.List) {
 		if seen[r.Protocol] = true; len(seen) > maxWarnings {
 			return append(out, fieldtext.New("more rules have no effect for the same reason"))
 		}
-		out.Add("{rules[%d]} is stored but has no effect: its protocol %q is not TCP, UDP or ICMP", i, Shown(r.Protocol))
+		out.Add("{rules[%d]} has no effect: its protocol %q is not TCP, UDP or ICMP", i, Shown(r.Protocol))
 	}
 	return out
 }

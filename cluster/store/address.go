@@ -90,6 +90,9 @@ func (s *Store) retry(ctx context.Context, err error, attempt int) bool {
 	if errors.As(err, &taken) && (s.db.WaitRevision(ctx, taken.since) != nil || s.deleteStaleClaim(ctx, taken) != nil) {
 		return false
 	}
+	if errors.Is(err, errTablesBehind) && s.catchUp(ctx) != nil {
+		return false
+	}
 	return backOff(ctx, attempt)
 }
 

@@ -117,7 +117,7 @@ func (s *Store) AllocateWith(ctx context.Context, t Term, w Write, a Allocation)
 }
 
 // PutAllocating is Allocate for a client of any server, and also returns the stored object. The values
-// that w.New already has are stored as Put stores them: they need not be free or in a pool.
+// that w.New already has are stored as Create stores them: they need not be in a pool.
 func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object, revision int64, err error) {
 	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (rev int64, err error) {
 		stored, rev, err = s.allocate(ctx, w, w.New, Allocation{}, func(*plan) {})
@@ -141,7 +141,7 @@ func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, a A
 				return nil, 0, err
 			}
 		}
-		p, err := s.planWrites([]Write{{Old: w.Old, New: next}})
+		p, err := s.planWithoutConflicts(ctx, []Write{{Old: w.Old, New: next}}, []Write{w})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -152,7 +152,7 @@ func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, a A
 		p.requireExclusive(trusted, next)
 		rev, err := s.commit(ctx, p, clientWrite)
 		var taken *claimedError
-		if !errors.As(err, &taken) {
+		if !errors.As(err, &taken) && !errors.Is(err, errTablesBehind) {
 			return next, rev, err
 		}
 		if !s.retry(ctx, err, attempt) {

@@ -203,7 +203,7 @@ func TestOnlyFloatingIPsOfOneRouterShareAnAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.requireExclusive(nil, w.New)
-	f.at(f.Create(ctx(t), addressUser(2, other)))
+	f.at(f.Put(ctx(t), []Write{{New: addressUser(2, other)}}))
 	if _, err := f.commit(ctx(t), p, clientWrite); !errors.Is(err, ErrConflict) {
 		t.Errorf("after another holder: %v", err)
 	}

@@ -13,7 +13,6 @@ import (
 	"kvnet/cluster/etcd"
 	"kvnet/internal/ipam"
 	"kvnet/model"
-	"kvnet/model/decide"
 )
 
 // claim is an address, segment id or MAC that an object has. Every write records its claims under
@@ -28,6 +27,14 @@ type claim struct {
 
 func addressClaim(network string, ip netip.Addr) claim {
 	return claim{addressRefs(network, ip), fmt.Sprintf("address %s of network %q", ip, network), network, ip}
+}
+
+func macClaim(mac model.MAC) claim {
+	return claim{prefix: refPrefix + "mac/" + mac.String() + "/", what: "MAC " + mac.String()}
+}
+
+func vlanClaim(n *model.Network) claim {
+	return claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", n.ID)}
 }
 
 // claimsOf returns the claims of an object other than a port, whose claims are in addressRefsOf.
@@ -47,7 +54,7 @@ func claimsOf(obj model.Object) (out []claim) {
 		}
 	case *model.Router:
 		if !o.MAC.IsZero() {
-			out = append(out, claim{prefix: refPrefix + "mac/" + o.MAC.String() + "/", what: "MAC " + o.MAC.String()})
+			out = append(out, macClaim(o.MAC))
 		}
 		if o.External != nil {
 			address(o.External.NetworkID, o.SNATIP())
@@ -118,7 +125,7 @@ func (p *plan) neighbours(network string, ip netip.Addr) []string {
 	if n == nil || n.Type.IsTunnel() {
 		return nil
 	}
-	p.requireNoLaterClaim(claim{prefix: vlanRefs(n.VLAN()), what: fmt.Sprintf("the VLAN of network %q", network)})
+	p.requireNoLaterClaim(vlanClaim(n))
 	return p.db.AddressSpace(n, func(other *model.Network) bool {
 		return other.InPrefixOrFloatingPool(ip)
 	})[1:]
@@ -139,40 +146,6 @@ func (p *plan) writesHolder(network string, ip netip.Addr) bool {
 		}
 	}
 	return false
-}
-
-// requireNoRivals demands that the addresses which the writes newly ask for have no rival in the plan's
-// tables, and no claim that is later than those.
-func (p *plan) requireNoRivals(writes []Write) error {
-	had := map[ipam.Holder]bool{}
-	for _, w := range writes {
-		for _, h := range p.db.AddressesOf(w.Old) {
-			had[ipam.Holder{Network: h.Network, Addr: h.Addr}] = true
-		}
-	}
-	for _, w := range writes {
-		for _, h := range p.db.AddressesOf(w.New) {
-			if had[ipam.Holder{Network: h.Network, Addr: h.Addr}] || h.Role.IsRouting() || h.Role == ipam.Node {
-				continue
-			}
-			if port, ok := w.New.(*model.Port); ok && port.IPGiven && h.Role == ipam.Port {
-				continue // it must be unclaimed altogether
-			}
-			if rival, ok := decide.AddressRival(p.db.View, h, p.writes); ok {
-				return fmt.Errorf("address %s of network %q is %s: %w", h.Addr, h.Network, rival.Describe(h.Network), ErrConflict)
-			}
-			if len(p.conditions) > 2*maxAddressRefs {
-				continue
-			}
-			if h.Role != ipam.Allowed { // which is shared within its network
-				p.requireNoLaterClaim(addressClaim(h.Network, h.Addr))
-			}
-			for _, network := range p.neighbours(h.Network, h.Addr) {
-				p.requireNoLaterClaim(addressClaim(network, h.Addr))
-			}
-		}
-	}
-	return nil
 }
 
 // requireNoLaterClaim demands that no key under the claim's prefix is later than the plan's tables.

@@ -15,6 +15,7 @@
 //	/kvnet/v1/ref/mac/<mac>/<who>            a router has that MAC
 //	/kvnet/v1/note/<name>                    what a leader leaves for its successors
 //	/kvnet/v1/fence/<server>                 written to end its unanswered writes
+//	/kvnet/v1/lock/<number>                  empty; its revision orders the writes of values that have no claim
 //	/kvnet/v1/leader                         the term that is in force
 //	/kvnet/v1/keeper                         written with each term whose leader
 //	                                         knows all kinds of hold-downs

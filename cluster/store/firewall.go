@@ -2,16 +2,12 @@ package store
 
 import (
 	"cmp"
-	"fmt"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"kvnet/model"
 )
-
-// errPolicyCount says that the firewall policies must be counted again.
-var errPolicyCount = fmt.Errorf("another firewall policy has just been written: %w", ErrConflict)
 
 // admitFirewallPolicies refuses policies that would not be enforced, or that would be too many or too long together.
 func (p *plan) admitFirewallPolicies(writes []Write) error {
@@ -50,7 +46,7 @@ func (p *plan) requireNoLaterFirewallPolicy() {
 			if len(kvs) == 0 {
 				return nil
 			}
-			return errPolicyCount
+			return errTablesBehind
 		},
 	})
 }

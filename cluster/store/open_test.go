@@ -64,7 +64,7 @@ func TestARestartKeepsEverything(t *testing.T) {
 		if slices.Contains(model.DecidedKinds, o.Kind()) {
 			continue
 		}
-		f.at(f.Create(ctx(t), o))
+		f.at(f.Put(ctx(t), []Write{{New: o}}))
 		want = append(want, o)
 	}
 	term := takeTerm(f, "a", "1")

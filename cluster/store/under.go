@@ -12,8 +12,7 @@ import (
 // PutUnder is Put for a leader who writes what others want, as Kubernetes does. If t is not in
 // force the error is ErrNotLeader. One of the changes may be a port that waits for an address; it
 // has one afterwards, or the error is a NoAddressError. A port that takes the place of another
-// one may have its address. The error is ErrConflict if a change asks for an address that has a
-// rival (decide.AddressRival).
+// one may have its address. The error is a TakenError if a change asks for an address that is in use.
 func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, error) {
 	return s.PutWith(ctx, t, changes, Allocation{})
 }
@@ -37,11 +36,8 @@ func (s *Store) PutWith(ctx context.Context, t Term, changes []Write, a Allocati
 					return 0, err
 				}
 			}
-			p, err := s.planWrites(changes)
+			p, err := s.planWithoutConflicts(ctx, changes, changes)
 			if err != nil {
-				return 0, err
-			}
-			if err := p.requireNoRivals(changes); err != nil {
 				return 0, err
 			}
 			p.requireValue(leaderKey, string(mine), notLeader)

@@ -122,7 +122,7 @@ func TestATransactionSeesClaimsInOtherNetworksOfTheWire(t *testing.T) {
 			wantErr(t, err, ErrConflict)
 			p := f.newPlan()
 			p.db = late
-			if err := p.requireNoRivals([]Write{{New: o}}); err != nil {
+			if err := p.requireNoConflicts([]Write{{New: o}}); err != nil {
 				t.Fatal(err)
 			}
 			_, err = f.commit(ctx(t), p, clientWrite)

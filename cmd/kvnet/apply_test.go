@@ -134,7 +134,7 @@ ports:
 
 	u.expect(2, thief, "apply -f - --dry-run client", "--dry-run=client")
 
-	const namesake = "{vmName: cache, networkId: other, macAddress: 02:00:00:00:00:01}"
+	const namesake = "{vmName: cache, networkId: other, macAddress: 02:00:00:00:00:01, ipAddress: auto}"
 	u.expect(1, namesake, "apply -f - --dry-run", `ipAddress: .*"other"`)
 	u.expect(0, "{name: other, cidr: 10.2.0.0/24}", "apply -f -", "created")
 	u.expect(0, namesake, "apply -f - --dry-run", `Warning: .* the port of VM "cache" moves from network "n" to "other"; if you meant to add a port`)

@@ -16,10 +16,14 @@ func diffCommand() *cobra.Command {
 		Short: "Show what apply would change",
 		Long: `Show what "kvnet apply" would change, as a unified diff. The exit code is 0 without
 differences, 1 with differences, and 2 after any error.`,
-		Example: "  kvnet diff -f blue.yaml",
+		Example: "  kvnet diff -f blue.yaml\n  kvnet diff --prune -n red -f red/",
 	})
 	files := c.Flags().StringArrayP("filename", "f", nil, filesHelp)
+	configure := c.planFlags()
 	return c.runs(func(ctx context.Context, s cli.Session, args []string) error {
+		if err := configure(&s); err != nil {
+			return err
+		}
 		m, err := operands.Manifest(c.Command, *files, args)
 		differs := false
 		if err == nil {

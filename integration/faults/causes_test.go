@@ -42,7 +42,7 @@ var plantedFaults = []plantedFault{
 		s.addObject("router", "b", testbed.RouterBody("b", "fa:00:00:00:02:02", "nowhere", "172.17.0.3"))
 	}},
 	{name: "a duplicate external address", want: `router twin: .*the older router r-overlay has.*correct external.ip`, plant: func(s linkSite, _ string) {
-		s.addObject("router", "twin", testbed.RouterBody("twin", "fa:00:00:00:02:01", testbed.External.ID, "172.16.0.101"))
+		s.WithConflicts().Add("router", "twin", testbed.RouterBody("twin", "fa:00:00:00:02:01", testbed.External.ID, "172.16.0.101"))
 	}},
 	{name: "a wrong upstream address", want: `upstream router 172.16.0.9 does not respond to ARP \| router lost .*peerRouter.ip`, plant: func(s linkSite, _ string) {
 		body := testbed.RouterBody("lost", "fa:00:00:00:02:01", testbed.External.ID, "172.16.0.120")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/unchecked"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
@@ -54,7 +55,7 @@ func build(t *testing.T, drawn *topology) *world {
 	for _, node := range w.Nodes() {
 		w.configureSwitch(node)
 	}
-	w.createPortsAndRouters()
+	w.storePortsAndRouters()
 	w.waitForBindings()
 	w.waitForRules()
 	w.waitUntilInForce()
@@ -62,6 +63,17 @@ func build(t *testing.T, drawn *topology) *world {
 		w.resolve(r)
 	}
 	return w
+}
+
+// storePortsAndRouters bypasses REST, which would refuse those that take an older one's address or port.
+func (w *world) storePortsAndRouters() {
+	var objects []unchecked.Object
+	collector := world{topology: w.topology, create: func(kind string, body object) {
+		objects = append(objects, unchecked.Object{Kind: kind, Body: body})
+	}}
+	collector.createPortsAndRouters()
+	w.must(unchecked.Create(w.ctx, w.Server, objects...))
+	w.WaitHealthy(w.ctx)
 }
 
 // waitUntilInForce needs the markers' objects to be the youngest. Then the server has seen all others when markers arrive.

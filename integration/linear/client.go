@@ -26,7 +26,7 @@ type Client struct {
 // Do sends one request to a server, waits for the answer until ctx ends, and records
 // both. The error is about an answer that no fault explains.
 func (c Client) Do(ctx context.Context, s Server, in Input) (Output, error) {
-	method, path, body := request(c.Number, in)
+	method, path, body := request(in)
 	id := c.History.Begin(c.Number, in)
 	status, answer, err := s.Do(ctx, method, path, body)
 	out, err := learn(in, status, answer, err)
@@ -68,7 +68,7 @@ func (c Client) ReadAll(ctx context.Context, s Server, keys []string) error {
 	return nil
 }
 
-func request(client int, in Input) (method, path string, body any) {
+func request(in Input) (method, path string, body any) {
 	path = server.ObjectPath("router", in.Key)
 	switch in.Kind {
 	case Read:
@@ -79,7 +79,7 @@ func request(client int, in Input) (method, path string, body any) {
 	case Delete:
 		return http.MethodDelete, path, nil
 	}
-	body = map[string]any{"name": in.Key, "mac": fmt.Sprintf("fa:00:00:00:01:%02x", client), "description": in.Value}
+	body = map[string]any{"name": in.Key, "mac": "fa:00:00:00:01:01", "description": in.Value}
 	if in.Kind == Create {
 		return http.MethodPost, server.NetworkingPath + "/router", body
 	}

@@ -14,6 +14,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
+	"kvnet/integration/internal/unchecked"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -458,7 +459,16 @@ func (w *balancerWorld) lb15() {
 	w.serveFirst(w.balancer())
 	b := w.second(w.other)
 	b.vip, b.network = w.balancer().vip, w.other.network
-	w.create(b)
+	losers := 0
+	if w.vlans[b.network] != 0 || w.bridges[b.network] != "" {
+		w.create(b)
+	} else { // both networks are on one wire, so REST refuses the VIP
+		losers = 1
+		w.t.Cleanup(func() { w.remove("loadbalancer", b.name) })
+		if err := unchecked.Create(w.ctx, w.Server, unchecked.Object{Kind: "loadbalancer", Body: b.body()}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
 	w.bindOf("r2", "f2", secondFIP, b.vip)
 	w.waitGroups(gw1, w.balancer().members, b.members)
 	w.waitFloating(gw1, secondFIP)
@@ -467,10 +477,6 @@ func (w *balancerWorld) lb15() {
 
 	// FLAT networks without an interface of their own look the same, so only one of
 	// the two VIPs is answered inside: the loser shows, and heals.
-	losers := 1
-	if w.vlans[b.network] != 0 || w.bridges[b.network] != "" {
-		losers = 0
-	}
 	w.expectConflicts("lb/lb1", 0)
 	w.expectConflicts("lb/lb2", losers)
 	w.delete("loadbalancer", "lb1")

@@ -77,7 +77,7 @@ func duplicateAddress(s *site, l layout) {
 	lowerMAC := s.NewMAC()
 	older := s.AddVM("red", red.First, w1, 11)
 	neighbour, routed := s.AddVM("near", red.First, w2, 12), s.AddVM("routed", red.Second, w2, 21)
-	younger := s.AddVM("blue", red.First, w2, 11, testsite.WithMAC(lowerMAC))
+	younger := s.WithConflicts().AddVM("blue", red.First, w2, 11, testsite.WithMAC(lowerMAC))
 	s.ExpectWarning("a port with a taken address", younger.Warnings, older.Addr.String())
 	s.Settle()
 
@@ -92,7 +92,7 @@ func secondFloatingIP(s *site, l layout) {
 	red := s.AddTenant("red", l)
 	vm := s.AddVM("red", red.First, w1, 11)
 	older, _ := s.AddFloatingIP("red", red.Router, vm.Name, vm.Addr)
-	newer, warnings := s.AddFloatingIP("blue", red.Router, vm.Name, vm.Addr)
+	newer, warnings := s.WithConflicts().AddFloatingIP("blue", red.Router, vm.Name, vm.Addr)
 	s.ExpectWarning("a second floating IP of a VM", warnings, older.String())
 	s.Settle()
 
@@ -123,7 +123,7 @@ func newerBalancerWaits(s *site, b *balancer) {
 	newer := maps.Clone(b.body)
 	maps.Copy(newer, object{"name": name, "members": []netip.Addr{rival.Addr}})
 	older := fmt.Sprint(b.body["name"])
-	s.ExpectWarning("the newer load balancer", s.Add("loadbalancer", name, newer), older)
+	s.ExpectWarning("the newer load balancer", s.WithConflicts().Add("loadbalancer", name, newer), older)
 	expectMember(member)
 
 	s.Delete("loadbalancer", older)

@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 )
 
 // TestPortForwarding runs each case on a dedicated gateway and on a combined node. The short suite runs the first
@@ -271,6 +272,7 @@ func errorsOnSharedAddress(s *site, l layoutPair) {
 func forwardingConflicts(s *site, l layoutPair) {
 	red, blue := s.addMixedTenant("red", l), s.addMixedTenant("blue", l)
 	first, second, stranger := s.addServer(red.First, w1, 21), s.addServer(red.First, w2, 22), s.addServer(blue.First, w2, 21)
+	s = &site{s.WithConflicts(), s.serials}
 	for i, address := range []netip.Addr{red.SNAT, s.NewExternalIP()} {
 		at := netip.AddrPortFrom(address, 2222)
 		older, newer := s.addForward(red, red.First, 200+2*i, at, first), s.addForward(red, red.First, 201+2*i, at, second)
@@ -288,7 +290,11 @@ func forwardingConflicts(s *site, l layoutPair) {
 		s.Settle()
 		s.expectForwarded(s.Upstream, newer, s.Upstream.Addr)
 		if address != red.SNAT {
-			s.ExpectWarning("a router that takes the address", s.UpdateRouter(blue, object{"external": object{"network": "external", "ip": address}}), newer.id)
+			taking := blue.Body()
+			taking["external"] = object{"network": "external", "ip": address}
+			if r := s.Request(http.MethodPut, server.ObjectPath("router", blue.Name), taking); r.Status != http.StatusConflict || !strings.Contains(r.Body, newer.id) {
+				s.T.Errorf("a router that takes the address: %d %s", r.Status, r.Body)
+			}
 		}
 	}
 }

@@ -62,7 +62,11 @@ func routerMACChangesHands(s *site, l layout) {
 	crossings := []crossing{{via(redFirst, blueSecond), blueSecond}, {via(blueFirst, redSecond), redSecond}}
 	redHasIt := func() { s.ExpectDelivery("red uses the MAC", via(redFirst, redSecond), hosts{redSecond}, nil) }
 	blueHasIt := func() { s.ExpectDelivery("blue uses the MAC", via(blueFirst, blueSecond), hosts{blueSecond}, nil) }
-	take := func() { s.UpdateRouter(red, object{"mac": blue.MAC.String()}) }
+	take := func() { // blue must give it up first, and then waits for it with a substitute
+		s.UpdateRouter(blue, object{"mac": s.NewMAC().String()})
+		s.UpdateRouter(red, object{"mac": blue.MAC.String()})
+		s.UpdateRouter(blue, nil)
+	}
 
 	s.expectNoLeak("the older router takes it", crossings, take, redHasIt)
 	s.expectNoLeak("it gives it back", crossings, func() { s.UpdateRouter(red, nil) }, blueHasIt)
@@ -88,10 +92,10 @@ func segmentChangesHands(s *site, l layout) {
 	move := func(n *testsite.Network, segment int) {
 		s.rewriteNetwork(n, object{"segmentId": strconv.Itoa(segment)})
 	}
-	redWorks := func() { s.Settle(); s.ExpectReach(red1, red2) }
-	bothWork := func() { redWorks(); s.ExpectReach(blue1, blue2) }
+	bothWork := func() { s.Settle(); s.ExpectReach(red1, red2); s.ExpectReach(blue1, blue2) }
+	free := 100 + s.Next()
 
-	s.expectNoLeak("the older network takes it", crossings, func() { move(red, blue.Segment) }, redWorks)
-	s.expectNoLeak("it gives it back", crossings, func() { move(red, red.Segment) }, bothWork)
-	s.expectNoLeak("they swap", crossings, func() { move(blue, red.Segment); move(red, blue.Segment) }, bothWork)
+	s.expectNoLeak("the older network takes it", crossings, func() { move(blue, free); move(red, blue.Segment) }, bothWork)
+	s.expectNoLeak("it gives it back", crossings, func() { move(red, red.Segment); move(blue, blue.Segment) }, bothWork)
+	s.expectNoLeak("they swap", crossings, func() { move(blue, free); move(red, blue.Segment); move(blue, red.Segment) }, bothWork)
 }

@@ -17,6 +17,21 @@ var addressKinds = [...]model.Kind{
 	ipam.VIP: model.KindLoadBalancer, ipam.Floating: model.KindFloatingIP, ipam.Gateway: model.KindNetwork, ipam.Node: model.KindNode,
 }
 
+// addressFields are the fields of REST that set an address, by role: that of IPv4, and that of IPv6.
+var addressFields = map[ipam.Role][2]string{
+	ipam.Port: {"ipAddress", "ipAddress6"}, ipam.Allowed: {"allowedAddresses", "allowedAddresses"}, ipam.VIP: {"vip", "vip6"},
+	ipam.SNAT: {"external.ip", "external.ip6"}, ipam.NextHop: {"peerRouter.ip", "peerRouter.ip"},
+	ipam.Floating: {"floatingIp", "floatingIp"}, ipam.Gateway: {"gatewayIp", "gatewayIp6"},
+}
+
+// AddressField returns the field that sets the address of a holder. It is empty for a node.
+func AddressField(h ipam.Holder) string {
+	if h.Addr.Is6() {
+		return addressFields[h.Role][1]
+	}
+	return addressFields[h.Role][0]
+}
+
 // AddressesOf returns the addresses that an object holds if it is stored. o may be nil.
 func (v View) AddressesOf(o model.Object) (out []ipam.Holder) {
 	if o == nil {

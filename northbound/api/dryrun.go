@@ -12,6 +12,8 @@ type WriteRequest struct {
 	// The escaped path, with its query.
 	Path string          `json:"path" validate:"required" example:"/onos/kubevirtnetworking/router/edge"`
 	Body json.RawMessage `json:"body,omitempty" swaggertype:"object"`
+	// The value of the header If-Match.
+	IfMatch string `json:"ifMatch,omitempty"`
 } // @name WriteRequest
 
 // DryRun lists writes in the order in which they would be sent.
@@ -23,9 +25,18 @@ type DryRun struct {
 type WriteResult struct {
 	Status int `json:"status" validate:"required" example:"409"`
 	// Why the write would be refused.
-	Message  string   `json:"message,omitempty" example:"Router edge is still in use"`
-	Warnings []string `json:"warnings,omitempty"`
+	Message string `json:"message,omitempty" example:"Router edge is still in use"`
+	// The object that uses a value for which the write would be refused.
+	Holder   *ObjectRef `json:"holder,omitempty"`
+	Warnings []string   `json:"warnings,omitempty"`
 } // @name WriteResult
+
+// ObjectRef names a stored object.
+type ObjectRef struct {
+	Kind string `json:"kind" validate:"required" example:"floating-ip"`
+	// The id or name, or the MAC of a port.
+	Key string `json:"key" validate:"required" example:"fip-1"`
+} // @name ObjectRef
 
 // DryRunReport has one result for each request of a DryRun.
 type DryRunReport struct {

@@ -177,7 +177,7 @@ func plainFaults(e Body, found model.Faults) (plain model.Faults) {
 	return plain
 }
 
-// ReadSecurityGroupUpdateWith is ReadSecurityGroupUpdate with options.
+// ReadSecurityGroupUpdateWith is DecodeSecurityGroupUpdate with the options and warnings of Read.
 func ReadSecurityGroupUpdateWith(body []byte, o Options) (*SecurityGroup, []string, error) {
 	u, warnings, err := Read[securityGroupUpdate](body, o)
 	return (*SecurityGroup)(u), warnings, err

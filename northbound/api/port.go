@@ -84,9 +84,7 @@ func (p *Port) Key() string { return mac(p.MAC).String() }
 // autoAddress is the ipAddress of a port for which kvnet chooses one.
 const autoAddress = "auto"
 
-// Apply implements Object. A port that asks for an address keeps the one that it has. It keeps
-// the address that kvnet has chosen until the client writes another one or puts the port into
-// another network, where kvnet chooses anew.
+// Apply implements Object.
 func (p *Port) Apply(old model.Object) model.Object {
 	number, _ := portNumber(p.PortNumber)
 	var allowed []netip.Prefix
@@ -109,17 +107,11 @@ func (p *Port) Apply(old model.Object) model.Object {
 		out.AllowedMACs = append(out.AllowedMACs, mac(&p.AllowedMACs[i]))
 	}
 	out.AllowedMACs = unique(out.AllowedMACs)
-	auto := text(p.IP) == autoAddress
-	present, _ := old.(*model.Port)
-	given := present != nil && present.IPGiven
-	stays := present != nil && present.NetworkID == out.NetworkID && present.IP.IsValid()
-	switch {
-	case stays && (auto || given && (p.IP == nil || out.IP == present.IP)):
-		out.IP, out.IPGiven = present.IP, true
-	case auto, given && p.IP == nil:
-		out.IPGiven = true
-	}
-	if present != nil {
+	out.IPGiven = text(p.IP) == autoAddress
+	if present, ok := old.(*model.Port); ok {
+		if present.IPGiven && present.NetworkID == out.NetworkID && present.IP == out.IP {
+			out.IPGiven = true
+		}
 		keepPort(present, out)
 	}
 	return out

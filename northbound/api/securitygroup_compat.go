@@ -34,14 +34,8 @@ func mayBeLegacy(r model.SecurityGroupRule) bool {
 // rules, which only an earlier release could create, such as ports without a protocol. The caller
 // must call CheckUpdate before writing the group.
 func DecodeSecurityGroupUpdate(body []byte) (*SecurityGroup, error) {
-	g, _, err := ReadSecurityGroupUpdate(body)
+	g, _, err := ReadSecurityGroupUpdateWith(body, Options{})
 	return g, err
-}
-
-// ReadSecurityGroupUpdate is DecodeSecurityGroupUpdate with the warnings of Read.
-func ReadSecurityGroupUpdate(body []byte) (*SecurityGroup, []string, error) {
-	u, warnings, err := Read[securityGroupUpdate](body, Options{})
-	return (*SecurityGroup)(u), warnings, err
 }
 
 // CheckUpdate refuses the legacy rules of g unless stored has them unchanged. For a new group,

@@ -6,6 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/http"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -15,6 +17,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	kvstore "kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -83,6 +86,10 @@ func (l exampleLab) file(write string) string {
 	l.must(yaml.Unmarshal([]byte(patch), &changes))
 	maps.Copy(o, changes)
 	maps.DeleteFunc(o, func(_ string, value any) bool { return value == nil })
+	if cidr, ok := o["cidr"].(string); ok && o["ipPool"] == nil && (o["physicalNetwork"] != nil || o["type"] == "VLAN") { // a physical network has no default
+		o = maps.Clone(o)
+		o["ipPool"] = map[string]any{"start": netip.MustParsePrefix(cidr).Addr().Next().Next()}
+	}
 	text, err := json.Marshal(o)
 	l.must(err)
 	return string(text)
@@ -98,7 +105,7 @@ func (l exampleLab) prepare(example string) string {
 }
 
 func (l exampleLab) output(c client.Client, mode DryRun, cmd command) string {
-	out, _, err := l.run(c, mode, cmd)
+	out, _, err := l.run(c, mode, forced(cmd))
 	l.must(err)
 	return out
 }
@@ -178,22 +185,46 @@ func TestEachExampleGetsItsFindingFromAFileAndFromREST(t *testing.T) {
 	}
 }
 
+// refusedExamples are those whose last write is refused. Their checks serve stored objects, and some of them a POST.
+var refusedExamples = []string{
+	"AddressInUse", "ClientAddressHidden", "DisplacesOther", "ExternalAddressInUse", "SeveralFloatingIPs", "SeveralRouters", "SharedPortInUse", "VIPPortInUse",
+	"IneffectiveRule", "InvalidDatapathID", "MisplacedIPv6", "MulticastMAC", "UnsupportedProtocol",
+}
+
+// storeRefused expects a refusal of a change's request, and stores the object as an earlier release would. It returns
+// the request that writes it back.
+func (l exampleLab) storeRefused(c change, r api.WriteRequest) api.WriteRequest {
+	l.t.Helper()
+	if _, err := l.admin.Send(l.t.Context(), r); !client.Refused(err, http.StatusConflict) && !client.Refused(err, http.StatusBadRequest) {
+		l.t.Fatalf("%s %s: %v, want a refusal", r.Method, r.Path, err)
+	}
+	old := l.db.Snapshot().Get(modelOf(c.body).Kind(), c.key)
+	revision, err := l.store.Put(l.t.Context(), []kvstore.Write{{Old: old, New: c.body.(api.Object).Apply(old)}})
+	l.must(err)
+	l.must(l.db.WaitRevision(l.t.Context(), revision))
+	return api.WriteRequest{Method: http.MethodPut, Path: c.kind.store.DeleteRequest(c.key).Path + "?allocate=true", Body: r.Body}
+}
+
 // tryExample returns the finding of a check's example, and expects it on every path.
 func tryExample(t *testing.T, check *lint.Check) lint.Finding {
 	l := startExampleSite(t)
 	l.observe(check.Name)
 	file := l.prepare(check.Example)
-	outputs := map[string]string{"a dry run": l.output(l.admin, DryRunServer, l.apply(file))}
-	if slices.Contains(lint.Checks, check) {
-		outputs["the client's own checks"] = l.output(l.released, DryRunServer, l.apply(file))
-	}
-
 	m, err := ReadManifest([]string{"-"}, strings.NewReader(file), nil)
 	l.must(err)
-	changes, err := Session{Client: l.admin}.plan(t.Context(), m)
+	changes, err := Session{Client: l.admin, Force: true}.plan(t.Context(), m)
 	l.must(err)
 	request, err := changes[0].request()
 	l.must(err)
+	outputs := map[string]string{}
+	if slices.Contains(lint.Checks, check) {
+		outputs["the client's own checks"] = l.output(l.released, DryRunServer, l.apply(file))
+	}
+	if slices.Contains(refusedExamples, check.Name) {
+		request = l.storeRefused(changes[0], request)
+	} else {
+		outputs["a dry run"] = l.output(l.admin, DryRunServer, l.apply(file))
+	}
 	warnings, err := l.admin.Write(t.Context(), request.Method, request.Path, request.Body)
 	l.must(err)
 	outputs["REST"] = strings.Join(warnings, "\n")

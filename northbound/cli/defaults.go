@@ -6,21 +6,21 @@ import (
 	"fmt"
 	"net/netip"
 
+	"kvnet/internal/document"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/defaults"
 )
 
-// The functions of this file fill in the fields that REST requires and a file leaves out. A stored value
-// goes before a default, so applying a file again changes nothing that was chosen.
+// The functions of this file fill in the fields that REST requires and a file leaves out. No default
+// depends on the stored object: only what api.KeepAllocated keeps outlasts a write.
 
 // references finds the networks and routers that an object names, as they will be after the apply. A
 // result is nil if there is none. The interface is nil while a file is checked without a server.
 type references interface {
 	network(id string) (*api.Network, error)
 	router(name string) (*api.Router, error)
-	portsOf(vm string) ([]*api.Port, error)
-	// referenceHint may be called once network or router has looked for the name.
+	portsOf(vm string, networks []string) ([]*api.Port, error)
 	referenceHint(k *Kind, name string) string
 }
 
@@ -62,31 +62,22 @@ const giveVLAN = "write a VLAN id from 1 to 4094, or type: FLAT without segmentI
 
 func fillNetwork(n, stored *api.Network, _ references) error {
 	n.NetworkID = cmp.Or(n.NetworkID, n.Name)
-	stored = cmp.Or(stored, &api.Network{})
-	n.Name = cmp.Or(n.Name, stored.Name, n.NetworkID)
-	if stored.NetworkID != nil && stored.IsPlain() != n.IsPlain() {
+	n.Name = cmp.Or(n.Name, n.NetworkID)
+	if stored != nil && stored.IsPlain() != n.IsPlain() {
 		return model.ErrPlainChanged
 	}
 	n.CompletePlain()
-	n.DefaultRoute = cmp.Or(n.DefaultRoute, stored.DefaultRoute, new(true))
+	n.DefaultRoute = cmp.Or(n.DefaultRoute, new(true))
 	switch {
 	case n.Type != nil:
 	case n.PhysicalNetwork != nil && n.SegmentID != nil:
 		n.Type = new(string(model.NetworkVLAN))
 	case n.PhysicalNetwork != nil:
 		n.Type = new(string(model.NetworkFLAT))
-	case stored.Type != nil && stored.PhysicalNetwork == nil:
-		n.Type = stored.Type
 	default:
 		n.Type = new(string(model.NetworkVXLAN))
 	}
 	tunnel := model.NetworkType(*n.Type).IsTunnel()
-	if stored.Type != nil && model.NetworkType(*stored.Type).IsTunnel() == tunnel {
-		n.MTU = cmp.Or(n.MTU, stored.MTU)
-		if tunnel {
-			n.SegmentID = cmp.Or(n.SegmentID, stored.SegmentID)
-		}
-	}
 	if n.IsPlain() {
 		n.MTU = cmp.Or(n.MTU, new(int32(defaults.TunnelMTU-model.VLANTagLength)))
 	}
@@ -94,9 +85,6 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 		n.MTU = cmp.Or(n.MTU, new(int32(defaults.TunnelMTU)))
 	}
 	n.MTU, n.IPPool = cmp.Or(n.MTU, new(int32(defaults.PhysicalMTU))), cmp.Or(n.IPPool, &api.IPPool{})
-	if stored.IPPool != nil && text(stored.CIDR) == text(n.CIDR) {
-		fillAddresses(n, stored)
-	}
 	if n.GatewayIP != nil && n.IPPool.Start != nil && n.IPPool.End != nil {
 		return nil
 	}
@@ -116,37 +104,47 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	if err != nil {
 		return fmt.Errorf("cannot derive gatewayIp and ipPool: %w; correct that, or set both", err)
 	}
-	fillAddresses(n, api.NetworkOf(complete))
+	from := api.NetworkOf(complete)
+	n.GatewayIP = cmp.Or(n.GatewayIP, from.GatewayIP)
+	n.IPPool.Start, n.IPPool.End = cmp.Or(n.IPPool.Start, from.IPPool.Start), cmp.Or(n.IPPool.End, from.IPPool.End)
 	return nil
 }
 
-func fillAddresses(n, from *api.Network) {
-	n.GatewayIP = cmp.Or(n.GatewayIP, from.GatewayIP)
-	n.IPPool.Start, n.IPPool.End = cmp.Or(n.IPPool.Start, from.IPPool.Start), cmp.Or(n.IPPool.End, from.IPPool.End)
+// checkPools refuses to write a physical network with the default pool, which has the addresses of the site's other hosts too.
+func (m Manifest) checkPools() error {
+	for _, o := range m.objects {
+		pool := o.node.Get("ipPool")
+		if o.kind != networks || !pool.Absent() && (pool.Kind != document.Object || !pool.Get("start").Absent() || !pool.Get("end").Absent()) {
+			continue
+		}
+		written, err := o.kind.store.model(o.node)
+		if n, ok := written.(*model.Network); ok && !n.Type.IsTunnel() && !n.IsNodeEgress() {
+			err = errors.New("ipPool is required on a physical network, where other hosts have addresses too: write the range that kvnet may use, as FIRST-LAST")
+		}
+		if err != nil {
+			return o.invalid(err)
+		}
+	}
+	return nil
 }
 
 // fillRouter gives a next hop only to a router without external.ip. With one, no peerRouter is valid
 // and means none.
-func fillRouter(r, stored *api.Router, refs references) error {
-	stored = cmp.Or(stored, &api.Router{})
-	r.MAC = cmp.Or(r.MAC, stored.MAC)
+func fillRouter(r, _ *api.Router, refs references) error {
 	if len(r.External) != 1 || r.External[0].IP != nil || r.External[0].Network == nil {
 		return nil
 	}
-	external, peer := &r.External[0], cmp.Or(r.Peer, &api.PeerRouter{})
+	peer := cmp.Or(r.Peer, &api.PeerRouter{})
 	if refs == nil {
 		peer.IP = cmp.Or(peer.IP, new("240.0.0.1")) // a reserved address stands for the default, so that the other fields count
 		return nil
 	}
-	if old := externalOf(*stored); text(old.Network) == *external.Network {
-		external.IP, peer.IP = old.IP, cmp.Or(peer.IP, cmp.Or(stored.Peer, &api.PeerRouter{}).IP)
-	}
-	if r.Peer = peer; external.IP != nil && peer.IP != nil {
+	if r.Peer = peer; peer.IP != nil {
 		return nil
 	}
-	n, err := poolNetwork(refs, "external", *external.Network)
+	n, err := poolNetwork(refs, "external", *r.External[0].Network)
 	if err == nil {
-		peer.IP = cmp.Or(peer.IP, new(defaults.Router("", nil, n.Apply(nil).(*model.Network)).Peer.IP.String()))
+		peer.IP = new(defaults.Router("", nil, n.Apply(nil).(*model.Network)).Peer.IP.String())
 	}
 	return err
 }
@@ -163,47 +161,50 @@ func poolNetwork(refs references, path, id string) (*api.Network, error) {
 	return n, err
 }
 
-func fillLoadBalancer(l, stored *api.LoadBalancer, refs references) (err error) {
-	if stored != nil && text(stored.NetworkID) == text(l.NetworkID) {
-		l.VIP = cmp.Or(l.VIP, stored.VIP)
-	}
-	if l.VIP == nil && refs != nil {
-		_, err = poolNetwork(refs, "networkId", text(l.NetworkID))
+// checkPool refuses a body whose address is to be allocated from a network that has none.
+func checkPool(body any, refs references) (err error) {
+	switch o := body.(type) {
+	case *api.Router:
+		if external := externalOf(*o); external.Network != nil && external.IP == nil {
+			_, err = poolNetwork(refs, "external", *external.Network)
+		}
+	case *api.LoadBalancer:
+		if o.VIP == nil {
+			_, err = poolNetwork(refs, "networkId", text(o.NetworkID))
+		}
+	case *api.FloatingIP:
+		if o.FloatingIP == nil {
+			_, err = poolNetwork(refs, "networkName", text(o.NetworkName))
+		}
 	}
 	return err
 }
 
-func fillFloatingIP(f, stored *api.FloatingIP, refs references) (err error) {
+func fillFloatingIP(f, _ *api.FloatingIP, refs references) error {
 	if f.ShareAddress != nil && *f.ShareAddress && f.ID == nil && f.VMName == nil {
 		return errors.New("id is required with shareAddress, because other floating IPs may have the same address")
 	}
 	f.ID = cmp.Or(f.ID, f.VMName, f.FloatingIP)
 	if refs == nil {
 		f.NetworkName = cmp.Or(f.NetworkName, new(""))
+	}
+	if f.NetworkName != nil {
 		return nil
 	}
-	if f.NetworkName == nil {
-		r, err := refs.router(text(f.RouterName))
-		if err != nil {
-			return err
-		}
-		if f.NetworkName = externalOf(*cmp.Or(r, &api.Router{})).Network; f.NetworkName == nil {
-			return fmt.Errorf("routerName: there is no router %q with an external network, so networkName has no default%s",
-				model.Shown(text(f.RouterName)), refs.referenceHint(routers, text(f.RouterName)))
-		}
+	r, err := refs.router(text(f.RouterName))
+	if err != nil {
+		return err
 	}
-	if stored != nil && text(stored.NetworkName) == *f.NetworkName {
-		f.FloatingIP = cmp.Or(f.FloatingIP, stored.FloatingIP)
+	if f.NetworkName = externalOf(*cmp.Or(r, &api.Router{})).Network; f.NetworkName == nil {
+		return fmt.Errorf("routerName: there is no router %q with an external network, so networkName has no default%s",
+			model.Shown(text(f.RouterName)), refs.referenceHint(routers, text(f.RouterName)))
 	}
-	if f.FloatingIP == nil {
-		_, err = poolNetwork(refs, "networkName", *f.NetworkName)
-	}
-	return err
+	return nil
 }
 
-func fillSecurityGroup(g, stored *api.SecurityGroup, _ references) error {
+func fillSecurityGroup(g, _ *api.SecurityGroup, _ references) error {
 	g.ID = cmp.Or(g.ID, g.Name)
-	g.Name = cmp.Or(g.Name, cmp.Or(stored, g).Name, g.ID)
+	g.Name = cmp.Or(g.Name, g.ID)
 	given, directions := map[string]bool{}, make([]model.SecurityGroupRule, len(g.Rules))
 	for i, r := range g.Rules {
 		given[text(r.ID)], directions[i].Direction = true, text(r.Direction)
@@ -224,27 +225,16 @@ func fillSecurityGroup(g, stored *api.SecurityGroup, _ references) error {
 
 // fillNode gives a dataIp only to a node without type. With one, no dataIp is valid and means none.
 func fillNode(n, stored *api.Node, _ references) error {
-	stored = cmp.Or(stored, &api.Node{})
-	if stored.EnableGateway != nil {
+	if n.Type == nil {
+		n.Type = new(string(model.NodeWorker))
+		if text(n.GatewayBridgeName) != "" && n.EnableGateway == nil {
+			n.Type = new(string(model.NodeGateway))
+		}
+		n.DataIP = cmp.Or(n.DataIP, n.ManagementIP)
+	}
+	if stored != nil && stored.EnableGateway != nil {
 		n.EnableGateway = cmp.Or(n.EnableGateway, new(false)) // REST would keep the stored value
 	}
-	if n.Type != nil {
-		return nil
-	}
-	switch gateway := text(n.GatewayBridgeName) != ""; {
-	case n.EnableGateway != nil && *n.EnableGateway:
-		n.Type = new(string(model.NodeWorker))
-	case stored.Type != nil && gateway == (text(stored.GatewayBridgeName) != ""):
-		n.Type = stored.Type
-	case gateway && n.EnableGateway == nil:
-		n.Type = new(string(model.NodeGateway))
-	default:
-		n.Type = new(string(model.NodeWorker))
-	}
-	if text(stored.ManagementIP) == text(n.ManagementIP) {
-		n.DataIP = cmp.Or(n.DataIP, stored.DataIP)
-	}
-	n.DataIP = cmp.Or(n.DataIP, n.ManagementIP)
 	return nil
 }
 

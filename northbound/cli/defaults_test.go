@@ -71,9 +71,9 @@ func TestAFileDecidesWhetherAStoredNodeIsCombined(t *testing.T) {
 	}{
 		{combined, combined, unchanged, true, true},
 		{dedicated, combined, configured, true, true},
-		{combined, dedicated, configured, true, false},
+		{combined, dedicated, configured, false, true},
 		{combined, node + ", type: GATEWAY}", configured, false, true},
-		{dedicated, node + ", enableGateway: false}", unchanged, false, true},
+		{dedicated, node + ", enableGateway: false}", configured, true, false},
 	} {
 		got := apply(c.second, apply(c.first, nil).after)
 		if n := got.after.(*api.Node).Model(); got.result != c.result || n.RunsVMs() != c.vms || n.IsGateway() != c.routers {

@@ -5,39 +5,80 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
 
-// try has the server run the writes of some changes on a copy of its store. It returns the first refusal,
-// and otherwise sets the warnings that each write would get.
+// try has the server run the writes of some changes on a copy of its store. If one asks for a value that a later one gives
+// up, it reorders them. It returns the first refusal, and otherwise sets the warnings that each write would get.
 func (s Session) try(ctx context.Context, changes []change) error {
-	var requests []api.WriteRequest
-	var tried []*change
+	for {
+		tried, requests, err := requestsOf(changes)
+		if err != nil || len(requests) == 0 || len(requests) == 1 && s.DryRun == "" { // one write fails or succeeds as a whole
+			return err
+		}
+		repeated, repetitions, err := repeatForLaterPeers(tried)
+		if err != nil {
+			return err
+		}
+		if requests = append(requests, repetitions...); len(requests) > api.MaxDryRunRequests {
+			s.warnUntried(fmt.Errorf("there are more than %d", api.MaxDryRunRequests))
+			return nil
+		}
+		results, err := s.Client.DryRun(ctx, requests)
+		if err != nil {
+			return s.untried(err)
+		}
+		if noteHolders(tried, results) {
+			moveNeededForward(changes)
+			continue
+		}
+		for i, c := range repeated {
+			c.notePeerings(results[len(tried)+i])
+		}
+		return s.noteResults(ctx, tried, results)
+	}
+}
+
+// requestsOf returns the changes that write, and their requests.
+func requestsOf(changes []change) (writing []*change, requests []api.WriteRequest, err error) {
 	for i := range changes {
 		if c := &changes[i]; c.request != nil {
 			r, err := c.request()
 			if err != nil {
-				return c.failed(err)
+				return nil, nil, c.failed(err)
 			}
-			requests, tried = append(requests, r), append(tried, c)
+			writing, requests = append(writing, c), append(requests, r)
 		}
 	}
-	if len(requests) == 0 || len(requests) == 1 && s.DryRun == "" { // one write fails or succeeds as a whole
-		return nil
+	return writing, requests, nil
+}
+
+// noteHolders makes each refused change need the later change of the object that holds its value. It reports whether that is news.
+func noteHolders(tried []*change, results []api.WriteResult) (noted bool) {
+	later := map[objectID]bool{}
+	for i, c := range slices.Backward(tried) {
+		if h := results[i].Holder; h != nil {
+			if holder := (objectID{kindNamed(h.Kind), h.Key}); later[holder] && !slices.Contains(c.needs, holder) {
+				c.needs = append(c.needs, holder)
+				noted = true
+			}
+		}
+		later[c.objectID] = c.result != created
 	}
-	if len(requests) > api.MaxDryRunRequests {
-		s.warnUntried(fmt.Errorf("there are more than %d", api.MaxDryRunRequests))
-		return nil
-	}
-	results, err := s.Client.DryRun(ctx, requests)
-	if err != nil {
-		return s.untried(err)
-	}
-	for i, r := range results {
-		c, refusal := tried[i], &client.Refusal{Status: r.Status, Message: r.Message}
+	return noted
+}
+
+func (s Session) noteResults(ctx context.Context, tried []*change, results []api.WriteResult) error {
+	for i, c := range tried {
+		r := results[i]
+		refusal := &client.Refusal{Status: r.Status, Message: r.Message}
 		if r.Status >= http.StatusMultipleChoices && !s.ignores(c, refusal) {
+			if waitsForLater(c, tried[i+1:]) {
+				refusal.Message += "; to swap two values, first give one object a free third value"
+			}
 			c.failure = refusal
 			return s.refused(ctx, c, refusal)
 		}
@@ -46,6 +87,11 @@ func (s Session) try(ctx context.Context, changes []change) error {
 		}
 	}
 	return nil
+}
+
+// waitsForLater reports whether a change needs one that could not be moved before it, because they need each other.
+func waitsForLater(c *change, later []*change) bool {
+	return slices.ContainsFunc(later, func(other *change) bool { return slices.Contains(c.needs, other.objectID) })
 }
 
 // untried decides whether a command goes on although the server has not tried its writes.

@@ -235,7 +235,7 @@ func (l *liveServer) giveToKubernetes(r *rand.Rand) {
 }
 
 const twoNetworks = `
-networks: [{name: in, cidr: 10.0.0.0/24}, {name: out, type: FLAT, cidr: 203.0.113.0/24}]
+networks: [{name: in, cidr: 10.0.0.0/24}, {name: out, type: FLAT, cidr: 203.0.113.0/24, ipPool: 203.0.113.2-203.0.113.254}]
 `
 
 func TestARefusalNamesItsCause(t *testing.T) {
@@ -315,7 +315,7 @@ func TestAutoIsAllocatedOnce(t *testing.T) {
 	t.Parallel()
 	// The balancer names an address of the VM's network, so the port is written after it.
 	const file = `
-networks: [{name: in, cidr: 10.0.0.0/24, segmentId: auto}, {name: out, type: FLAT, cidr: 203.0.113.0/24}]
+networks: [{name: in, cidr: 10.0.0.0/24, segmentId: auto}, {name: out, type: FLAT, cidr: 203.0.113.0/24, ipPool: 203.0.113.2-203.0.113.254}]
 routers: [{name: r, mac: auto, internal: [in], external: {network: out, ip: Auto}}]
 ports: [{vmName: vm, networkId: in, macAddress: "02:00:00:00:00:01", ipAddress: auto}]
 loadbalancers: [{name: a, networkId: in, vip: auto}, {name: b, networkId: in, vip: 10.0.0.9}]
@@ -372,7 +372,7 @@ func TestAnAllocationSparesWhatTheFileNamesOnTheSameWire(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
 	for _, named := range []string{"10.0.0.2", "10.0.0.3"} {
-		file := `networks: [{name: a, type: FLAT, cidr: 10.0.0.0/24, ipPool: {end: 10.0.0.3}}, {name: b, type: FLAT, cidr: 10.0.0.0/24}]
+		file := `networks: [{name: a, type: FLAT, cidr: 10.0.0.0/24, ipPool: {end: 10.0.0.3}}, {name: b, type: FLAT, cidr: 10.0.0.0/24, ipPool: 10.0.0.2-10.0.0.254}]
 routers: [{name: r, external: a}]
 ports: [{vmName: vm, networkId: b, macAddress: "02:00:00:00:00:01", ipAddress: ` + named + "}]"
 		l.expect(l.apply(file), "router/r created")

@@ -12,6 +12,7 @@ import (
 	"kvnet/internal/document"
 	"kvnet/internal/quote"
 	"kvnet/internal/textfile"
+	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
 
@@ -40,6 +41,7 @@ type edit struct {
 // invalid file is opened again with the error. Unless the edit is applied or cancelled, the file is kept.
 func (s Session) Edit(ctx context.Context, k *Kind, names []string, editor func(file string) error) error {
 	s.Client.Consistent = true
+	s.Force = true // the user has opened the objects by name
 	e := edit{Session: s, kind: k}
 	body, err := e.open(ctx, names)
 	if err != nil {
@@ -138,7 +140,7 @@ func (e *edit) run(ctx context.Context, original string, editor func(file string
 func correctable(err error) bool {
 	_, inFile := errors.AsType[*document.Error](err)
 	_, refused := errors.AsType[refusedChange](err)
-	return inFile || refused && !client.Refused(err, http.StatusUnauthorized)
+	return inFile || refused && !client.Refused(err, http.StatusUnauthorized) && !client.Refused(err, http.StatusPreconditionFailed)
 }
 
 // readBody returns the saved file without the header.
@@ -161,22 +163,32 @@ func (e *edit) apply(ctx context.Context, m Manifest) error {
 		o := m.objects[i]
 		return nothingChanged(document.Errorf(o.node.Line, "%s was not opened: edit cannot rename or create objects, use kvnet apply", o))
 	}
-	stored, err := e.stored(ctx, m, e.kind)
-	if err != nil {
-		return nothingChanged(fmt.Errorf("list %s: %w", e.kind.Plural, err))
-	}
+	etags := map[string]string{}
 	for _, o := range m.objects {
-		if stored[o.key] == nil || !e.kind.store.sameSpec(e.opened[o.key], stored[o.key]) {
+		stored, etag, err := e.kind.store.getWithETag(ctx, e.Client, o.key)
+		if err != nil {
+			return nothingChanged(fmt.Errorf("get %s: %w", o, err))
+		}
+		if stored == nil || !e.kind.store.sameSpec(e.opened[o.key], stored) {
 			return nothingChanged(fmt.Errorf("%s was modified or deleted while you were editing it", o))
 		}
+		etags[o.key] = etag
 	}
 	changes, err := e.plan(ctx, m)
 	if err != nil {
 		return err
 	}
-	for i := range changes {
-		if changes[i].result == configured {
+	for i, c := range changes {
+		switch c.result {
+		case created:
+			return nothingChanged(fmt.Errorf("%s was deleted while you were editing it", c.object))
+		case configured:
 			changes[i].result = edited
+			changes[i].request = func() (api.WriteRequest, error) {
+				r, err := c.request()
+				r.IfMatch = etags[c.key]
+				return r, err
+			}
 		}
 	}
 	return e.carryOut(ctx, changes, "Edited")

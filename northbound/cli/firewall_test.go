@@ -93,7 +93,7 @@ func TestAMistakeThatIsAcceptedGetsAWarning(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
 	l.expect(l.apply(policyFile), "created")
-	l.expect(l.apply("networks: [{name: out, physicalNetwork: lan, cidr: 192.0.2.0/24}]\nrouters: [{name: edge, internal: [app], external: out}]"), "created")
+	l.expect(l.apply("networks: [{name: out, physicalNetwork: lan, cidr: 192.0.2.0/24, ipPool: 192.0.2.2-192.0.2.254}]\nrouters: [{name: edge, internal: [app], external: out}]"), "created")
 	policy := func(fields, rule string) string {
 		return "{name: p, " + fields + ", rules: [{direction: egress, " + rule + "}]}"
 	}

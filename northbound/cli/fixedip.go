@@ -33,7 +33,7 @@ func resolveFixedIP(f, stored *api.FloatingIP, refs references) (pending string,
 	if r == nil {
 		return "", fmt.Errorf("fixedIp is auto, but there is no router %q to find VM %q behind%s", name, vm, refs.referenceHint(routers, text(f.RouterName)))
 	}
-	all, err := refs.portsOf(text(f.VMName))
+	all, err := refs.portsOf(text(f.VMName), r.Internal)
 	if err != nil {
 		return "", err
 	}

@@ -1,16 +1,13 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"slices"
 
 	"kvnet/internal/document"
 	"kvnet/model"
-	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 	"kvnet/northbound/internal/defaults"
 )
@@ -57,7 +54,7 @@ func qualifiedID(namespace, id string) string {
 
 // withIDs returns a manifest in which each floating IP has the id that it means on the server.
 func (s Session) withIDs(ctx context.Context, m Manifest) (_ Manifest, err error) {
-	m.objects, err = s.planner(ctx, m).withIDs(m.objects)
+	m.objects, err = s.planner(ctx).withIDs(m.objects)
 	return m, err
 }
 
@@ -66,11 +63,7 @@ func (p *planner) withIDs(objects []object) ([]object, error) {
 	if !slices.ContainsFunc(objects, object.hasDefaultID) {
 		return objects, nil
 	}
-	stored, err := p.of(floatingIPs)
-	if err != nil {
-		return nil, err
-	}
-	chooser := idChooser{planner: p, stored: stored, written: map[string]object{}}
+	chooser := idChooser{planner: p, written: map[string]object{}}
 	for _, o := range objects {
 		if o.kind == floatingIPs && !o.hasDefaultID() {
 			chooser.written[o.key] = o
@@ -81,8 +74,9 @@ func (p *planner) withIDs(objects []object) ([]object, error) {
 		if !o.hasDefaultID() {
 			continue
 		}
+		var err error
 		if objects[i], err = chooser.choose(o); err != nil {
-			return nil, nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+			return nil, o.invalid(err)
 		}
 		chooser.written[objects[i].key] = objects[i]
 	}
@@ -92,7 +86,6 @@ func (p *planner) withIDs(objects []object) ([]object, error) {
 // idChooser knows which ids of floating IPs are taken.
 type idChooser struct {
 	*planner
-	stored  map[string]any
 	written map[string]object // the manifest's floating IPs whose id is known
 }
 
@@ -101,10 +94,11 @@ func (c idChooser) holder(id string) (*model.FloatingIP, error) {
 	if o, ok := c.written[id]; ok {
 		return o.floatingIP()
 	}
-	if f, ok := c.stored[id].(*api.FloatingIP); ok {
-		return modelOf(f).(*model.FloatingIP), nil
+	stored, err := c.stored.one(floatingIPs, id)
+	if stored == nil {
+		return nil, err
 	}
-	return nil, nil
+	return modelOf(stored).(*model.FloatingIP), nil
 }
 
 func (c idChooser) choose(o object) (object, error) {
@@ -189,29 +183,8 @@ func (p *planner) isForeign(other, f *model.FloatingIP) (bool, error) {
 	return theirsKnown && (oursKnown || f.FixedIP.IsValid()), nil
 }
 
-// namespaceOf returns the namespace of a floating IP's router, or else that of the networks to which it may forward.
-// It is not known if there is no such network, or if they are in several namespaces.
+// namespaceOf is defaults.TargetNamespace among the planned objects.
 func (p *planner) namespaceOf(f *model.FloatingIP) (namespace string, known bool, err error) {
-	if namespace := defaults.Namespace(f.RouterName); namespace != "" {
-		return namespace, true, nil
-	}
-	r, err := p.router(f.RouterName)
-	if r == nil {
-		return "", false, err
-	}
-	var namespaces []string
-	for _, id := range r.Internal {
-		n, err := p.network(id)
-		if err != nil {
-			return "", false, err
-		}
-		cidr, _ := netip.ParsePrefix(text(cmp.Or(n, &api.Network{}).CIDR)) // a missing network contains no address
-		if !f.FixedIP.IsValid() || cidr.Contains(f.FixedIP) {
-			namespaces = append(namespaces, defaults.Namespace(id))
-		}
-	}
-	if namespaces = slices.Compact(namespaces); len(namespaces) == 1 {
-		return namespaces[0], true, nil
-	}
-	return "", false, nil
+	namespace, known = defaults.TargetNamespace(p, f)
+	return namespace, known, p.err
 }

@@ -14,7 +14,7 @@ import (
 func startTenants(t *testing.T) *liveServer {
 	t.Parallel()
 	l := startServer(t)
-	l.expect(l.apply("networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24}]"), "created")
+	l.expect(l.apply("networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24, ipPool: 192.0.2.2-192.0.2.254}]"), "created")
 	for i, tenant := range []string{"blue", "red"} {
 		l.expect(l.apply(fmt.Sprintf(`networks: [{name: %[1]s/app, cidr: 10.%[2]d.0.0/24}]
 routers: [{name: %[1]s/edge, internal: [%[1]s/app], external: out}, {name: %[1]s/second, internal: [], external: out}]
@@ -120,12 +120,14 @@ func TestATenantCannotDefineAFloatingIPTwice(t *testing.T) {
 	l.expectFloatingIPs()
 }
 
-func TestAFloatingIPMovesWithinANamespaceOrByItsID(t *testing.T) {
+func TestAFloatingIPMovesWithinANamespaceOrByForce(t *testing.T) {
 	l := startTenants(t)
 	l.expect(l.apply(webBehind("blue/edge", "red/edge")), "created")
 	l.expect(l.apply("floating-ips: [{vmName: web, routerName: blue/second}, {vmName: web, routerName: red/second}]"), "configured")
 	l.expectFloatingIPs("red/web>red/second", "web>blue/second")
-	l.expect(l.apply("floating-ips: [{id: web, vmName: web, routerName: red/edge, fixedIp: auto}]"), `belongs to router "blue/second", and is replaced`)
+	move := l.apply("floating-ips: [{id: web, vmName: web, routerName: red/edge, fixedIp: auto}]")
+	l.expect(move, `^error: .*belongs to namespace "blue"`)
+	l.expect(forced(move), "configured")
 	l.expectFloatingIPs("red/web>red/second", "web>red/edge")
 }
 

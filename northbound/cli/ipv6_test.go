@@ -12,7 +12,7 @@ const dualStackFile = `
 networks:
 - {name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", dnses: ["fd00::53"]}
 - {name: ula, cidr: 10.1.0.0/24, cidr6: auto, ipv6Mode: slaac}
-- {name: out, type: FLAT, cidr: 203.0.113.0/24, cidr6: "2001:db8::/64"}
+- {name: out, type: FLAT, cidr: 203.0.113.0/24, ipPool: 203.0.113.2-203.0.113.254, cidr6: "2001:db8::/64"}
 routers:
 - {name: r, internal: [in, ula], routeExternal6: true, external: {network: out, ip: 203.0.113.9}, peerRouter: {ip: 203.0.113.1, ip6: "fe80::1"},
    routes: [{destination: "fd09::/48", nexthop: "fd00::6", routeExternal: true}]}
@@ -75,8 +75,8 @@ func TestIPv6ValuesWithoutEffectGetAWarning(t *testing.T) {
 	l := startServer(t)
 	l.expect(l.apply(dualStackFile), "created")
 	l.expect(l.apply(`
-networks: [{name: v4, cidr: 10.4.0.0/24}, {name: twin, cidr: 10.5.0.0/24, cidr6: "fd00::/64"},
-  {name: lan, type: VLAN, segmentId: 5, cidr: 10.6.0.0/24, cidr6: "fd06::/64", ipv6Mode: External}]
+networks: [{name: v4, cidr: 10.4.0.0/24}, {name: twin, cidr: 10.5.0.0/24, cidr6: "fd00::/64"}, {name: triplet, cidr: 10.7.0.0/24, cidr6: "fd00::/64"},
+  {name: lan, type: VLAN, segmentId: 5, cidr: 10.6.0.0/24, ipPool: 10.6.0.2-10.6.0.254, cidr6: "fd06::/64", ipv6Mode: External}]
 security-groups: [{name: g, rules: [{direction: egress}]}]`), "created")
 	const port = `{vmName: c, macAddress: "02:00:00:00:00:03", ipAddress: auto, `
 	for _, c := range [][2]string{
@@ -91,13 +91,13 @@ security-groups: [{name: g, rules: [{direction: egress}]}]`), "created")
 		{`{name: l, networkId: lan, vip: auto, vip6: auto}`, "has ipv6Mode External"},
 		{`{name: l, networkId: in, members: ["fd00::6"]}`, "fd00::6 has no effect without vip6"},
 		{`{name: l, networkId: in, vip: auto, vip6: auto, sourceRanges: [10.0.0.0/8]}`, "no IPv6 client may connect"},
-		{`{name: r2, internal: [in, twin]}`, "both have fd00::/64"},
+		{`{name: r2, internal: [twin, triplet]}`, "both have fd00::/64"},
 		{`{name: r2, internal: [twin], external: {network: out, ip6: "2001:db8::5"}}`, "external.ip6 has no effect without routeExternal6"},
 		{`{name: r2, internal: [v4], routes: [{destination: "fd09::/48", nexthop: "fd00::6"}]}`, "routes[0].nexthop"},
 		{`{id: f, routerName: r, floatingIp: "2001:db8::7"}`, "IPv6 has no NAT"},
 		{`{name: x, cidr: 10.9.0.0/24, cidr6: "fd00::"}`, "neither auto nor an IPv6 prefix"},
 		{`{name: x, cidr: 10.9.0.0/24, cidr6: auto, gatewayIp6: "fd00::1"}`, "needs a prefix in cidr6"},
 	} {
-		l.expect(l.apply(c[0]), regexp.QuoteMeta(c[1]))
+		l.expect(forced(l.apply(c[0])), regexp.QuoteMeta(c[1]))
 	}
 }

@@ -31,6 +31,10 @@ type Session struct {
 	// IgnoreNotFound makes get and delete skip names that mean nothing.
 	IgnoreNotFound bool
 	DryRun         DryRun
+	// Prune makes apply and diff include the deletion of the objects in Namespace, or else of all, that the files lack.
+	Prune bool
+	// Force lets a file move an object from one tenant to another.
+	Force bool
 	// Terminal shows the progress of long commands. It may be nil.
 	Terminal io.Writer
 }

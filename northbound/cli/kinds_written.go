@@ -148,7 +148,7 @@ var floatingIPs = &Kind{
 
 var loadBalancers = &Kind{
 	Singular: "loadbalancer", Plural: "loadbalancers", aliases: []string{"lb", "lbs", "balancer", "balancers"}, wrapper: client.LoadBalancers.Wrapper,
-	store:   typedStore[api.LoadBalancer]{client.LoadBalancers, []string{"vip", "members"}, fillLoadBalancer, api.Read[api.LoadBalancer], previewLoadBalancer},
+	store:   typedStore[api.LoadBalancer]{client.LoadBalancers, []string{"vip", "members"}, noDefaults[api.LoadBalancer], api.Read[api.LoadBalancer], previewLoadBalancer},
 	Filters: []string{"network"},
 	columns: []string{"NAME", "NETWORK", "VIP", "PORTS", "MEMBERS", "", "HEALTH-CHECK"},
 	list: listOf(client.LoadBalancers, func(l api.LoadBalancer) row {

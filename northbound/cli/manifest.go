@@ -22,12 +22,16 @@ import (
 type Manifest struct {
 	objects []object
 	defined map[definition]object
+	files   []string // the absolute paths of those that were read
 	skipped []string // subdirectories
 }
 
 // Warn prints a warning for each subdirectory that was not read.
 func (m Manifest) Warn(to io.Writer) {
 	for _, dir := range m.skipped {
+		if slices.ContainsFunc(m.files, func(file string) bool { return filepath.Dir(file) == absolute(dir) }) {
+			continue
+		}
 		fprintf(to, "Warning: subdirectory %s is not read; give it its own -f\n", printable(dir))
 	}
 }
@@ -64,6 +68,11 @@ type object struct {
 
 // String names the object in an error as its file does, and not by an id that was chosen for it.
 func (o object) String() string { return objectID{o.kind, cmp.Or(o.shortID, o.key)}.String() }
+
+// invalid returns the error for a fault of the object that was found before any write.
+func (o object) invalid(err error) error {
+	return nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+}
 
 var errNoObjects = errors.New("it has no objects")
 
@@ -105,15 +114,15 @@ func (m *Manifest) readPath(path string, stdin io.Reader, kind *Kind) error {
 	}
 	found := false
 	for _, e := range entries {
-		extension := strings.ToLower(filepath.Ext(e.Name()))
-		hidden := strings.HasPrefix(e.Name(), ".")
-		if e.IsDir() && !hidden {
-			m.skipped = append(m.skipped, filepath.Join(path, e.Name()))
-		}
-		if e.IsDir() || hidden || !slices.Contains([]string{".yaml", ".yml", ".json"}, extension) {
+		name := filepath.Join(path, e.Name())
+		if info, err := os.Stat(name); err == nil && info.IsDir() && !isHidden(e.Name()) {
+			m.skipped = append(m.skipped, name)
 			continue
 		}
-		if err := m.readFile(filepath.Join(path, e.Name()), kind); err == nil {
+		if !isManifest(e.Name()) {
+			continue
+		}
+		if err := m.readFile(name, kind); err == nil {
 			found = true
 		} else if !errors.Is(err, errNoObjects) {
 			return err
@@ -125,7 +134,22 @@ func (m *Manifest) readPath(path string, stdin io.Reader, kind *Kind) error {
 	return nil
 }
 
+func isHidden(name string) bool { return strings.HasPrefix(name, ".") }
+
+// isManifest reports whether a file in a directory is read.
+func isManifest(name string) bool {
+	return !isHidden(name) && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+}
+
+// absolute joins a path, so that two spellings of it are equal.
+func absolute(elements ...string) string {
+	path := filepath.Join(elements...)
+	resolved, _ := filepath.Abs(path)
+	return cmp.Or(resolved, path)
+}
+
 func (m *Manifest) readFile(name string, kind *Kind) error {
+	m.files = append(m.files, absolute(name))
 	f, err := os.Open(name)
 	if err != nil {
 		return inFile(name, err)

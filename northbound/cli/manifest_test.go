@@ -39,7 +39,8 @@ func planned(stdin string, files ...string) (objects, warnings string, err error
 	if err != nil {
 		return "", "", err
 	}
-	p := &planner{objects: map[*Kind]map[string]any{networks: {"n": api.NetworkOf(knownNetwork)}, routers: {}}}
+	p := emptyPlanner()
+	p.set(networks, "n", api.NetworkOf(knownNetwork))
 	var out, errOut strings.Builder
 	for _, o := range m.objects {
 		c, err := o.kind.store.plan(o, nil, p)

@@ -42,10 +42,9 @@ func objectOf[T any](e api.PastEvent) (o T) {
 	return o
 }
 
-// inheritNamespaces puts a floating IP whose id has no namespace into that of its router, and such a load balancer into
-// that of its network. Their events follow them. A router inherits none, because tenants may share it.
-func (s Session) inheritNamespaces(ctx context.Context, rows []row) (err error) {
-	p := s.planner(ctx, Manifest{})
+// inheritNamespaces gives floating IPs and load balancers the namespace of defaults.NamespaceOf. Their events follow them.
+func (s Session) inheritNamespaces(ctx context.Context, rows []row) error {
+	db := onServer(ctx, s.Client)
 	for i, r := range rows {
 		key, value := r.key, r.value
 		if e, ok := value.(api.PastEvent); ok && e.Kind == model.KindFloatingIP {
@@ -53,18 +52,15 @@ func (s Session) inheritNamespaces(ctx context.Context, rows []row) (err error) 
 		} else if ok && e.Kind == model.KindLoadBalancer {
 			key, value = e.Key, objectOf[api.LoadBalancer](e)
 		}
-		if strings.Contains(key, "/") {
-			continue
-		}
 		switch v := value.(type) {
 		case api.LoadBalancer:
-			rows[i].inherited = defaults.Namespace(text(v.NetworkID))
+			rows[i].inherited = defaults.NamespaceOf(db, &model.LoadBalancer{Name: key, NetworkID: text(v.NetworkID)})
 		case api.FloatingIP:
 			fixed, _ := netip.ParseAddr(text(v.FixedIP)) // it may have none
-			rows[i].inherited, _, err = p.namespaceOf(&model.FloatingIP{RouterName: text(v.RouterName), FixedIP: fixed})
-			if err != nil {
-				return err
-			}
+			rows[i].inherited = defaults.NamespaceOf(db, &model.FloatingIP{ID: key, RouterName: text(v.RouterName), FixedIP: fixed})
+		}
+		if db.err != nil {
+			return db.err
 		}
 	}
 	return nil
@@ -155,11 +151,12 @@ func namespaceHint(rows []row, name string) string {
 
 // referenceHint ends the error for a reference to a missing object, if some namespaces have one of that name.
 func (p *planner) referenceHint(k *Kind, name string) string {
-	if p.objects[k][name] != nil {
+	all, _ := p.all(k) // the error is worth more than its hint
+	if all[name] != nil {
 		return ""
 	}
 	var rows []row
-	for key := range p.objects[k] {
+	for key := range all {
 		rows = append(rows, row{key: key})
 	}
 	if candidates := qualifiedNames(rows, name); len(candidates) > 0 {

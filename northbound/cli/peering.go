@@ -1,30 +1,51 @@
 package cli
 
 import (
+	"net/http"
 	"slices"
+	"strings"
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/client"
 )
 
-// withoutPlannedPeers drops a router's warnings about peerings that wait only for later changes. One of two peers is always first.
-func withoutPlannedPeers(warnings []string, c *change, later []change) []string {
-	r := plannedRouter(c)
-	if r == nil || len(warnings) == 0 {
-		return warnings
-	}
-	for i, own := range r.Peerings {
-		at := slices.IndexFunc(later, func(other change) bool { return other.objectID == objectID{routers, own.Router} })
-		if at < 0 {
+// One of two peers is always written first, and its warnings then say only that it waits. So a trial writes it again at the end.
+
+// repeatForLaterPeers returns the routers that are written before one of their peers, and requests that write them again.
+func repeatForLaterPeers(changes []*change) (first []*change, requests []api.WriteRequest, err error) {
+	later := map[string]bool{}
+	for _, c := range slices.Backward(changes) {
+		r := plannedRouter(c)
+		if r == nil {
 			continue
 		}
-		if theirs := plannedRouter(&later[at]).PeeringWith(r.Name); theirs != nil && theirs.Key == own.Key {
-			waits := lint.AboutPeering(i, own.Router, lint.PeeringWaits).Strings()
-			warnings = slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(waits, w) })
+		if slices.ContainsFunc(r.Peerings, func(p model.Peering) bool { return later[p.Router] }) {
+			request, err := client.Routers.UpdateRequest(c.key, c.body.(*api.Router))
+			if err != nil {
+				return nil, nil, c.failed(err)
+			}
+			first, requests = append(first, c), append(requests, request)
 		}
+		later[r.Name] = true
 	}
-	return warnings
+	return first, requests, nil
+}
+
+func isAboutPeering(warning string) bool { return strings.HasPrefix(warning, "peerings[") }
+
+// notePeerings takes in the result of a repeated write.
+func (c *change) notePeerings(repeated api.WriteResult) {
+	c.hasLaterPeer = repeated.Status == http.StatusOK
+	c.peeringWarnings = slices.DeleteFunc(repeated.Warnings, func(w string) bool { return !isAboutPeering(w) })
+}
+
+// withFinalPeerings replaces the warnings about a router's peerings by those that hold after all changes.
+func (c *change) withFinalPeerings(warnings []string) []string {
+	if !c.hasLaterPeer {
+		return warnings
+	}
+	return append(slices.DeleteFunc(warnings, isAboutPeering), c.peeringWarnings...)
 }
 
 // plannedRouter returns the router that a change writes, or nil.

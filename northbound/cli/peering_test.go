@@ -2,6 +2,7 @@ package cli
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,6 +24,22 @@ func TestAFileWithBothPeersWarnsOnlyIfTheyStillWait(t *testing.T) {
 			out, _, err := l.run(l.admin, mode, l.apply(file))
 			if err != nil || strings.Count(out, "is Waiting") != want {
 				t.Errorf("dry run %q: %v, want %d warnings in\n%s", mode, err, want, out)
+			}
+		}
+	}
+}
+
+func TestAPeeringsMistakeGetsItsWarningInEitherOrder(t *testing.T) {
+	t.Parallel()
+	lines := strings.Split(strings.Replace(peeredFile, "cidrs: [10.2.0.0/16]", "cidrs: [10.1.0.0/16]", 1), "\n")
+	first := strings.Join(lines, "\n")
+	slices.Reverse(lines[3:5])
+	for _, file := range []string{first, strings.Join(lines, "\n")} {
+		l := startServer(t)
+		for _, mode := range []DryRun{DryRunServer, ""} {
+			out, _, err := l.run(l.admin, mode, l.apply(file))
+			if err != nil || strings.Count(out, "Warning: router/r: peerings[0] with hub has no prefixes") != 1 || strings.Contains(out, "is Waiting") {
+				t.Errorf("dry run %q: %v in\n%s", mode, err, out)
 			}
 		}
 	}

@@ -23,7 +23,7 @@ func TestAPortLosesItsChosenAddressInAPlainNetwork(t *testing.T) {
 	}
 	l.expect(l.apply(networks), "created")
 	l.expect(port("networkId: app, ipAddress: auto"), "created")
-	l.expect(port("networkId: db"), "configured")
+	l.expect(port("networkId: db, ipAddress: auto"), "configured")
 	hasAddress(true)
 	l.expect(port("networkId: lab, ipAddress: auto"), "^error: .*ipAddress: .*it is plain.*; remove ipAddress")
 	l.expect(dryRun(DryRunServer, port("networkId: lab")), `configured \(dry run\)\n$`)

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 
@@ -35,6 +37,11 @@ type change struct {
 	request func() (api.WriteRequest, error)
 	// addressOf is the key of a port that has yet to get the address which this floating IP forwards to.
 	addressOf string
+	// needs are the objects whose changes must come before this one.
+	needs []objectID
+	// peeringWarnings are those of a router once its peers are written too. They count only if hasLaterPeer is set.
+	peeringWarnings []string
+	hasLaterPeer    bool
 	// deletedToo has all objects that the same command deletes.
 	deletedToo map[objectID]bool
 	// done says that carryOut has finished it.
@@ -75,90 +82,71 @@ func addressUseOf(preview any) addressUse {
 	return addressUse{text(network), *ip == autoAddress}
 }
 
-// fewPorts is the number of ports up to which each is fetched alone. A list of all may be long.
-const fewPorts = 20
-
 // planner knows the server's objects, with the changes that are planned so far.
 type planner struct {
-	list    func(*Kind) (map[string]any, error)
-	objects map[*Kind]map[string]any
-	byVM    map[string][]*api.Port // nil until a floating IP needs it
+	*catalog
+	// stored are the objects without those changes.
+	stored *catalog
+	// namespace is set if stored has all objects of that one.
+	namespace string
+	byVM      map[string][]*api.Port // nil until a floating IP needs it
 }
 
-func (s Session) planner(ctx context.Context, m Manifest) *planner {
-	return &planner{objects: map[*Kind]map[string]any{}, list: func(k *Kind) (map[string]any, error) { return s.stored(ctx, m, k) }}
+func newPlanner(stored *catalog) *planner {
+	return &planner{catalog: newCatalog(stored.one, stored.all), stored: stored}
 }
+
+func (s Session) planner(ctx context.Context) *planner { return newPlanner(onServer(ctx, s.Client)) }
 
 // emptyPlanner stands for a server without objects.
 func emptyPlanner() *planner {
-	return &planner{objects: map[*Kind]map[string]any{}, list: func(*Kind) (map[string]any, error) { return map[string]any{}, nil }}
+	return newPlanner(newCatalog(func(*Kind, string) (any, error) { return nil, nil }, func(*Kind) (map[string]any, error) { return nil, nil }))
 }
 
-func (p *planner) of(k *Kind) (map[string]any, error) {
-	if p.objects[k] == nil {
-		objects, err := p.list(k)
-		if err != nil {
-			return nil, fmt.Errorf("list %s: %w", k.Plural, err)
-		}
-		p.objects[k] = objects
+// portsOf returns the ports of a VM: at least those in some networks. It may be called once all ports are planned.
+func (p *planner) portsOf(vm string, networks []string) ([]*api.Port, error) {
+	if p.byVM == nil && p.namespace != "" {
+		loaded := map[string]any{}
+		maps.Copy(loaded, p.stored.objects[ports])
+		maps.Copy(loaded, p.objects[ports])
+		p.byVM = portsByVM(loaded)
 	}
-	return p.objects[k], nil
-}
-
-func (p *planner) network(id string) (*api.Network, error) {
-	objects, err := p.of(networks)
-	n, _ := objects[id].(*api.Network)
-	return n, err
-}
-
-func (p *planner) router(name string) (*api.Router, error) {
-	objects, err := p.of(routers)
-	r, _ := objects[name].(*api.Router)
-	return r, err
-}
-
-// portsOf may be called once all ports are planned.
-func (p *planner) portsOf(vm string) ([]*api.Port, error) {
-	if p.byVM == nil {
-		objects, err := p.of(ports)
+	elsewhere := func(id string) bool { return defaults.Namespace(id) != p.namespace }
+	if !p.complete[ports] && (p.byVM[vm] == nil || slices.ContainsFunc(networks, elsewhere)) {
+		all, err := p.all(ports)
 		if err != nil {
 			return nil, err
 		}
-		p.byVM = map[string][]*api.Port{}
-		for _, o := range objects {
-			if port, ok := o.(*api.Port); ok {
-				p.byVM[text(port.VMName)] = append(p.byVM[text(port.VMName)], port)
-			}
-		}
+		p.byVM = portsByVM(all)
 	}
 	return p.byVM[vm], nil
 }
 
-// stored returns the server's objects of a kind by key: at least those that the manifest has too.
-func (s Session) stored(ctx context.Context, m Manifest, k *Kind) (map[string]any, error) {
-	var keys []string
-	for _, o := range m.objects {
-		if o.kind == k {
-			keys = append(keys, o.key)
+func portsByVM(objects map[string]any) map[string][]*api.Port {
+	byVM := map[string][]*api.Port{}
+	for _, o := range objects {
+		if port, ok := o.(*api.Port); ok {
+			byVM[text(port.VMName)] = append(byVM[text(port.VMName)], port)
 		}
 	}
-	if k != ports || len(keys) > fewPorts || slices.ContainsFunc(m.objects, object.followsVM) {
-		return k.store.list(ctx, s.Client)
-	}
-	objects := map[string]any{}
-	for _, key := range keys {
-		o, err := k.store.get(ctx, s.Client, key)
-		if err != nil {
-			return nil, err
-		}
-		objects[key] = o
-	}
-	return objects, nil
+	return byVM
 }
 
 // plan compares a manifest with the server, and returns the changes in the order of writing.
-func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
-	p := s.planner(ctx, m)
+func (s Session) plan(ctx context.Context, m Manifest) (_ []change, err error) {
+	if err := m.checkPools(); err != nil {
+		return nil, err
+	}
+	p := s.planner(ctx)
+	var prunable []objectID
+	if s.Prune {
+		if err := m.checkComplete(); err != nil {
+			return nil, nothingChanged(err)
+		}
+		if prunable, err = s.loadPrunable(ctx, p); err != nil {
+			return nil, err
+		}
+	}
 	// Floating IPs come last, and their default ids depend on the planned routers.
 	others, floating := m.objects, []object(nil)
 	if i := slices.IndexFunc(m.objects, func(o object) bool { return o.kind == floatingIPs }); i >= 0 {
@@ -174,6 +162,11 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 	if changes, err = p.plan(changes, floating); err != nil {
 		return nil, err
 	}
+	if !s.Force {
+		if err := p.checkTenants(changes); err != nil {
+			return nil, err
+		}
+	}
 	if s.DryRun != "" {
 		if err := p.expectWarnings(changes); err != nil {
 			return nil, err
@@ -182,6 +175,9 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 	if err := p.joinWires(changes); err != nil {
 		return nil, err
 	}
+	if s.Prune {
+		return p.withDeletions(inWriteOrder(changes), prunable)
+	}
 	return inWriteOrder(changes), nil
 }
 
@@ -189,15 +185,15 @@ func (s Session) plan(ctx context.Context, m Manifest) ([]change, error) {
 func (p *planner) plan(changes []change, objects []object) ([]change, error) {
 	changes = slices.Grow(changes, len(objects))
 	for _, o := range objects {
-		planned, err := p.of(o.kind)
+		stored, err := p.stored.one(o.kind, o.key)
 		if err != nil {
 			return nil, err
 		}
-		c, err := o.kind.store.plan(o, planned[o.key], p)
+		c, err := o.kind.store.plan(o, stored, p)
 		if err != nil {
-			return nil, nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+			return nil, o.invalid(err)
 		}
-		planned[o.key] = c.after
+		p.set(o.kind, o.key, c.after)
 		changes = append(changes, c)
 	}
 	return changes, nil
@@ -212,6 +208,9 @@ func (p *planner) joinWires(changes []change) error {
 	first := map[string]string{} // by segmentId
 	for i := range changes {
 		use := &changes[i].addresses
+		if use.network == "" {
+			continue
+		}
 		n, err := p.network(use.network)
 		if err != nil {
 			return err
@@ -228,7 +227,7 @@ func (p *planner) joinWires(changes []change) error {
 func (p *planner) expectWarnings(changes []change) error {
 	var planned []model.Object
 	for _, k := range []*Kind{networks, routers, securityGroups} {
-		objects, err := p.of(k)
+		objects, err := p.all(k)
 		if err != nil {
 			return err
 		}
@@ -274,4 +273,30 @@ func inWriteOrder(changes []change) []change {
 	}
 	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(rank[a.objectID], rank[b.objectID]) })
 	return changes
+}
+
+// moveNeededForward reorders changes so that each comes after those that it needs, as far as that is possible.
+func moveNeededForward(changes []change) {
+	waiting := make(map[objectID]change, len(changes))
+	order := make([]objectID, len(changes))
+	for i, c := range changes {
+		waiting[c.objectID] = c
+		order[i] = c.objectID
+	}
+	placed := changes[:0]
+	var place func(objectID)
+	place = func(id objectID) {
+		c, ok := waiting[id]
+		if !ok {
+			return
+		}
+		delete(waiting, id)
+		for _, needed := range c.needs {
+			place(needed)
+		}
+		placed = append(placed, c)
+	}
+	for _, id := range order {
+		place(id)
+	}
 }

@@ -22,7 +22,7 @@ func previewNetwork(n, stored *api.Network) *api.Network {
 	return out
 }
 
-// previewRouter keeps the gateway and a written MAC of the upstream router, if the file leaves them out. It omits a learned MAC.
+// previewRouter keeps the gateway if the file leaves it out. It omits a learned MAC of the upstream router.
 func previewRouter(r, stored *api.Router) *api.Router {
 	var old model.Object
 	if stored != nil {
@@ -37,13 +37,10 @@ func previewRouter(r, stored *api.Router) *api.Router {
 	return out
 }
 
-func previewPort(p, stored *api.Port) *api.Port {
+func previewPort(p, _ *api.Port) *api.Port {
 	out := api.PortOf(p.Apply(nil).(*model.Port))
 	if text(p.IP) == autoAddress {
-		if stored != nil && text(stored.NetworkID) == text(p.NetworkID) {
-			out.IP = stored.IP
-		}
-		out.IP = orAuto(out.IP)
+		out.IP = p.IP
 	}
 	return out
 }

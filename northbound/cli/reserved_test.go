@@ -13,8 +13,8 @@ nodes: [{hostname: w, managementIp: 192.0.2.1, phyIntfs: [{network: lan, intf: e
 networks:
 - {name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64"}
 - {name: own, cidr: 10.1.0.0/24, cidr6: "fd01::/64"}
-- {name: out, physicalNetwork: lan, cidr: 203.0.113.0/24, cidr6: "2001:db8::/64"}
-- {name: direct, physicalNetwork: lan, cidr: 203.0.113.0/24}
+- {name: out, physicalNetwork: lan, cidr: 203.0.113.0/24, ipPool: 203.0.113.2-203.0.113.254, cidr6: "2001:db8::/64"}
+- {name: direct, physicalNetwork: lan, cidr: 203.0.113.0/24, ipPool: 203.0.113.2-203.0.113.254}
 routers: [{name: r, internal: [in], external: {network: out, ip: 203.0.113.9}, peerRouter: {ip: 203.0.113.1}, enableSnat: true, routeExternal6: true}]
 loadbalancers: [{name: a, networkId: in, vip: 10.0.0.100, vip6: auto}, {name: b, networkId: in, vip: 10.0.0.101, vip6: "fd00::a00:7"}]
 floating-ips: [{id: f, routerName: r, floatingIp: 203.0.113.20}]
@@ -35,15 +35,15 @@ func TestNoPortGetsAnAddressForWhichKvnetResponds(t *testing.T) {
 		`in, ipAddress: auto, ipAddress6: "fd00::1"`:              "ipAddress6 fd00::1 is reserved for a gateway",
 		`in, ipAddress: "fd00::1"`:                                "ipAddress fd00::1 is reserved for a gateway",
 		`own, ipAddress: "fe80::a01:1"`:                           "ipAddress fe80::a01:1 is reserved for a gateway",
-		`in, ipAddress: 10.0.0.100`:                               "ipAddress 10.0.0.100 is the VIP",
-		`in, ipAddress: 10.0.0.6, ipAddress6: "fd00::a00:64"`:     "ipAddress6 fd00::a00:64 is the VIP",
-		`in, ipAddress: 10.0.0.7`:                                 "ipAddress6 fd00::a00:7 is the VIP",
-		`out, ipAddress: 203.0.113.9`:                             "ipAddress 203.0.113.9 is the external address of a router",
-		`out, ipAddress: auto, ipAddress6: "2001:db8::cb00:7109"`: "ipAddress6 2001:db8::cb00:7109 is the external address of a router",
-		`direct, ipAddress: 203.0.113.20`:                         "ipAddress 203.0.113.20 is a floating IP in another network",
+		`in, ipAddress: 10.0.0.100`:                               "ipAddress 10.0.0.100 is in use by load balancer a",
+		`in, ipAddress: 10.0.0.6, ipAddress6: "fd00::a00:64"`:     "ipAddress6 fd00::a00:64 is in use by load balancer a",
+		`in, ipAddress: 10.0.0.7`:                                 "ipAddress6 fd00::a00:7 is in use by load balancer b",
+		`out, ipAddress: 203.0.113.9`:                             "ipAddress 203.0.113.9 is in use by router r",
+		`out, ipAddress: auto, ipAddress6: "2001:db8::cb00:7109"`: "ipAddress6 2001:db8::cb00:7109 is in use by router r",
+		`direct, ipAddress: 203.0.113.20`:                         "ipAddress 203.0.113.20 is in use by floating IP f; networks direct and out share their addresses",
 	} {
 		for _, port := range []int{1, 2} { // an update and a creation
-			l.expect(l.apply(portFile(port, fields)), "(?s)error: .*"+regexp.QuoteMeta(want))
+			l.expect(forced(l.apply(portFile(port, fields))), "(?s)error: .*"+regexp.QuoteMeta(want))
 		}
 	}
 	if after := strings.Join(l.spec(), "\n"); after != before {
@@ -62,7 +62,6 @@ func TestAPortKeepsAnAddressThatKvnetTakesLaterAndIsNamed(t *testing.T) {
 		{`routers: [{name: late, internal: [own]}]`, "vm1"},
 		{`networks: [{name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", gatewayIp: 10.0.0.5}]`, "vm2"},
 		{`networks: [{name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", gatewayIp: 10.0.0.1, gatewayIp6: "fd00::a00:5"}]`, "vm2"},
-		{`loadbalancers: [{name: late, networkId: in, vip: 10.0.0.5}]`, "vm2"},
 	} {
 		l.expect(l.apply(c[0]), "kvnet responds for theirs: "+c[1]+` \(\S+\)\n`)
 	}

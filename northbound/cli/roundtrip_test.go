@@ -19,7 +19,7 @@ const chosenFile = `
 nodes: [{hostname: gw1, managementIp: 192.0.2.1, enableGateway: true, gatewayBridgeName: out, phyIntfs: [{network: out, intf: eth1}]}]
 networks:
 - {name: in, cidr: 10.0.0.0/24, cidr6: auto}
-- {name: out, type: FLAT, cidr: 203.0.113.0/24, cidr6: "2001:db8::/64"}
+- {name: out, type: FLAT, cidr: 203.0.113.0/24, ipPool: 203.0.113.2-203.0.113.254, cidr6: "2001:db8::/64"}
 security-groups: [{name: g, log: All, audit: true, rules: [{direction: egress}]}]
 firewall-policies: [{name: p, priority: 0, action: Deny, networks: [in], log: Denied, rules: [{direction: egress, protocol: gre, except: [10.0.0.0/8]}]}]
 routers: [{name: r, description: first, internal: [in], external: out, enableSnat: true, routeExternal6: true}]
@@ -178,9 +178,8 @@ func TestAGatewayAndAMACThatAUserWritesCount(t *testing.T) {
 		}
 		expect(name, secondMAC, secondMAC)
 		l.decide("gw2", secondMAC)
-		l.expect(l.apply(chosenFile), "router/r unchanged")
 		l.expect(l.diff(auto), `\n-  mac: `+secondMAC+`\n`)
-		l.expect(l.apply(auto), "router/r configured")
+		l.expect(l.apply(chosenFile), "router/r configured")
 		l.expect(l.apply(auto), "router/r unchanged")
 		expect("auto", model.MAC{}.String(), secondMAC)
 	}
@@ -194,7 +193,7 @@ func TestAGatewayAndAMACThatAUserWritesCount(t *testing.T) {
 func TestDiffPrintsAUnifiedDiffAndNothingElse(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
-	const network = "{name: a, type: FLAT, cidr: 10.0.0.0/24, mtu: 1500}"
+	const network = "{name: a, type: FLAT, cidr: 10.0.0.0/24, ipPool: 10.0.0.2-10.0.0.254, mtu: 1500}"
 	l.expect(l.diff(network), `^--- live/network/a\n\+\+\+ file/network/a\n@@ -0,0 \+1,10 @@\n(\+.*\n){10}$`)
 	l.expect(l.apply(network), "created")
 	l.expect(l.diff(strings.Replace(network, "1500", "1400", 1)),

@@ -31,6 +31,10 @@ type store interface {
 	// list returns the stored objects by key, and get one of them or nil.
 	list(ctx context.Context, c client.Client) (map[string]any, error)
 	get(ctx context.Context, c client.Client, key string) (any, error)
+	// getWithETag is get with the object's ETag.
+	getWithETag(ctx context.Context, c client.Client, key string) (any, string, error)
+	// parse reads an object of a response.
+	parse(response json.RawMessage) (any, error)
 	// plan compares an object with the stored one, which may be nil.
 	plan(o object, stored any, refs references) (change, error)
 	// sameSpec reports whether the value of a row and a stored object differ at most in their status.
@@ -136,17 +140,50 @@ func (s typedStore[T]) list(ctx context.Context, c client.Client) (map[string]an
 }
 
 func (s typedStore[T]) get(ctx context.Context, c client.Client, key string) (any, error) {
-	o, err := s.Get(ctx, c, key)
-	if o == nil {
-		return nil, err
-	}
+	o, _, err := s.getWithETag(ctx, c, key)
 	return o, err
+}
+
+func (s typedStore[T]) getWithETag(ctx context.Context, c client.Client, key string) (any, string, error) {
+	o, etag, err := s.GetWithETag(ctx, c, key)
+	if o == nil {
+		return nil, "", err
+	}
+	return o, etag, err
+}
+
+func (typedStore[T]) parse(response json.RawMessage) (any, error) {
+	o := new(T)
+	return o, json.Unmarshal(response, o)
+}
+
+// withAllocated returns a body with the values that the server would keep. The command shows and sends them, so what a
+// diff has shown is what gets stored.
+func withAllocated[T any](o, stored *T, refs references) (_ *T, err error) {
+	body, ok := any(o).(api.Object)
+	if !ok || stored == nil {
+		return o, nil
+	}
+	kept := api.KeepAllocated(body, modelOf(stored), func(id string) *model.Network {
+		var n *api.Network
+		if n, err = refs.network(id); n == nil {
+			return nil
+		}
+		return modelOf(n).(*model.Network)
+	})
+	return any(kept).(*T), err
 }
 
 func (s typedStore[T]) plan(from object, current any, refs references) (change, error) {
 	stored, _ := current.(*T)
 	o, r, err := s.body(from.node, stored, refs)
 	if err != nil {
+		return change{}, err
+	}
+	if o, err = withAllocated(o, stored, refs); err != nil {
+		return change{}, err
+	}
+	if err := checkPool(o, refs); err != nil {
 		return change{}, err
 	}
 	c := change{object: from, result: created, body: o}
@@ -156,6 +193,9 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		if c.addressOf, err = resolveFixedIP(any(o).(*api.FloatingIP), old, refs); err != nil {
 			return c, err
 		}
+	}
+	if c.addressOf != "" {
+		c.needs = []objectID{{ports, c.addressOf}}
 	}
 	if c.after = s.preview(o, stored); c.addressOf != "" {
 		c.after.(*api.FloatingIP).FixedIP = new(autoAddress)
@@ -171,19 +211,10 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		c.request = func() (api.WriteRequest, error) { return s.UpdateRequest(from.key, o) }
 	}
 	c.addresses = addressUseOf(c.after)
-	if other := from.takesOver(current); other != "" {
-		c.warnings = append(slices.Clip(c.warnings), other+", and is replaced; to have both, give them different ids")
-	}
-	switch x := any(o).(type) {
-	case *api.SecurityGroup:
+	if g, ok := any(o).(*api.SecurityGroup); ok {
 		old, _ := current.(*api.SecurityGroup)
-		if err := x.CheckUpdate(old); err != nil {
+		if err := g.CheckUpdate(old); err != nil {
 			return c, err
-		}
-	case *api.Port:
-		old, _ := current.(*api.Port)
-		if w := x.TakeoverWarning(old); w != "" {
-			c.warnings = append(slices.Clip(c.warnings), w)
 		}
 	}
 	return c, r.doubt

@@ -9,7 +9,7 @@ import (
 func TestAFileDoesNotSilentlyTakeOverWhatAnotherTenantNamedAlike(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
-	l.expect(l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24}, {name: red, cidr: 10.0.0.0/24}, {name: blue, cidr: 10.0.0.0/24}]
+	l.expect(l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24, ipPool: 192.0.2.2-192.0.2.254}, {name: red, cidr: 10.0.0.0/24}, {name: blue, cidr: 10.0.0.0/24}]
 routers: [{name: red, internal: [red], external: out}, {name: blue, internal: [blue], external: out}]`), "created")
 	for _, file := range []string{
 		"floating-ips: [{vmName: web, routerName: %s, fixedIp: 10.0.0.5}]",
@@ -18,7 +18,8 @@ routers: [{name: red, internal: [red], external: out}, {name: blue, internal: [b
 		red, blue := fmt.Sprintf(file, "red"), fmt.Sprintf(file, "blue")
 		l.expect(l.apply(red), "/web created")
 		l.expect(l.withFile(blue, Session.DeleteAll), `^error: .* belongs to \w+ "red".*nothing was changed`)
-		l.expect(l.apply(blue), `belongs to \w+ "red", and is replaced`)
+		l.expect(l.apply(blue), `^error: .* belongs to router "red".*nothing was changed`)
+		l.expect(forced(l.apply(blue)), "/web configured")
 		l.expect(l.withFile(blue, Session.DeleteAll), "/web deleted")
 	}
 }
@@ -26,7 +27,7 @@ routers: [{name: red, internal: [red], external: out}, {name: blue, internal: [b
 func TestAFloatingIPIsWrittenAfterARouterThatWaitsForItsAddress(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
-	out, _, err := l.run(l.admin, "", l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24}, {name: red, cidr: 10.0.0.0/24}]
+	out, _, err := l.run(l.admin, "", l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24, ipPool: 192.0.2.2-192.0.2.254}, {name: red, cidr: 10.0.0.0/24}]
 routers: [{name: red, internal: [red], external: out}]
 floating-ips: [{id: f, routerName: red, floatingIp: 192.0.2.9}]`))
 	if err != nil || strings.Contains(out, "no router") {
@@ -37,7 +38,7 @@ floating-ips: [{id: f, routerName: red, floatingIp: 192.0.2.9}]`))
 func TestAddressesThatANetworkCannotGiveGetALastingWarning(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
-	l.expect(l.apply(`networks: [{name: a, physicalNetwork: lan, cidr: 10.0.0.0/24}, {name: b, physicalNetwork: lan, cidr: 10.0.0.0/24, gatewayIp: 10.0.0.9}]
+	l.expect(l.apply(`networks: [{name: a, physicalNetwork: lan, cidr: 10.0.0.0/24, ipPool: 10.0.0.2-10.0.0.254}, {name: b, physicalNetwork: lan, cidr: 10.0.0.0/24, ipPool: 10.0.0.2-10.0.0.254, gatewayIp: 10.0.0.9}]
 routers: [{name: r, internal: [b]}]
 ports: [{vmName: vm, networkId: a, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.0.9}]
 loadbalancers: [{name: l, networkId: b, vip: 10.1.0.5, rules: [{protocol: ICMP}]}]`),

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,12 +32,12 @@ const (
 // would refuse one.
 func (s Session) Apply(ctx context.Context, m Manifest) error {
 	s.Client.Consistent = true
-	if len(m.objects) == 0 {
+	if len(m.objects) == 0 && !s.Prune {
 		fmt.Fprintln(s.Err, "The manifest lists no objects.")
 	}
 	if s.DryRun == DryRunClient {
 		objects, err := emptyPlanner().withIDs(m.objects)
-		if err != nil {
+		if err := cmp.Or(m.checkPools(), err); err != nil {
 			return err
 		}
 		for _, o := range objects {
@@ -125,7 +126,7 @@ func (s Session) carryOut(ctx context.Context, changes []change, verb string) er
 		if c.kind == firewallPolicies {
 			warnings = withoutPlannedPorts(warnings, changes[i:])
 		}
-		warnings = withoutPlannedPeers(warnings, c, changes[i+1:])
+		warnings = c.withFinalPeerings(warnings)
 		progress.clear()
 		if err := s.report(c.object, c.result, warnings); err != nil {
 			return err
@@ -210,28 +211,21 @@ const maxNamed = 8
 // DeleteAll deletes the objects of a manifest. Those that don't exist are an error in the end.
 func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	s.Client.Consistent = true
-	if err := s.checkPortOwners(ctx, m); err != nil {
-		return err
-	}
-	if m, err = s.withIDs(ctx, m); err != nil {
+	p := s.planner(ctx)
+	if m.objects, err = p.withIDs(m.objects); err != nil {
 		return err
 	}
 	var present []objectID
 	var absent []error
-	var listed *Kind
-	var stored map[string]any
 	for _, o := range slices.Backward(m.objects) {
-		if o.kind != listed {
-			if stored, err = s.stored(ctx, m, o.kind); err != nil {
-				return fmt.Errorf("list %s: %w", o.kind.Plural, err)
-			}
-			listed = o.kind
+		stored, err := p.stored.one(o.kind, o.key)
+		if err != nil {
+			return err
 		}
-		if other := o.takesOver(stored[o.key]); other != "" {
-			err := fmt.Errorf("%s; if that one is meant, run: kvnet delete %s %s", other, o.kind.Singular, quote.Operand(o.key))
-			return nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
+		if err := o.checkOwner(stored); err != nil {
+			return o.invalid(err)
 		}
-		if stored[o.key] != nil {
+		if stored != nil {
 			present = append(present, o.objectID)
 		} else if !s.IgnoreNotFound {
 			absent = append(absent, notFound(o.kind, o.key))
@@ -248,7 +242,11 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 
 // deleteEach deletes objects in order. It deletes none if the server says in advance that it would refuse one.
 func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
-	var changes []change
+	return s.carryOut(ctx, deletions(ids), "Deleted")
+}
+
+// deletions returns a change for each distinct object.
+func deletions(ids []objectID) (changes []change) {
 	all := map[objectID]bool{}
 	for _, id := range ids {
 		if !all[id] {
@@ -257,48 +255,33 @@ func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
 			all[id] = true
 		}
 	}
-	return s.carryOut(ctx, changes, "Deleted")
+	return changes
 }
 
-// takesOver says so if the stored floating IP or load balancer with an object's key is on another router or network. It may
-// be another tenant's then, because names are global. stored may be nil.
-func (o object) takesOver(stored any) string {
+// checkOwner refuses to delete a stored object, which may be nil, that has the key of a file's object, but another VM, router or
+// network. It may be another tenant's then, because names are global.
+func (o object) checkOwner(stored any) error {
 	var field, noun, present string
 	switch x := stored.(type) {
+	case *api.Port:
+		written, err := ports.store.model(o.node)
+		if err != nil || api.PortOf(written.(*model.Port)).SameVM(x) {
+			return err
+		}
+		return fmt.Errorf("macAddress %s belongs to VM %q in network %q; if that port is meant, run: kvnet delete port %[1]s",
+			o.key, model.Shown(x.QualifiedVMName()), model.Shown(text(x.NetworkID)))
 	case *api.FloatingIP:
 		field, noun, present = "routerName", "router", text(x.RouterName)
 	case *api.LoadBalancer:
 		field, noun, present = "networkId", "network", text(x.NetworkID)
 	default:
-		return ""
+		return nil
 	}
-	if written := o.node.Get(field); written != nil && written.Text != present {
-		return fmt.Sprintf("the stored %s of this name belongs to %s %q", o.kind.Singular, noun, model.Shown(present))
+	if written := o.node.Get(field); written == nil || written.Text == present {
+		return nil
 	}
-	return ""
-}
-
-// checkPortOwners refuses a manifest with a port whose MAC is that of another VM's stored port.
-func (s Session) checkPortOwners(ctx context.Context, m Manifest) error {
-	stored, err := s.stored(ctx, m, ports)
-	if err != nil {
-		return fmt.Errorf("list %s: %w", ports.Plural, err)
-	}
-	for _, o := range m.objects {
-		current, _ := stored[o.key].(*api.Port)
-		if o.kind != ports || current == nil {
-			continue
-		}
-		written, err := ports.store.model(o.node)
-		if err == nil && !api.PortOf(written.(*model.Port)).SameVM(current) {
-			err = fmt.Errorf("macAddress %s belongs to VM %q in network %q; if that port is meant, run: kvnet delete port %[1]s",
-				o.key, model.Shown(current.QualifiedVMName()), model.Shown(text(current.NetworkID)))
-		}
-		if err != nil {
-			return nothingChanged(inFile(o.file, locate(o.node, o.String(), err)))
-		}
-	}
-	return nil
+	return fmt.Errorf("the stored %s of this name belongs to %s %q; if that one is meant, run: kvnet delete %[1]s %[4]s",
+		o.kind.Singular, noun, model.Shown(present), quote.Operand(o.key))
 }
 
 // warn prints the warnings about an object's file, and then the other ones of the server.

@@ -26,6 +26,7 @@ type Client struct {
 	Consistent bool
 
 	servers *servers // nil: URL is the only one
+	ifMatch string   // the header If-Match, in a copy that makes one write
 }
 
 // Refusal is an answer that isn't a success.
@@ -70,6 +71,9 @@ func (c Client) open(ctx context.Context, method, path string, body []byte) (*ht
 		query.Set("consistent", "true")
 		req.URL.RawQuery = query.Encode()
 	}
+	if c.ifMatch != "" {
+		req.Header.Set("If-Match", c.ifMatch)
+	}
 	req.SetBasicAuth(c.User, c.Password)
 	resp, err := send(req, c.SameOriginAuth)
 	if err != nil {
@@ -104,17 +108,23 @@ func (c Client) bounded(ctx context.Context) (context.Context, context.CancelFun
 
 // Ask sends a request and reads the answer into v.
 func (c Client) Ask(ctx context.Context, method, path string, body []byte, v any) error {
+	_, err := c.ask(ctx, method, path, body, v)
+	return err
+}
+
+// ask is Ask, and also returns the headers of the response.
+func (c Client) ask(ctx context.Context, method, path string, body []byte, v any) (http.Header, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	resp, err := c.Open(ctx, method, path, body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(v); err != nil {
-		return fmt.Errorf("read the response: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
-	return nil
+	return resp.Header, nil
 }
 
 // Write sends a body and returns what the server warns of.

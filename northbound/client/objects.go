@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -62,6 +63,15 @@ func (x Collection[T]) Get(ctx context.Context, c Client, key string) (*T, error
 	return find[T](ctx, c, x.item(key))
 }
 
+// GetWithETag is Get, and also returns the object's ETag for UpdateIfMatch and DeleteIfMatch.
+func (x Collection[T]) GetWithETag(ctx context.Context, c Client, key string) (o *T, etag string, err error) {
+	header, err := c.ask(ctx, http.MethodGet, x.item(key), nil, &o)
+	if Refused(err, http.StatusNotFound) {
+		return nil, "", nil
+	}
+	return o, header.Get("ETag"), err
+}
+
 // Create writes a new object, and returns what the server warns of. The server fills in what
 // api.Unallocated lists.
 func (x Collection[T]) Create(ctx context.Context, c Client, o *T) ([]string, error) {
@@ -79,6 +89,25 @@ func (x Collection[T]) Update(ctx context.Context, c Client, key string, o *T) (
 		return nil, err
 	}
 	return c.Send(ctx, r)
+}
+
+// errNoETag keeps a conditional write from becoming an unconditional one.
+var errNoETag = errors.New("the ETag is empty: the object did not exist, or the server is too old to send one")
+
+// UpdateIfMatch is Update, unless the object was written after GetWithETag returned etag. Then the server refuses with 412.
+func (x Collection[T]) UpdateIfMatch(ctx context.Context, c Client, key, etag string, o *T) ([]string, error) {
+	if c.ifMatch = etag; etag == "" {
+		return nil, errNoETag
+	}
+	return x.Update(ctx, c, key, o)
+}
+
+// DeleteIfMatch is Delete with the condition of UpdateIfMatch.
+func (x Collection[T]) DeleteIfMatch(ctx context.Context, c Client, key, etag string) ([]string, error) {
+	if c.ifMatch = etag; etag == "" {
+		return nil, errNoETag
+	}
+	return x.Delete(ctx, c, key)
 }
 
 // Delete deletes an object, and returns what the server warns of.
@@ -117,11 +146,11 @@ func (x Collection[T]) request(method, path string, o any) (api.WriteRequest, er
 
 // Send sends a write, and returns what the server warns of.
 func (c Client) Send(ctx context.Context, r api.WriteRequest) ([]string, error) {
+	c.ifMatch = cmp.Or(r.IfMatch, c.ifMatch)
 	return c.Write(ctx, r.Method, r.Path, r.Body)
 }
 
 // DryRun returns the response that each request would get after the earlier ones, and writes nothing.
-// A server of v0.3.0 or earlier refuses it with 404.
 func (c Client) DryRun(ctx context.Context, requests []api.WriteRequest) ([]api.WriteResult, error) {
 	body, err := json.Marshal(api.DryRun{Requests: requests})
 	if err != nil {
@@ -135,6 +164,15 @@ func (c Client) DryRun(ctx context.Context, requests []api.WriteRequest) ([]api.
 		return nil, fmt.Errorf("the response has %d results for %d requests", len(report.Results), len(requests))
 	}
 	return report.Results, nil
+}
+
+// Objects returns the objects of all kinds but nodes: those of a namespace, or all if it is empty.
+func (c Client) Objects(ctx context.Context, namespace string) ([]api.StoredObject, error) {
+	all := Collection[api.StoredObject]{ownPath + "/objects", "objects"}
+	if namespace != "" {
+		all.Path += "?namespace=" + url.QueryEscape(namespace)
+	}
+	return all.List(ctx, c)
 }
 
 // APIConfig returns the API configuration without its secrets, or nil if there is none.

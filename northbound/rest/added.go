@@ -5,15 +5,18 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/gin-gonic/gin"
 
 	"kvnet/cluster/store"
 	"kvnet/handlers"
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
@@ -72,14 +75,29 @@ func readObject[T any, E interface {
 	return api.Read[T, E](body, o)
 }
 
+// strictly makes a reader refuse unknown fields. In a PUT, a misspelt field would remove the one that was meant.
+func strictly[B any](read func([]byte, api.Options) (B, []string, error)) func([]byte, api.Options) (B, []string, error) {
+	return func(body []byte, o api.Options) (B, []string, error) {
+		o.Strict = true
+		return read(body, o)
+	}
+}
+
+// checkStillWorks refuses to replace an object by one with a new value that keeps it, or one of its rules, from working.
+func checkStillWorks(next, old model.Object) error {
+	if found := lint.NewlyDisabled(old, next); len(found) > 0 {
+		return badRequest("%s", strings.Join(found.Bounded().Strings(), "; "))
+	}
+	return nil
+}
+
 // decodeUpdate reads the body of a PUT. check completes its validation against the stored object.
 func (r *resource) decodeUpdate(c *gin.Context) (o api.Object, check func(stored model.Object) error, err error) {
 	if r.kind != model.KindSecurityGroup {
-		o, err = decodeWith(c, r.read)
+		o, err = decodeWith(c, strictly(r.read))
 		return o, func(model.Object) error { return nil }, err
 	}
-	g, warnings, err := api.ReadSecurityGroupUpdate(bodyOf(c))
-	warnAll(c, warnings)
+	g, err := decodeWith(c, strictly(api.ReadSecurityGroupUpdateWith))
 	return g, func(stored model.Object) error {
 		if err := g.CheckUpdate(api.SecurityGroupOf(stored.(*model.SecurityGroup))); err != nil {
 			return asAPIError(err)
@@ -89,7 +107,7 @@ func (r *resource) decodeUpdate(c *gin.Context) (o api.Object, check func(stored
 }
 
 func (s *Server) addedRoutes() []route {
-	var out []route
+	out := []route{{method: http.MethodGet, path: ownPath + "/objects", output: true, handle: s.listObjects}}
 	for i := range added {
 		r := &added[i]
 		with := func(f func(*gin.Context, *resource) error) func(*gin.Context) error {
@@ -178,7 +196,7 @@ func (s *Server) checkRoutes(o, stored model.Object) error {
 	return nil
 }
 
-// checkAddresses refuses a port with a new address for which kvnet itself responds. stored may be nil.
+// checkAddresses refuses a port with a new address that is the gateway of a router. The store refuses those of other holders. stored may be nil.
 func (s *Server) checkAddresses(o, stored model.Object) error {
 	p, ok := o.(*model.Port)
 	if !ok {
@@ -188,7 +206,7 @@ func (s *Server) checkAddresses(o, stored model.Object) error {
 	old, _ := stored.(*model.Port)
 	for _, c := range reserved.OfPort(db.View, p, old) {
 		// Until there are nodes, other networks may turn out to be on other physical networks.
-		if !c.Stored && (c.Network == p.NetworkID || db.Len(model.KindNode) > 0) {
+		if !c.Stored && c.Role == ipam.Gateway && (c.Network == p.NetworkID || db.Len(model.KindNode) > 0) {
 			return badRequest("%s %s is %s, and kvnet responds for it: choose another address", c.Field, c.Addr, c.Describe(p.NetworkID))
 		}
 	}
@@ -249,12 +267,12 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 	var takeover string
 	var former model.Object
 	before := s.db.Snapshot()
-	obj, rev, err := s.update(ctx, r.kind, o, func(next, old model.Object) error {
+	obj, rev, err := s.update(ctx, c, r.kind, o, func(next, old model.Object) error {
 		if p, ok := o.(*api.Port); ok {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
 		former = old
-		return cmp.Or(check(old), checkPolicyUnnamed(before, old), s.checkRoutes(next, old), s.checkAddresses(next, old), s.checkMACs(next, old))
+		return cmp.Or(check(old), checkPolicyUnnamed(before, old), checkStillWorks(next, old), s.checkRoutes(next, old), s.checkAddresses(next, old), s.checkMACs(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)
@@ -280,7 +298,7 @@ func (s *Server) deleteAdded(c *gin.Context, r *resource) error {
 	if err := checkPolicyUnnamed(before, before.Get(r.kind, key)); err != nil {
 		return err
 	}
-	rev, err := s.store.Delete(ctx, r.kind, key)
+	rev, err := s.delete(ctx, c, r.kind, key)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		return r.absent(key)

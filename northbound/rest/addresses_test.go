@@ -42,9 +42,8 @@ func TestAPortKeepsTheAddressThatItWasGiven(t *testing.T) {
 	}
 	for _, c := range []struct{ what, network, rest, want string }{
 		{"asked again", "net-1", `,"ipAddress":"auto"`, given},
-		{"left out", "net-1", "", given},
 		{"written as it was read", "net-1", `,"ipAddress":"` + given + `"`, given},
-		{"left out once more", "net-1", "", given},
+		{"left out", "net-1", "", ""},
 		{"another one is written", "net-1", `,"ipAddress":"192.0.2.99"`, "192.0.2.99"},
 		{"that is left out, as in ONOS", "net-1", "", ""},
 		{"still", "net-1", "", ""},

@@ -33,6 +33,7 @@ func (s *Server) answer(c *gin.Context, status int, v any) (err error) {
 
 // answerObject writes an object as it is in the snapshot.
 func (s *Server) answerObject(c *gin.Context, db state.Snapshot, o model.Object) error {
+	c.Header("ETag", etagOf(o))
 	return s.answer(c, http.StatusOK, view.Object(db, o))
 }
 

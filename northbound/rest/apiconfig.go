@@ -59,6 +59,7 @@ func (s *Server) getAPIConfig(c *gin.Context) error {
 	if config == nil {
 		return refuse(http.StatusNotFound, "KubeVirt API config is not found")
 	}
+	c.Header("ETag", etagOf(config))
 	out := api.APIConfigOf(config)
 	if k, err := s.inspector.Kubernetes(); err == nil && k.Connected {
 		out.State = new(api.Connected)
@@ -153,7 +154,7 @@ func (s *Server) deleteAPIConfig(c *gin.Context) error {
 	endpoint = strings.TrimPrefix(endpoint, "/")
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
-	rev, err := s.removeAPIConfig(ctx, endpoint)
+	rev, err := s.removeAPIConfig(ctx, c, endpoint)
 	var other *otherEndpointError
 	switch {
 	case errors.Is(err, store.ErrNotFound):
@@ -179,7 +180,7 @@ func (e *otherEndpointError) Error() string {
 
 // removeAPIConfig asks the store itself, not this server's copy: a configuration
 // that was just written through another server is there.
-func (s *Server) removeAPIConfig(ctx context.Context, endpoint string) (revision int64, err error) {
+func (s *Server) removeAPIConfig(ctx context.Context, c *gin.Context, endpoint string) (revision int64, err error) {
 	for attempt := 1; ; attempt++ {
 		o, err := s.store.Get(ctx, model.KindAPIConfig, model.APIConfigKey)
 		var unreadable *store.UnreadableError
@@ -192,6 +193,9 @@ func (s *Server) removeAPIConfig(ctx context.Context, endpoint string) (revision
 		}
 		if stored := o.(*model.APIConfig).Endpoint(); stored != endpoint {
 			return 0, &otherEndpointError{stored, endpoint}
+		}
+		if err := checkIfMatch(c, o); err != nil {
+			return 0, err
 		}
 		revision, err = s.store.Put(ctx, []store.Write{{Old: o}})
 		if !errors.Is(err, store.ErrConflict) || attempt == putAttempts {

@@ -6,10 +6,13 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"path"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/gin-gonic/gin"
 
+	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -92,4 +95,44 @@ func BenchmarkListAfterAWrite(b *testing.B) {
 		}
 		s.handler.ServeHTTP(w, r)
 	}), path.Dir(networksPath)+"/port")
+}
+
+// BenchmarkWriteAmongPorts gives a port another address, through REST and the real store. Among 10,000 ports of its network,
+// that should take at most 1.5 times the CPU time that it takes among 1,000.
+func BenchmarkWriteAmongPorts(b *testing.B) {
+	const batch = 20
+	address := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(1 + i>>8), byte(i)}) }
+	for _, ports := range []int{1000, 10_000} {
+		b.Run(fmt.Sprint(ports), func(b *testing.B) {
+			l := newLab(b)
+			l.must(201, "POST", networksPath, body(subnet("n", "10.0.0", `"type":"VXLAN","segmentId":"1"`), `"cidr":"10.0.0.0/16"`))
+			for first := 0; first < ports; first += batch {
+				var writes []store.Write
+				for i := first; i < first+batch; i++ {
+					port := &model.Port{MAC: model.MAC{2, 0, 0, 1, byte(i >> 8), byte(i)}, VMName: fmt.Sprint("vm", i), NetworkID: "n", IP: address(i)}
+					writes = append(writes, store.Write{New: port})
+				}
+				if _, err := l.store.Put(b.Context(), writes); err != nil {
+					b.Fatal(err)
+				}
+			}
+			port := func(i int) string {
+				return body(`"vmName":"a","networkId":"n","macAddress":"02:00:00:00:00:01"`, fmt.Sprintf(`"ipAddress":"%s"`, address(ports+i%100)))
+			}
+			l.must(201, "POST", collectionOf(portA), port(0))
+			began := cpuTime(b)
+			for i := 1; b.Loop(); i++ {
+				l.must(200, "PUT", networkingPath+portA, port(i))
+			}
+			b.ReportMetric(float64(cpuTime(b)-began)/float64(b.N), "cpu-ns/op")
+		})
+	}
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -2,8 +2,8 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"net/http"
-	"net/netip"
 
 	"github.com/gin-gonic/gin"
 
@@ -73,36 +73,35 @@ func (s *Server) create(ctx context.Context, body api.Object, obj model.Object) 
 	return obj, revision, err
 }
 
-// dropChosenAddress takes from a port in a plain network the address that kvnet has chosen, unless the body asks for one.
-// In other networks, a body without ipAddress keeps it or gets another.
-func (s *Server) dropChosenAddress(body api.Object, next model.Object) {
-	written, ok := body.(*api.Port)
-	if !ok || written.IP != nil {
-		return
-	}
-	if p := next.(*model.Port); s.db.Snapshot().Network(p.NetworkID).IsPlain() {
-		p.IP = netip.Addr{}
-		p.IPGiven = false
-	}
-}
+// errUnallocated ends an update whose object needs a value from the allocator.
+var errUnallocated = errors.New("the object lacks an allocated value")
 
 // update replaces a stored object by body, and returns the new version. check may refuse that.
-func (s *Server) update(ctx context.Context, kind model.Kind, body api.Object, check func(next, old model.Object) error) (next model.Object, revision int64, err error) {
-	apply := func(old model.Object) (model.Object, error) {
-		next = body.Apply(old)
-		s.dropChosenAddress(body, next)
-		return next, check(next, old)
+func (s *Server) update(ctx context.Context, c *gin.Context, kind model.Kind, body api.Object, check func(next, old model.Object) error) (model.Object, int64, error) {
+	var w store.Write
+	apply := func(old model.Object) (_ model.Object, err error) {
+		if err := checkIfMatch(c, old); err != nil {
+			return nil, err
+		}
+		db := s.db.Snapshot()
+		complete := api.KeepAllocated(body, old, db.Network)
+		w = store.Write{Old: old, New: complete.Apply(old)}
+		if err := check(w.New, old); err != nil {
+			return nil, err
+		}
+		if w.New, err = leaveToTeam(db, old, w.New); err == nil && api.Unallocated(complete) != nil {
+			err = errUnallocated
+		}
+		return w.New, err
 	}
-	if api.Unallocated(body) == nil {
-		revision, err = s.store.Update(ctx, kind, body.Key(), apply)
-		return next, revision, err
+	for attempt := 1; ; attempt++ {
+		revision, err := s.store.Update(ctx, kind, body.Key(), apply)
+		if !errors.Is(err, errUnallocated) {
+			return w.New, revision, err
+		}
+		stored, revision, err := s.allocate(ctx, w)
+		if _, taken := errors.AsType[*store.TakenError](err); taken || !errors.Is(err, store.ErrConflict) || attempt == putAttempts {
+			return stored, revision, err
+		}
 	}
-	old, err := s.store.Get(ctx, kind, body.Key())
-	if err != nil {
-		return nil, 0, err
-	}
-	if _, err := apply(old); err != nil {
-		return nil, 0, err
-	}
-	return s.allocate(ctx, store.Write{Old: old, New: next})
 }

@@ -115,12 +115,18 @@ func (b sandbox) try(ctx context.Context, w api.WriteRequest) (api.WriteResult, 
 	if err != nil || !writes(w.Method) || !strings.HasPrefix(w.Path, "/") {
 		return api.WriteResult{}, badRequest("method and path: %q %q is not a write", model.Shown(w.Method), model.Shown(w.Path))
 	}
+	if w.IfMatch != "" {
+		request.Header.Set("If-Match", w.IfMatch)
+	}
 	normalizePath(request)
 	response := &passedAnswer{Headers: http.Header{}}
 	b.routes.ServeHTTP(response, request)
 	result := api.WriteResult{Status: response.Status}
 	if t.refusal != nil {
 		result.Status, result.Message = t.refusal.code, t.refusal.message
+		if holder := t.refusal.holder; holder != nil {
+			result.Holder = &api.ObjectRef{Kind: string(holder.Kind()), Key: holder.Key()}
+		}
 	} else if result.Status >= http.StatusBadRequest {
 		result.Message = "no route writes objects with this method and path"
 	}

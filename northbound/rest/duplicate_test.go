@@ -45,7 +45,7 @@ func TestTwoFloatingIPsOfOneAddressAreBothNamed(t *testing.T) {
 	floating := func(id string, address, fixed int) string {
 		return fmt.Sprintf(`{"id":%q,"routerName":"r","networkName":"out","floatingIp":"172.16.0.%d","vmName":"vm%d","fixedIp":"10.0.0.%[3]d"}`, id, address, fixed)
 	}
-	newLab(t).expectWarnings(t,
+	newLab(t, storingConflicts).expectWarnings(t,
 		write{"POST", "/security-group", emptyGroup, ""},
 		write{"POST", "/network", tenantBody("n"), ""},
 		write{"POST", "/network", networkWithPrefix("out", "172.16.0"), ""},

@@ -44,7 +44,7 @@ func TestWhatIsStoredWithoutEffectIsSaidSo(t *testing.T) {
 // What is stored but can't work beside the rest is said at the write that brings it about.
 func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 	t.Parallel()
-	l := newLab(t)
+	l := newLab(t, storingConflicts)
 	network := func(id, more string) string {
 		return `{"networkId":"` + id + `","name":"` + id + `","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1","cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}` + more + `}`
 	}
@@ -91,7 +91,7 @@ func TestWhatCannotWorkBesideTheRestIsSaidSo(t *testing.T) {
 
 func TestAWriteThatBreaksOtherObjectsNamesThem(t *testing.T) {
 	t.Parallel()
-	l := newLab(t)
+	l := newLab(t, storingConflicts)
 	const network = `{"networkId":"n","name":"n","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1","cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}`
 	router := func(n, internal string) string {
 		return `{"name":"r` + n + `","mac":"fa:00:00:00:00:0` + n + `","internal":[` + internal + `]}`
@@ -186,42 +186,6 @@ func TestARuleThatWouldAllowMoreThanItSaysIsRefused(t *testing.T) {
 	for _, rule := range []string{`"portRangeMin":0,"portRangeMax":0`, `"portRangeMin":1,"portRangeMax":65535`, `"protocol":"ANY"`} {
 		l.must(201, "POST", networkingPath+"/security-group", `{"id":"g","name":"g","rules":[{"id":"r","securityGroupId":"g","direction":"ingress",`+rule+`}]}`)
 		l.must(204, "DELETE", networkingPath+"/security-group/g", "")
-	}
-}
-
-func TestAnEditThatTakesFromAYoungerObjectNamesIt(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	router := func(name, mac, ip string) string {
-		return `{"name":"` + name + `","mac":"fa:00:00:00:00:0` + mac + `","enableSnat":true,"peerRouter":{"ip":"10.0.0.1"},` +
-			`"external":[{"ip":"10.0.0.` + ip + `","network":"n"}]}`
-	}
-	floating := func(id, ip string) string {
-		return `{"id":"` + id + `","routerName":"` + id + `","networkName":"n","floatingIp":"10.0.0.` + ip + `"}`
-	}
-	l.must(201, "POST", networkingPath+"/network", `{"networkId":"n","name":"n","type":"FLAT","mtu":1500,"gatewayIp":"10.0.0.1",`+
-		`"cidr":"10.0.0.0/24","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}`)
-	l.must(201, "POST", networkingPath+"/router", router("a", "1", "2"))
-	l.must(201, "POST", networkingPath+"/router", router("b", "2", "3"))
-	l.must(201, "POST", networkingPath+"/floating-ip", floating("a", "4"))
-	l.must(201, "POST", networkingPath+"/floating-ip", floating("b", "5"))
-	network := func(id, kind, segment string) string {
-		return `{"networkId":"` + id + `","name":"` + id + `","type":"` + kind + `","segmentId":"` + segment + `","mtu":1400,"gatewayIp":"10.1.0.1",` +
-			`"cidr":"10.1.0.0/24","defaultRoute":true,"ipPool":{"start":"10.1.0.2","end":"10.1.0.9"}}`
-	}
-	for _, n := range [][3]string{{"t1", "VXLAN", "1"}, {"t2", "GENEVE", "2"}, {"v1", "VLAN", "1"}, {"v2", "VLAN", "2"}} {
-		l.must(201, "POST", networkingPath+"/network", network(n[0], n[1], n[2]))
-	}
-	for _, c := range []struct{ path, body, want string }{
-		{"/network/t1", network("t1", "VXLAN", "2"), "is also that of the younger network t2"},
-		{"/network/v1", network("v1", "VLAN", "2"), "is also that of the younger network v2"},
-		{"/router/a", router("a", "2", "2"), "is also that of the younger router b"},
-		{"/router/a", router("a", "1", "3"), "is also the address of the younger router b"},
-		{"/floating-ip/a", floating("a", "5"), "is also the address of the younger floating IP b"},
-	} {
-		if got := strings.Join(l.must(200, "PUT", networkingPath+c.path, c.body).header.Values("Warning"), "\n"); !strings.Contains(got, c.want) {
-			t.Errorf("PUT %s %s: Warning %q, want %q", c.path, c.body, got, c.want)
-		}
 	}
 }
 

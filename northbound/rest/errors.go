@@ -20,6 +20,8 @@ type apiError struct {
 	expected bool
 	// cause is what went wrong inside. It is logged, not shown.
 	cause error
+	// holder is the object that uses a value which the request asks for, or nil.
+	holder model.Object
 }
 
 func (e *apiError) Error() string { return e.message }

@@ -90,6 +90,9 @@ func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
 	defer cancel()
 	replaceable := hasReplacement(s.db.Snapshot(), host)
 	rev, err := s.store.Update(ctx, model.KindNode, host, func(old model.Object) (model.Object, error) {
+		if err := checkIfMatch(c, old); err != nil {
+			return nil, err
+		}
 		n := *old.(*model.Node)
 		switch {
 		case n.IsGateway():

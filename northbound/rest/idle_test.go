@@ -39,7 +39,7 @@ func TestAddressesInTheWrongPlaceAreNamed(t *testing.T) {
 		return write{"POST", "/floating-ip", fmt.Sprintf(`{"id":%q,"routerName":"r","networkName":%q,"floatingIp":%[1]q}`, ip, network), want}
 	}
 	lb := balancerBody("l", "10.0.0.4", `"10.0.0.11"`)
-	newLab(t).expectWarnings(t,
+	newLab(t, storingConflicts).expectWarnings(t,
 		write{"POST", "/network", tenantBody("n"), ""},
 		write{"POST", "/network", networkWithPrefix("out", "172.16.0"), ""},
 		write{"POST", "/network", networkWithPrefix("other", "172.17.0"), ""},

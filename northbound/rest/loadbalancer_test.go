@@ -28,7 +28,8 @@ func TestRulesWithoutEffectAreStoredWithAWarning(t *testing.T) {
 	for i := range model.MaxLoadBalancerRules {
 		many = append(many, fmt.Sprintf(`{"protocol":"p%d"}`, i))
 	}
-	r = l.must(200, "PUT", path+"/web", body(strings.Join(many, ",")))
+	l.must(204, "DELETE", path+"/web", "")
+	r = l.must(201, "POST", path, body(strings.Join(many, ",")))
 	const maxWarnings = 8
 	if got := r.header.Values("Warning"); len(got) != maxWarnings+1 {
 		t.Errorf("%d warnings", len(got))

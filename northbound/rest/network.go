@@ -155,7 +155,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 	defer cancel()
 	var former model.Object
 	before := s.db.Snapshot()
-	stored, rev, err := s.update(ctx, model.KindNetwork, n, func(_, old model.Object) error {
+	stored, rev, err := s.update(ctx, c, model.KindNetwork, n, func(_, old model.Object) error {
 		former = old
 		return nil
 	})
@@ -188,7 +188,7 @@ func (s *Server) deleteNetwork(c *gin.Context) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	db := s.db.Snapshot()
-	rev, err := s.store.Delete(ctx, model.KindNetwork, id)
+	rev, err := s.delete(ctx, c, model.KindNetwork, id)
 	if errors.Is(err, store.ErrNotFound) {
 		return badRequest("%s does not exist", model.Shown(id))
 	} else if err != nil {

@@ -168,6 +168,9 @@ func (s *Server) updateNodes(c *gin.Context) error {
 		return err
 	}
 	about(c, body.Hostnames()...)
+	if isConditional(c) && len(*body.Nodes) != 1 {
+		return badRequest("nodes has %d entries, but If-Match is about one node", len(*body.Nodes))
+	}
 	before := s.db.Snapshot()
 	rev, err := s.putNodes(c, func(db state.Snapshot) (changes []store.Write, err error) {
 		index := map[string]int{}
@@ -176,6 +179,9 @@ func (s *Server) updateNodes(c *gin.Context) error {
 			old := db.Node(*n.Hostname)
 			if old == nil {
 				return nil, errNodeAbsent
+			}
+			if err := checkIfMatch(c, old); err != nil {
+				return nil, err
 			}
 			j, again := index[old.Hostname]
 			if again { // of two nodes of one name the last stands
@@ -313,7 +319,7 @@ func (s *Server) deleteNode(c *gin.Context) error {
 	defer cancel()
 	before := s.db.Snapshot()
 	node := before.Node(host)
-	rev, err := s.store.Delete(ctx, model.KindNode, host)
+	rev, err := s.delete(ctx, c, model.KindNode, host)
 	if errors.Is(err, store.ErrNotFound) {
 		empty(c, http.StatusNotModified)
 		return nil

@@ -43,7 +43,7 @@ func TestWrittenGatewayAndPeerAreCounted(t *testing.T) {
 		want       want
 	}{
 		{"created with both", `,"gateway":"gw1","peerRouter":{"ip":"10.0.0.1","mac":"00:00:5e:00:53:01"}`, want{"gw1", 1, true, mac1, 1}},
-		{"same address without MAC keeps the MAC", `,"peerRouter":{"ip":"10.0.0.1"}`, want{"gw1", 1, true, mac1, 1}},
+		{"without the MAC, the one in use counts as learned", `,"peerRouter":{"ip":"10.0.0.1"}`, want{"gw1", 1, true, model.MAC{}, 1}},
 		{"a written MAC counts, equal or not", `,"peerRouter":{"ip":"10.0.0.1","mac":"00:00:5e:00:53:01"}`, want{"gw1", 1, true, mac1, 2}},
 		{"another MAC", `,"peerRouter":{"ip":"10.0.0.1","mac":"00:00:5e:00:53:02"}`, want{"gw1", 1, true, mac2, 3}},
 		{"another address drops the MAC", `,"peerRouter":{"ip":"10.0.0.2"}`, want{"gw1", 1, true, model.MAC{}, 4}},

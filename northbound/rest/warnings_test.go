@@ -52,7 +52,7 @@ func TestLoadBalancersWithOnePortOfAVIPAreBothNamed(t *testing.T) {
 	lb := func(name, network, port string) string {
 		return `{"name":"` + name + `","networkId":"` + network + `","vip":"10.0.0.4","rules":[{"protocol":"TCP","portRangeMin":` + port + `,"portRangeMax":` + port + `}]}`
 	}
-	l := newLab(t)
+	l := newLab(t, storingConflicts)
 	l.must(201, "POST", networksPath, networkBody("n"))
 	l.expectWarnings(t,
 		write{"POST", "/loadbalancer", lb("shop", "n", "80"), ""},

@@ -60,6 +60,7 @@ func Kinds(args []string, all []*cli.Kind) (kinds []*cli.Kind, err error) {
 // Manifest reads files. args may name the kind of their objects.
 func Manifest(c *cobra.Command, files, args []string) (m cli.Manifest, err error) {
 	var kind *cli.Kind
+	prunes, _ := c.Flags().GetBool("prune") // not every command has the flag
 	switch {
 	case len(files) == 0:
 		return m, usage.Arguments("-f FILE")(c, nil)
@@ -67,7 +68,7 @@ func Manifest(c *cobra.Command, files, args []string) (m cli.Manifest, err error
 		return m, usage.Errorf("each file needs its own -f: -f %s -f %s", files[len(files)-1], args[slices.IndexFunc(args, isFile)])
 	case c.Flags().Changed("dry-run") && len(args) == 1 && slices.Contains([]string{"client", "server", "none"}, args[0]):
 		return m, usage.Errorf("the value of --dry-run needs an equals sign: --dry-run=%s", args[0])
-	case c.Flags().Changed("namespace"):
+	case c.Flags().Changed("namespace") && !prunes:
 		return m, usage.Errorf("--namespace cannot be used with -f: the ids in the file name the namespace")
 	case len(args) > 1:
 		return m, usage.Arguments("KIND")(c, args)

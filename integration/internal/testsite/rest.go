@@ -52,7 +52,7 @@ func (s *Site) Send(method, path string, body any) []string {
 // Add creates an object that lasts until the test ends, and returns the warnings.
 func (s *Site) Add(kind, key string, body testbed.Object) []string {
 	s.T.Helper()
-	warnings := s.Send(http.MethodPost, server.NetworkingPath+"/"+kind, body)
+	warnings := s.create(kind, key, body)
 	s.undo(func() {
 		if r := s.Request(http.MethodDelete, server.ObjectPath(kind, key), nil); r.Status/100 != 2 && r.Status != http.StatusNotFound {
 			s.T.Errorf("delete %s %s: %d %s", kind, key, r.Status, r.Body)

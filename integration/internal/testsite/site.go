@@ -33,6 +33,8 @@ type Site struct {
 	*harness.Bare
 	*shared
 	T testing.TB
+
+	storesConflicts bool // see WithConflicts
 }
 
 // shared is the part of a site that outlives a subtest.
@@ -60,7 +62,7 @@ type MarkerPath struct {
 func NewEmpty(t testing.TB, ctx context.Context, hosts lab.BareConfig, o harness.Options) *Site {
 	t.Helper()
 	b := harness.StartBare(t, ctx, hosts, o)
-	s := &Site{b, &shared{Ctx: ctx, Agents: map[string]*testagent.Process{}}, t}
+	s := &Site{Bare: b, shared: &shared{Ctx: ctx, Agents: map[string]*testagent.Process{}}, T: t}
 	s.HTTP = &http.Client{Transport: &http.Transport{DialContext: b.Server.NS.Dial}}
 	t.Cleanup(s.HTTP.CloseIdleConnections)
 	return s
@@ -101,7 +103,7 @@ func (s *Site) addMarkers() {
 }
 
 // In returns the same site for a subtest. What the subtest adds is deleted when it ends.
-func (s *Site) In(t testing.TB) *Site { return &Site{s.Bare.In(t), s.shared, t} }
+func (s *Site) In(t testing.TB) *Site { return &Site{Bare: s.Bare.In(t), shared: s.shared, T: t} }
 
 // Run runs a subtest. Under -short it runs only if short is set.
 func (s *Site) Run(name string, short bool, test func(*Site)) {

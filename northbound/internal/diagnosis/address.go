@@ -7,12 +7,6 @@ import (
 	"kvnet/northbound/internal/lint"
 )
 
-// addressFields are the fields that set an address, by role.
-var addressFields = map[ipam.Role]string{
-	ipam.Port: "ipAddress", ipam.Allowed: "allowedAddresses", ipam.SNAT: "external.ip", ipam.VIP: "vip", ipam.Floating: "floatingIp",
-	ipam.Gateway: "gatewayIp", ipam.NextHop: "peerRouter.ip",
-}
-
 // addressConflicts warns of each address of an object that an older object holds in its address space.
 func addressConflicts(db state.Snapshot, o model.Object) (out lint.Findings) {
 	if o.Kind() == model.KindNode { // the other holder has the finding
@@ -23,10 +17,7 @@ func addressConflicts(db state.Snapshot, o model.Object) (out lint.Findings) {
 		if h.Addr == chosen {
 			continue // see ipv6Conflict
 		}
-		field := addressFields[h.Role]
-		if n, ok := o.(*model.Network); ok && h.Addr == n.Gateway6() {
-			field = "gatewayIp6"
-		}
+		field := state.AddressField(h)
 		other, holder := oldestRival(db, o, h)
 		subject := "{" + field + "}"
 		if h.Role == ipam.Allowed { // an item of a list

@@ -88,7 +88,7 @@ spec:
                     x-kubernetes-int-or-string: true
                   type: array
                 mac:
-                  description: 'The router''s unicast MAC. A multicast MAC is stored with a Warning, and the router gets no rules. Example: 02:00:00:00:01:01'
+                  description: 'The router''s unicast MAC. A POST stores a multicast MAC with a Warning, and the router gets no rules. Example: 02:00:00:00:01:01'
                   format: mac
                   x-kubernetes-int-or-string: true
                 name:
@@ -114,7 +114,7 @@ spec:
                       description: 'Responses have it if kvnet learned mac. A request that returns both unchanged counts as one without mac. ONOS has no such field. Example: crc32-c41f7be0'
                       x-kubernetes-int-or-string: true
                     mac:
-                      description: 'The upstream router''s unicast MAC. With "auto", kvnet learns it by ARP. If absent, a MAC that was written for the same ip stays, else it is learned. Example: 02:00:00:00:01:FE'
+                      description: 'The upstream router''s unicast MAC. If it is absent or "auto", kvnet learns it by ARP. Example: 02:00:00:00:01:FE'
                       x-kubernetes-int-or-string: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true

@@ -233,5 +233,8 @@ func portOf(body *api.Port, old *model.Port) (*model.Port, error) {
 	if old == nil {
 		return body.Apply(nil).(*model.Port), nil
 	}
-	return body.Apply(old).(*model.Port), nil
+	// The address is kept even if its network has lost it, because the planner decides what follows from that.
+	next := api.KeepAllocated(body, old, func(string) *model.Network { return nil }).Apply(old).(*model.Port)
+	next.IPGiven = next.IPGiven || *body.IP == "auto"
+	return next, nil
 }
