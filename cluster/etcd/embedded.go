@@ -205,11 +205,11 @@ func (e *Server) start(ctx context.Context, c Config, cfg *embed.Config, member 
 	case err := <-died:
 		return causeOfDeath(err)
 	case <-removed:
-		return ErrRemoved
+		return RemovedError{uint64(e.etcd.Server.MemberID())}
 	case <-e.etcd.Server.StopNotify():
 		// The reason came first, but select takes any case that is ready.
 		if e.removed.Load() {
-			return ErrRemoved
+			return RemovedError{uint64(e.etcd.Server.MemberID())}
 		}
 		select {
 		case err := <-died:

@@ -21,6 +21,15 @@ var (
 	ErrRemoved     = errors.New("this server was removed from the cluster; empty its data directory before it rejoins")
 )
 
+// RemovedError is ErrRemoved for a start with the data of a removed member.
+type RemovedError struct {
+	// Member is the ID that the member had.
+	Member uint64
+}
+
+func (RemovedError) Error() string { return ErrRemoved.Error() }
+func (RemovedError) Unwrap() error { return ErrRemoved }
+
 // Classify turns an error of the engine into one of this package's, keeping the
 // cause.
 func Classify(err error) error {

@@ -62,7 +62,7 @@ func moveStage(dir, path string) error {
 	from, to := filepath.Join(path, "etcd"), filepath.Join(dir, "etcd")
 	if exists(from) {
 		if exists(to) {
-			if err := os.Rename(to, filepath.Join(dir, fmt.Sprintf("etcd.replaced-%d", time.Now().UnixNano()))); err != nil {
+			if err := os.Rename(to, replacedDir(dir)); err != nil {
 				return err
 			}
 		}
@@ -79,6 +79,27 @@ func moveStage(dir, path string) error {
 		return err
 	}
 	return os.RemoveAll(path)
+}
+
+// replacedDir returns a new name for data that is no longer used.
+func replacedDir(dir string) string {
+	return filepath.Join(dir, fmt.Sprintf("etcd.replaced-%d", time.Now().UnixNano()))
+}
+
+// SetAside leaves a data directory without a store, and keeps the old one under another name.
+func SetAside(dir string) (err error) {
+	unlock, err := openDir(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, unlock()) }()
+	if err := os.Rename(filepath.Join(dir, "etcd"), replacedDir(dir)); err != nil {
+		return fmt.Errorf("set the store aside: %w", err)
+	}
+	if err := os.Remove(filepath.Join(dir, identityFile)); err != nil {
+		return fmt.Errorf("set the store aside: %w", err)
+	}
+	return syncDir(dir)
 }
 
 func exists(path string) bool {

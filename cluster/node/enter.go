@@ -43,7 +43,13 @@ func (n *Node) findCluster(ctx context.Context, restAddr net.Addr) error {
 		if err := start(id.Cluster.ID, true); err != nil {
 			return err
 		}
-		return n.open(ctx, store.Cluster{})
+		var removed store.RemovedError
+		if err := n.open(ctx, store.Cluster{}); !errors.As(err, &removed) || !n.mayRejoin(ctx, removed.Member) {
+			return err
+		}
+		if err := n.forgetCluster(ctx); err != nil {
+			return err
+		}
 	case data || !n.c.clustered() && !n.promised():
 		return n.openThenGossip(ctx, start)
 	}

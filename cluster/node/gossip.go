@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"kvnet/cluster/gossip"
@@ -83,6 +84,7 @@ func (n *Node) startGossip(ctx context.Context, clusterID string, hasData bool, 
 	}
 	g.Handle(joinKind, n.serveJoin)
 	g.Handle(promoteKind, n.servePromote)
+	g.Handle(retiredKind, n.serveRetired)
 	g.Handle(statusKind, n.serveStatus)
 	g.Handle(takeOverKind, n.serveTakeOver)
 	for kind, h := range n.host.Handlers {
@@ -114,6 +116,9 @@ func (n *Node) serveJoin(ctx context.Context, from gossip.Member, payload []byte
 	if from.Meta.HasData || from.Meta.ClusterID != "" {
 		return nil, gossip.ErrHasData
 	}
+	// The refusal must arrive while the sender still waits.
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout*3/4)
+	defer cancel()
 	members, err := st.Members(ctx)
 	if err != nil {
 		return nil, err
@@ -132,10 +137,28 @@ func (n *Node) serveJoin(ctx context.Context, from gossip.Member, payload []byte
 		return st.AddLearner(ctx, from.Name, r.Address)
 	}()
 	if err != nil {
-		return nil, err
+		return nil, n.blameDead(err, members, from.Name)
 	}
 	n.log.Info("a server joined as a non-voting member", "member", from.Name, "address", r.Address)
 	return json.Marshal(plan)
+}
+
+// blameDead adds the members that are down to the error of a join that they may have caused.
+func (n *Node) blameDead(err error, members []store.Member, joining string) error {
+	var dead []string
+	for _, m := range members {
+		if m.Name != joining && !n.alive(m.Name) {
+			dead = append(dead, m.Name)
+		}
+	}
+	if len(dead) == 0 || !errors.Is(err, store.ErrUnavailable) {
+		return err
+	}
+	remedy := "run kvnet cluster remove for those that are gone for good"
+	if h, _ := n.opened.Load().Health(); !h.Quorum {
+		remedy = `see "Recovery" in docs/reference/cluster.md`
+	}
+	return fmt.Errorf("members are down: %s; start them, or %s: %w", strings.Join(dead, ", "), remedy, err)
 }
 
 // servePromote gives the sender its vote once it has caught up.

@@ -322,7 +322,9 @@ func TestADeadServerIsReplaced(t *testing.T) {
 	}
 	// Its old disk is of no use any more, wherever it turns up.
 	old.Listen, old.Cluster, old.Advertise = freeAddr(t), Cluster{}, old.Listen
-	wantErr(t, openErr(t, old), ErrRemoved)
+	err = openErr(t, old)
+	wantErr(t, err, ErrRemoved)
+	wantErr(t, err, RemovedError{Member: dead.ID})
 	// One that runs is told so.
 	b := fs["b"]
 	for range 2 {

@@ -17,5 +17,8 @@ func ReadIdentity(dir string) (Identity, error) { return etcd.ReadIdentity(dir) 
 // HasData reports whether the directory holds a store.
 func HasData(dir string) bool { return etcd.HasData(dir) }
 
+// SetAside leaves a data directory without a store, and keeps the old one under another name.
+func SetAside(dir string) error { return etcd.SetAside(dir) }
+
 // NewClusterID returns a random ID for a new cluster.
 func NewClusterID() (string, error) { return etcd.NewClusterID() }

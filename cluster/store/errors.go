@@ -50,6 +50,9 @@ var (
 	ErrNotEmpty = etcd.ErrNotEmpty
 )
 
+// RemovedError is ErrRemoved from Open, with the ID that the member had.
+type RemovedError = etcd.RemovedError
+
 // BridgeTakenError says that a node names as its integration or tunnel bridge
 // one that is another node's, or that a br-gw would share its datapath id.
 type BridgeTakenError struct {

@@ -192,8 +192,16 @@ func (s *Store) ReplaceMember(ctx context.Context, dead Member, name, address st
 	if _, err := s.c.embedded().PeerURL(address); err != nil {
 		return Cluster{}, errors.Join(err, ErrInvalidMember)
 	}
-	doing := fmt.Sprintf("replace member %q", dead.Name)
-	err := s.changeMembers(ctx, doing, func(ctx context.Context) (bool, error) {
+	if err := s.RemoveDead(ctx, dead); err != nil {
+		return Cluster{}, err
+	}
+	return s.AddLearner(ctx, name, address)
+}
+
+// RemoveDead removes a member as Members returned it, and never a later one with its name.
+// It succeeds if that member is gone already.
+func (s *Store) RemoveDead(ctx context.Context, dead Member) error {
+	return s.changeMembers(ctx, fmt.Sprintf("remove member %q", dead.Name), func(ctx context.Context) (bool, error) {
 		members, err := s.members(ctx)
 		if err != nil {
 			return true, err
@@ -203,10 +211,6 @@ func (s *Store) ReplaceMember(ctx context.Context, dead Member, name, address st
 		}
 		return s.remove(ctx, members, dead)
 	})
-	if err != nil {
-		return Cluster{}, err
-	}
-	return s.AddLearner(ctx, name, address)
 }
 
 func (s *Store) forgetName(ctx context.Context, name string) error {

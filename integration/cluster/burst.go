@@ -30,7 +30,7 @@ func (w *World) StartBurst(ctx context.Context, prefix string) *Burst {
 		for i := 0; ctx.Err() == nil && !b.stopped(); i++ {
 			id := fmt.Sprintf("%s-%d", prefix, i)
 			body := NetworkBody(id, fmt.Sprintf("10.%d.%d", 100+i/256%100, i%256))
-			m := w.Members[i%len(w.Members)]
+			m := w.inTurn(i)
 			// Longer than a server waits for its store: a request that its client
 			// gives up may be carried out later.
 			try, cancel := context.WithTimeout(ctx, 10*time.Second)

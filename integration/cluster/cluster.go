@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/netns"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
 )
@@ -24,6 +26,8 @@ type Config struct {
 	SmallDisks bool
 	// SecurityGroups is as in server.Config.
 	SecurityGroups string
+	// Args are further flags of all servers.
+	Args []string
 }
 
 // Cluster is a lab with the servers that control its switches.
@@ -31,6 +35,9 @@ type Cluster struct {
 	*lab.Flat
 	Config
 	Members []*Member
+
+	// changing guards changes of Members against a Burst.
+	changing sync.Mutex
 
 	net   *management
 	key   string
@@ -104,6 +111,7 @@ func (c *Cluster) Add(ctx context.Context, a Addition) (*Member, error) {
 		}
 	}
 	args := []string{"--advertise", host, "--gossip-key-file", a.KeyFile, "--gossip-preset", "rack", "--allow-default-accounts"}
+	args = append(args, c.Args...)
 	if a.Expect > 0 {
 		args = append(args, "--bootstrap-expect", fmt.Sprint(a.Expect))
 	}
@@ -128,8 +136,25 @@ func (c *Cluster) Add(ctx context.Context, a Addition) (*Member, error) {
 			return nil, err
 		}
 	}
+	c.changing.Lock()
+	defer c.changing.Unlock()
 	c.Members = append(c.Members, m)
 	return m, nil
+}
+
+// AddMachine adds a machine without a server to the management network.
+func (c *Cluster) AddMachine(ctx context.Context, name string) (ns *netns.NS, address string, err error) {
+	address = c.NextHost(0)
+	c.made++
+	ns, err = c.net.plug(ctx, name, address)
+	return ns, address, err
+}
+
+// inTurn returns the member whose turn the i-th request is. Any goroutine may call it.
+func (c *Cluster) inTurn(i int) *Member {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	return c.Members[i%len(c.Members)]
 }
 
 // NextHost is the address of the server that is added next or, with i, i servers
@@ -140,7 +165,9 @@ func (c *Cluster) NextHost(i int) string { return fmt.Sprint(subnet, c.made+i+1)
 func (c *Cluster) Remove(ctx context.Context, m *Member) error {
 	c.apart = slices.DeleteFunc(c.apart, func(o *Member) bool { return o == m })
 	before := len(c.Members)
+	c.changing.Lock()
 	c.Members = slices.DeleteFunc(c.Members, func(o *Member) bool { return o == m })
+	c.changing.Unlock()
 	err := errors.Join(m.Kill(), m.end())
 	if len(c.Members) < before {
 		err = errors.Join(err, c.Connect(ctx))

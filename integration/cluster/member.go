@@ -66,6 +66,7 @@ type View struct {
 	Address string `json:"address"`
 	State   string `json:"state"`
 	Leader  bool   `json:"leader"`
+	Voter   bool   `json:"voter"`
 	// Of a member that doesn't answer they are not known.
 	Term *uint64 `json:"term,omitempty"`
 	Lag  *int64  `json:"lag,omitempty"`

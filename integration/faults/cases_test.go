@@ -23,6 +23,7 @@ var faults = []fault{
 	{name: "four servers, expect 3", inject: fourOfThree},
 	{name: "from one server to three", own: true, inject: scaleUp},
 	{name: "leader swapped for a new server", inject: swapMember},
+	{name: "all machines replaced twice", own: true, inject: replaceMachines},
 	{name: "leader is not heard", inject: leaderNotHeard},
 	{name: "leader hears nothing", inject: leaderDeaf},
 	{name: "UDP cut", inject: cutProtocol(cluster.UDP)},

@@ -86,13 +86,19 @@ func started(ctx context.Context, n int, small bool) (w *cluster.World, err erro
 	return startedWith(ctx, cluster.Config{Binary: binary, SmallDisks: small}, n)
 }
 
-func startedWith(ctx context.Context, c cluster.Config, n int) (w *cluster.World, err error) {
+// startedWith calls each of prepare before the first server starts.
+func startedWith(ctx context.Context, c cluster.Config, n int, prepare ...func(*cluster.World) error) (w *cluster.World, err error) {
 	c.AuditInterval, c.FullAuditInterval = 2*time.Second, 5*time.Second
 	if w, err = cluster.NewWorld(ctx, c); err != nil {
 		return nil, err
 	}
 	if testing.Short() {
 		w.BurstPause = 100 * time.Millisecond // leaves CPU for the labs of other packages
+	}
+	for _, p := range prepare {
+		if err := p(w); err != nil {
+			return nil, errors.Join(err, w.Close())
+		}
 	}
 	if err = w.Found(ctx, n); err == nil {
 		err = w.Configure(ctx, w.Members[0])
@@ -109,6 +115,11 @@ func (f *field) own(n int, small bool, inject func() error) (err error) {
 	if f.World, err = started(f.ctx, n, small); err != nil {
 		return err
 	}
+	return f.underTraffic(inject)
+}
+
+// underTraffic is own for a cluster that the case has started.
+func (f *field) underTraffic(inject func() error) (err error) {
 	defer func() { err = f.end(err) }()
 	if f.leader, err = f.WaitLeader(f.ctx, soon); err != nil {
 		return err
@@ -119,7 +130,7 @@ func (f *field) own(n int, small bool, inject func() error) (err error) {
 	}
 	err = inject()
 	loss := traffic.Stop()
-	f.note("%d packets lost", loss.Lost)
+	f.note("%d of %d packets lost", loss.Lost, loss.Sent)
 	return errors.Join(err, loss.None())
 }
 

@@ -1,0 +1,52 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"kvnet/internal/testsample"
+)
+
+func TestTheReleasedNoteOfServersNodesOpensWhole(t *testing.T) {
+	if serverNodesNote != "server-nodes" {
+		t.Errorf("the note has moved to %s", serverNodesNote)
+	}
+	var got ServerNodes
+	if err := decodeValue(testsample.Read(t, "testdata/format-1-server-nodes.json"), &got); err != nil {
+		t.Fatal(err)
+	}
+	if want := (ServerNodes{{"cp1", 18446744073709551557, true}, {"cp2", 42, false}}); !slices.Equal(got, want) {
+		t.Fatalf("got %v, want %v", got, want)
+	}
+	testsample.RequireAllFields(t, got[0])
+}
+
+func TestOnlyTheMemberThatHadANodeIsRecorded(t *testing.T) {
+	a, b, laterA := Member{ID: 1, Name: "a"}, Member{ID: 2, Name: "b"}, Member{ID: 3, Name: "a"}
+	noNodes := func(string) bool { return false }
+	list := ServerNodes{}.Update([]Member{a, b}, func(name string) bool { return name == "a" }).Update([]Member{a, b}, noNodes)
+	if !list.HadNode(a) || list.HadNode(b) || list.HadNode(laterA) || list.WasRetired(a.ID) {
+		t.Errorf("after the deletion of a's Node: %v", list)
+	}
+	if removed := list.Update([]Member{b}, noNodes); len(removed) > 0 {
+		t.Errorf("after a removal by hand: %v", removed)
+	}
+	if list = list.Retire(a).Update([]Member{b}, noNodes); !list.WasRetired(a.ID) || list.WasRetired(laterA.ID) {
+		t.Errorf("after the retirement: %v", list)
+	}
+	if list = list.Update([]Member{laterA, b}, noNodes); len(list) > 0 {
+		t.Errorf("after the name has returned without a Node: %v", list)
+	}
+}
+
+func TestTheOldestRetiredMembersAreForgotten(t *testing.T) {
+	stays := Member{ID: 1000, Name: "stays"}
+	list := ServerNodes{{Name: stays.Name, Member: stays.ID}}
+	for id := range uint64(maxRetired + 1) {
+		list = list.Retire(Member{ID: id, Name: fmt.Sprint(id)})
+	}
+	if list.WasRetired(0) || !list.WasRetired(1) || !list.HadNode(stays) {
+		t.Errorf("the list is %v", list)
+	}
+}
