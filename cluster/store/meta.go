@@ -100,7 +100,7 @@ func (s *Store) adoptMeta(ctx context.Context, id Identity) error {
 		if err := p.note(FreshnessNote, Freshness{Restored: true, BackupTime: id.BackupTime}); err != nil {
 			return err
 		}
-		if err := s.putEpoch(ctx, p, m, modified, max(id.Epoch, nextEpoch(m.Epoch, time.Unix(0, 0)))); err != nil {
+		if err := s.putEpoch(ctx, p, m, modified, max(id.Epoch, nextEpoch(m.Epoch, time.Unix(0, 0))), true); err != nil {
 			return err
 		}
 		if _, err = s.commit(ctx, p, leaderWrite); !isConflict(err) || !backOff(ctx, attempt) {
@@ -199,7 +199,7 @@ func (s *Store) RaiseEpoch(ctx context.Context, atLeast uint32) (epoch uint32, e
 			}
 			epoch = atLeast
 			p := s.newPlan()
-			if err := s.putEpoch(ctx, p, m, modified, epoch); err != nil {
+			if err := s.putEpoch(ctx, p, m, modified, epoch, false); err != nil {
 				return 0, err
 			}
 			rev, err := s.commit(ctx, p, leaderWrite)

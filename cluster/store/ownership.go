@@ -20,7 +20,20 @@ type Ownership struct {
 	// Restarted says whose the switches are that have forgotten their generation and
 	// hold rules of kvnet.
 	Restarted Owner `json:"restarted,omitempty"`
+	// Original says whether all switches still belong to the cluster that this one was restored from.
+	Original Original `json:"original,omitempty"`
 }
+
+// Original is what is known of the cluster whose backup a store was restored from.
+type Original string
+
+// The states of an original. A store that was never restored has OriginalGone.
+const (
+	OriginalGone      Original = ""
+	OriginalUnchecked Original = "unchecked"
+	// OriginalRunning lasts until an adoption, or a forgotten copy would take over during the original's next restart.
+	OriginalRunning Original = "running"
+)
 
 // Owner is whose a switch is.
 type Owner string
@@ -77,11 +90,21 @@ func (s *Store) DecideRestarted(ctx context.Context, owner Owner) error {
 	})
 }
 
+// DecideOriginal stores what has become of the original, if that is unchecked.
+func (s *Store) DecideOriginal(ctx context.Context, original Original) error {
+	return s.changeOwnership(ctx, func(o Ownership) Ownership {
+		if o.Original == OriginalUnchecked {
+			o.Original = original
+		}
+		return o
+	})
+}
+
 // AdoptEpochs makes the switches that were last controlled under these epochs this
-// cluster's, and those that have forgotten their generation.
+// cluster's, those that have forgotten their generation, and those of the original.
 func (s *Store) AdoptEpochs(ctx context.Context, epochs ...uint32) error {
 	return s.changeOwnership(ctx, func(o Ownership) Ownership {
-		o.Restarted = ThisCluster
+		o.Restarted, o.Original = ThisCluster, OriginalGone
 		return o.with(epochs...)
 	})
 }
@@ -100,7 +123,7 @@ func (s *Store) changeOwnership(ctx context.Context, change func(Ownership) Owne
 				return 0, err
 			}
 			next := change(o.with(m.Epoch))
-			if next.Restarted == o.Restarted && slices.Equal(next.Epochs, o.Epochs) {
+			if next.Restarted == o.Restarted && next.Original == o.Original && slices.Equal(next.Epochs, o.Epochs) {
 				return modified, nil
 			}
 			p := s.newPlan()
@@ -116,13 +139,16 @@ func (s *Store) changeOwnership(ctx context.Context, change func(Ownership) Owne
 	return err
 }
 
-// putEpoch changes the epoch of m, in a plan that writes both keys.
-func (s *Store) putEpoch(ctx context.Context, p *plan, m meta, modified int64, epoch uint32) error {
+// putEpoch changes the epoch of m, in a plan that writes both keys. restored says that a restore is the reason.
+func (s *Store) putEpoch(ctx context.Context, p *plan, m meta, modified int64, epoch uint32, restored bool) error {
 	o, known, err := s.readOwnership(ctx)
 	if err != nil {
 		return err
 	}
 	o = o.with(m.Epoch, epoch)
+	if restored {
+		o.Original = OriginalUnchecked
+	}
 	m.Epoch = epoch
 	value, err := encodeValue(m)
 	if err != nil {

@@ -27,7 +27,7 @@ func MarkRestored(ctx context.Context, c Config) (err error) {
 		if err := p.note(FreshnessNote, Freshness{Restored: true}); err != nil {
 			return 0, err
 		}
-		if err := s.putEpoch(ctx, p, m, modified, nextEpoch(m.Epoch, time.Now())); err != nil {
+		if err := s.putEpoch(ctx, p, m, modified, nextEpoch(m.Epoch, time.Now()), true); err != nil {
 			return 0, fmt.Errorf("raise the epoch: %w", err)
 		}
 		return s.commit(ctx, p, leaderWrite)

@@ -17,20 +17,20 @@ import (
 
 // cutControl keeps a node from the server, while it goes on forwarding.
 func (s *site) cutControl(node string) (reconnect func()) {
-	return s.rejectServer(node, "meta l4proto tcp")
+	return s.rejectServer(node, s.Servers[0].Host, "meta l4proto tcp")
 }
 
 // cutOVSDB leaves the node's switches connected.
 func (s *site) cutOVSDB(node string) (reconnect func()) {
-	return s.rejectServer(node, "tcp dport { 6650, 6651 }") // without and with TLS
+	return s.rejectServer(node, s.Servers[0].Host, "tcp dport { 6650, 6651 }") // without and with TLS
 }
 
-func (s *site) rejectServer(node, match string) (reconnect func()) {
+func (s *site) rejectServer(node, host, match string) (reconnect func()) {
 	s.T.Helper()
 	nft := func(script string) { s.NoError(s.Node(node).NS.Command(s.Ctx, "nft", script).Run()) }
 	nft(fmt.Sprintf(`add table inet cut
 		add chain inet cut in { type filter hook input priority 0; }
-		add rule inet cut in ip saddr %s %s reject with tcp reset`, s.Servers[0].Host, match))
+		add rule inet cut in ip saddr %s %s reject with tcp reset`, host, match))
 	return func() { nft("delete table inet cut") }
 }
 

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"kvnet/internal/externalids"
 	"kvnet/internal/ovsbugs"
@@ -25,6 +27,8 @@ type Inventory struct {
 	Agent model.AgentReport
 	// AgentStopped says that the agent that wrote the report no longer runs.
 	AgentStopped bool
+	// StatusInterval is how often ovs-vswitchd updates the status of controllers.
+	StatusInterval time.Duration
 }
 
 // BridgeSettings says how a bridge is controlled.
@@ -42,6 +46,10 @@ type Controller struct {
 	Target    string
 	Connected bool   // Open vSwitch says so up to 5 s late
 	LastError string // in the words of Open vSwitch
+	// Age is the time since it connected, as of the last update.
+	Age time.Duration
+	// Cluster is the id of the kvnet cluster that has configured it, if any.
+	Cluster string
 }
 
 // PortSettings is an interface with the settings of its port.
@@ -67,7 +75,7 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 	defer s.Close()
 	read := maps.Clone(columns)
 	read[tableController] = append(slices.Clip(read[tableController]), "status")
-	read[tableRoot] = append(slices.Clip(read[tableRoot]), "ovs_version")
+	read[tableRoot] = append(slices.Clip(read[tableRoot]), "ovs_version", "other_config")
 	replica, err := s.Monitor(ctx, read)
 	if err != nil {
 		return Inventory{}, err
@@ -83,7 +91,28 @@ func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventor
 	return inventory, err
 }
 
+// minStatusInterval is the default of other_config:stats-update-interval, and its minimum.
+const minStatusInterval = 5 * time.Second
+
+// durationAt reads a number in a map column. It returns 0 if there is none.
+func durationAt(r *ovsdb.Record, column, key string, unit time.Duration) time.Duration {
+	text, _ := r.Key(column, key)
+	number, _ := strconv.ParseInt(text, 10, 32)
+	return time.Duration(number) * unit
+}
+
+func controllerOf(r *ovsdb.Record) Controller {
+	c := Controller{
+		Target: ovsdb.Atom[string](r, "target"), Connected: ovsdb.Atom[bool](r, "is_connected"),
+		Age: durationAt(r, "status", "sec_since_connect", time.Second),
+	}
+	c.LastError, _ = r.Key("status", "last_error")
+	c.Cluster, _ = r.Key("external_ids", keyCluster)
+	return c
+}
+
 func (v *view) inventory() (out Inventory) {
+	out.StatusInterval = max(minStatusInterval, durationAt(v.root, "other_config", "stats-update-interval", time.Millisecond))
 	out.Generation = generationOf(v.root)
 	out.Agent = v.agent()
 	version := ovsdb.Atom[string](v.root, "ovs_version")
@@ -95,8 +124,7 @@ func (v *view) inventory() (out Inventory) {
 		b := BridgeSettings{Name: n, DPID: datapathID(r), Secure: ovsdb.Atom[string](r, "fail_mode") == "secure", Datapath: datapathType(r)}
 		for _, id := range ovsdb.Atoms[ovsdb.UUID](r, "controller") {
 			if c := v.tables.Get(tableController, id); c != nil {
-				lastError, _ := c.Key("status", "last_error")
-				b.Controllers = append(b.Controllers, Controller{ovsdb.Atom[string](c, "target"), ovsdb.Atom[bool](c, "is_connected"), lastError})
+				b.Controllers = append(b.Controllers, controllerOf(c))
 			}
 		}
 		slices.SortFunc(b.Controllers, func(a, b Controller) int { return strings.Compare(a.Target, b.Target) })

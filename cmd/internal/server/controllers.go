@@ -130,6 +130,19 @@ func isThisMachine(host netip.Addr) bool {
 	})
 }
 
+// identify reports whether the target of a controller on a host names this server, or another member.
+func (c *controllers) identify(target string, host netip.Addr) (own, other bool) {
+	_, address, _ := strings.Cut(target, ":")
+	isTarget := func(member string) bool {
+		server, _, _ := net.SplitHostPort(member)
+		return address == member || address == net.JoinHostPort(server, c.agentPort)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	own = address == c.localOnly || isTarget(net.JoinHostPort(cmp.Or(c.own, sourceTo(host)), c.port))
+	return own, slices.ContainsFunc(c.others, isTarget)
+}
+
 // ControllersChanged implements hosts.Controllers.
 func (c *controllers) ControllersChanged() <-chan struct{} {
 	c.mu.Lock()

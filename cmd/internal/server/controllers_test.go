@@ -90,3 +90,21 @@ func TestOnlyThisMachineGetsALoopbackController(t *testing.T) {
 		}
 	}
 }
+
+// A restored server that did not know its own controller would take itself for the running original.
+func TestAServerKnowsTheControllersThatItGives(t *testing.T) {
+	c := newControllers(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6653},
+		&Config{OpenFlowLocalOnly: true, Agents: AgentConfig{OpenFlowListen: "192.0.2.1:6654"}})
+	c.agentPort = "6654"
+	c.set([]string{"192.0.2.2:6653"})
+	for target, want := range map[string]struct{ own, other bool }{
+		"tcp:127.0.0.1:6653": {own: true},
+		"ssl:192.0.2.1:6654": {own: true},
+		"ssl:192.0.2.2:6654": {other: true},
+		"ssl:192.0.2.3:6654": {},
+	} {
+		if own, other := c.identify(target, netip.MustParseAddr("127.0.0.1")); own != want.own || other != want.other {
+			t.Errorf("%s: own %t, other %t, want %+v", target, own, other, want)
+		}
+	}
+}

@@ -81,6 +81,12 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	if l == nil {
 		return append(out, unchecked(d.s.node.NotLeading(), "start a majority of the servers and let them reach each other: kvnet cluster members"))
 	}
+	if problem := l.original.problem(); problem != nil {
+		out = append(out, *problem)
+		if !isClosed(l.original.unseen) {
+			return out // nothing else has started
+		}
+	}
 	out = append(out, d.checkKubernetes(l.kubernetes.Report())...)
 	if !l.engine.Planned() {
 		return append(out, unchecked(errPlanning, "check again in a minute; after a restore, the leader first reads Kubernetes"))

@@ -54,6 +54,12 @@ func (s *server) foreign(d model.DPID, signs openflow.Signs) string {
 	if l := s.leading.Load(); l != nil && l.term.Generation() > signs.Generation && s.adopted.has(d, signs.Generation) {
 		return "" // before this server has such a term, the switch would refuse it
 	}
+	switch s.original() {
+	case store.OriginalUnchecked:
+		return uncheckedReason
+	case store.OriginalRunning:
+		return copyReason + "; " + copyRemedy
+	}
 	o := st.Ownership()
 	if epoch := uint32(signs.Generation >> 32); epoch != 0 {
 		if o.Has(epoch) {
@@ -122,6 +128,7 @@ func holdsObjects(snap state.Snapshot) bool {
 // still to come.
 func (s *server) watchOwnership(ctx context.Context) error {
 	var before, logged string
+	original := s.original()
 	for {
 		select {
 		case <-ctx.Done():
@@ -138,7 +145,10 @@ func (s *server) watchOwnership(ctx context.Context) error {
 			}
 		}
 		before = why
-		if s.node.Store().Ownership().Restarted != store.NotDecided {
+		// Until the switches have responded again, they may be foreign only because of a restore.
+		wasRestored := original != store.OriginalGone
+		original = s.original()
+		if wasRestored || s.node.Store().Ownership().Restarted != store.NotDecided {
 			continue
 		}
 		owner := store.ThisCluster
@@ -177,6 +187,10 @@ func (s *server) refused() string {
 		}
 	}
 	switch {
+	case foreign > 0 && s.original() == store.OriginalUnchecked:
+		return "" // every restore begins so
+	case foreign > 0 && s.original() == store.OriginalRunning:
+		return "no switch accepts this server: " + copyReason + "; " + copyRemedy
 	case foreign > 0:
 		return fmt.Sprintf("no switch accepts this server: %d of the %d connected switches belong to another kvnet, and are not "+
 			"programmed. If this server was started with the wrong --data-dir, restart it with the right one. To take "+

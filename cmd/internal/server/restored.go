@@ -17,6 +17,8 @@ import (
 //
 //   - store.Freshness says whether Kubernetes has corrected the objects. Rules, BGP and agents wait for that.
 //   - model.NodeStatus.Unconfirmed says that a host has not been read. Only its own rules wait for that (hostgate.go).
+//
+// Before both, the cluster that made the backup must have stopped (original.go).
 
 const (
 	// serviceTimeout bounds the wait of DHCP and the other services. For most guests, the backup is better than no response.

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow"
@@ -25,13 +26,17 @@ const adoptSwitchesTimeout = 25 * time.Second
 func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequest) (out rest.AdoptReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, adoptSwitchesTimeout)
 	defer cancel()
+	restored := a.s.original() != store.OriginalGone
+	if restored && r.Switch != 0 {
+		return out, rest.AdoptRefusal("a restored store takes all switches or none; leave out --switch")
+	}
 	var found []*openflow.Session
 	for _, x := range a.s.of.Sessions() {
 		if x.Foreign() != "" && (r.Switch == 0 || r.Switch == x.DPID()) {
 			found = append(found, x)
 		}
 	}
-	hosts, warnings := a.s.lockedHosts(ctx, r.Switch)
+	hosts, warnings := a.s.lockedHosts(ctx, r.Switch, restored)
 	out.Warnings = slices.Concat(warnings, a.s.missingNodes(), a.s.unreadHosts())
 	for _, h := range hosts {
 		out.Hosts = append(out.Hosts, h.node.Hostname)
@@ -46,7 +51,7 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		wg.Go(func() { views[i] = l.engine.Preview(ctx, x) })
 	}
 	wg.Wait()
-	if !r.DryRun && len(found)+len(hosts) > 0 {
+	if !r.DryRun && (restored || len(found)+len(hosts) > 0) {
 		if err := a.s.takeSwitches(ctx, l, found, hosts, views, r.Switch == 0); err != nil {
 			return out, err
 		}
@@ -75,13 +80,15 @@ type lockedHost struct {
 }
 
 // lockedHosts finds all such hosts, or only that of a switch. Their switches may be connecting to servers that are gone.
-func (s *server) lockedHosts(ctx context.Context, only model.DPID) (hosts []lockedHost, warnings []string) {
+// A restored store that has not taken the switches is locked out of every host.
+func (s *server) lockedHosts(ctx context.Context, only model.DPID, restored bool) (hosts []lockedHost, warnings []string) {
 	db := s.db.Snapshot()
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(32)
 	for n := range db.Nodes() {
-		if h := db.Host(n.Hostname); h == nil || !h.LockedOut || only != 0 && db.NodeByBridge(only) != n {
+		h := db.Host(n.Hostname)
+		if locked := restored || h != nil && h.LockedOut; !locked || only != 0 && db.NodeByBridge(only) != n {
 			continue
 		}
 		g.Go(func() error {
