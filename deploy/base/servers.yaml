@@ -3,8 +3,8 @@
 # StatefulSet can swap nodes, which would part them from their data, and volumes that move with
 # them need a StorageClass.
 #
-# A node that comes back without its disk gets the data from the others. One that is gone for good
-# has to be removed: `kvnet cluster remove NAME`.
+# A node that comes back without its disk gets the data from the others. The server of one that is gone
+# for good leaves the cluster when its Node is deleted.
 #
 # Reboot one of these nodes at a time: two of three servers must run. A PodDisruptionBudget cannot
 # enforce that, because a drain skips the pods of a DaemonSet.
