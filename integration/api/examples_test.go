@@ -139,12 +139,23 @@ func checkExample(t *testing.T, id string, body json.RawMessage) {
 // send sends a request that must succeed, and returns its warnings.
 func send(t *testing.T, srv *server.Server, method, target string, body []byte) []string {
 	t.Helper()
+	status, header, text := exchange(t, srv, method, target, http.Header{}, body)
+	if status >= http.StatusMultipleChoices {
+		t.Errorf("%s %s: %d %s", method, target, status, text)
+	}
+	return header.Values("Warning")
+}
+
+// exchange sends a request as the admin, and returns the response's status, header and body.
+func exchange(t *testing.T, srv *server.Server, method, target string, header http.Header, body []byte) (int, http.Header, []byte) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+srv.REST+target, bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.Header = header
 	request.SetBasicAuth("onos", "rocks")
 	request.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(request)
@@ -153,10 +164,10 @@ func send(t *testing.T, srv *server.Server, method, target string, body []byte) 
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err != nil || response.StatusCode >= http.StatusMultipleChoices {
-		t.Errorf("%s %s: %s %s (error %v)", method, target, response.Status, text, err)
+	if err != nil {
+		t.Fatalf("%s %s: %v", method, target, err)
 	}
-	return response.Header.Values("Warning")
+	return response.StatusCode, response.Header, text
 }
 
 // wantNoFindings waits until `kvnet check` finds no problem and no warning.

@@ -57,7 +57,8 @@ func TestAGeneratedClientBuildsATenant(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "go", append(args, "http://"+srv.REST)...).CombinedOutput()
-	want := regexp.MustCompile(`^segment \d+\nmac (\w\w:){5}\w\w\nexternal 203\.0\.113\.1\d\d\nport 10\.10\.0\.\d\d\nvip 10\.10\.0\.\d\d\nfloating 203\.0\.113\.1\d\d\n$`)
+	want := regexp.MustCompile(`^segment \d+\nmac (\w\w:){5}\w\w\nexternal 203\.0\.113\.1\d\d\nport 10\.10\.0\.\d\d\nvip 10\.10\.0\.\d\d\nfloating 203\.0\.113\.1\d\d\n` +
+		`taken 409\noutdated 412\n$`)
 	if err != nil || !want.Match(out) {
 		t.Errorf("error %v, and\n%s\nwant %s", err, out, want)
 	}
@@ -80,6 +81,33 @@ func TestOpenAPI3HasEachRouteOnce(t *testing.T) {
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the operations are\n%v\nwant\n%v", got, want)
+	}
+}
+
+func TestOpenAPI3HasETagsWhereTheServerHasThem(t *testing.T) {
+	t.Parallel()
+	srv := startServer(t)
+	doc := readOpenAPI3(t, srv)
+	for _, op := range pageOperations(t, srv) {
+		if op.ID == "streamEvents" || slices.Contains(notPrefilled, op.ID) || slices.Contains(op.Tags, "docs") { // the page's files have ETags for caches
+			continue
+		}
+		described := doc.Paths.Value(op.path).GetOperation(op.method)
+		target, body := op.request()
+		status, header, _ := exchange(t, srv, op.method, target, http.Header{"If-Match": {`"0"`}}, body)
+		refused := status == http.StatusPreconditionFailed
+		if takes := described.Parameters.GetByInAndName("header", "If-Match") != nil; takes != refused {
+			t.Errorf("%s: an outdated If-Match gets %d, and that header is described: %t", op.ID, status, takes)
+		}
+		response := described.Responses.Status(status)
+		if response == nil {
+			t.Errorf("%s: status %d is not described", op.ID, status)
+		} else if has := response.Value.Headers["ETag"] != nil; has != (header.Get("ETag") != "") {
+			t.Errorf("%s: the ETag is %q, and that header is described: %t", op.ID, header.Get("ETag"), has)
+		}
+		if refused {
+			send(t, srv, op.method, target, body) // later examples depend on it
+		}
 	}
 }
 

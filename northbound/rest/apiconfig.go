@@ -53,6 +53,7 @@ func (s *Server) apiConfigRoutes() []route {
 // @Success     200 {object} api.APIConfig "the configuration"
 // @Failure     404
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnode/api-config [get]
 func (s *Server) getAPIConfig(c *gin.Context) error {
 	config := s.db.Snapshot().APIConfig()
@@ -145,6 +146,7 @@ func (s *Server) resolveAPIServer(ctx context.Context, config *model.APIConfig) 
 // @Success     204 "the configuration is deleted, or the endpoint does not match"
 // @Success     304 "there is no configuration"
 // @Failure     400,409,507
+// @x-etag      true
 // @Router      /onos/kubevirtnode/api-config/{endpoint} [delete]
 func (s *Server) deleteAPIConfig(c *gin.Context) error {
 	endpoint, err := param(c, "endpoint")

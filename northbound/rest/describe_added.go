@@ -19,7 +19,7 @@ package rest
 // @Param       router body api.Router true "the router"
 // @Param       allocate query bool false "with true, the server allocates mac or external.ip if the body leaves it out"
 // @Success     201 "the router is stored"
-// @Failure     409 "a router with this name exists, or concurrent changes kept conflicting"
+// @Failure     409 "a router with this name exists, another object uses its external address or an internal network, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/router [post]
@@ -32,11 +32,12 @@ package rest
 // @Success 200 {object} api.Router "the router"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/router/{key} [get]
 
 // @ID          updateRouter
 // @Summary     Replace a router
-// @Description The body is the whole router; its name must match the path. An omitted gateway is kept, and so is peerRouter.mac while peerRouter.ip is unchanged.
+// @Description The body is the whole router; its name must match the path. An omitted gateway is kept.
 // @Tags        router
 // @Accept      json
 // @Produce     json
@@ -44,8 +45,10 @@ package rest
 // @Param       router body api.Router true "the router"
 // @Param       allocate query bool false "with true, the server allocates mac or external.ip if the body leaves it out"
 // @Success     200 "the router is replaced"
-// @Failure     404,409,507
+// @Failure     404,507
+// @Failure     409 "another object uses its external address, its MAC or an internal network, it belongs to a team in Kubernetes, or concurrent changes kept conflicting"
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/router/{key} [put]
 
 // @ID      deleteRouter
@@ -56,6 +59,7 @@ package rest
 // @Failure 400,404,507
 // @Failure 409 "a floating IP still uses the router, or concurrent changes kept conflicting"
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/router/{key} [delete]
 
 // @ID      listFloatingIPs
@@ -74,7 +78,7 @@ package rest
 // @Param       floatingIp body api.FloatingIP true "the floating IP"
 // @Param       allocate query bool false "with true, the server allocates floatingIp if the body leaves it out"
 // @Success     201 "the floating IP is stored"
-// @Failure     409 "a floating IP with this id exists, or concurrent changes kept conflicting"
+// @Failure     409 "a floating IP with this id exists, another object uses its floatingIp or fixedIp, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/floating-ip [post]
@@ -87,6 +91,7 @@ package rest
 // @Success 200 {object} api.FloatingIP "the floating IP"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/floating-ip/{key} [get]
 
 // @ID          updateFloatingIP
@@ -99,8 +104,10 @@ package rest
 // @Param       floatingIp body api.FloatingIP true "the floating IP"
 // @Param       allocate query bool false "with true, the server allocates floatingIp if the body leaves it out"
 // @Success     200 "the floating IP is replaced"
-// @Failure     404,409,507
+// @Failure     404,507
+// @Failure     409 "another object uses its floatingIp or fixedIp, it belongs to a team in Kubernetes, or concurrent changes kept conflicting"
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/floating-ip/{key} [put]
 
 // @ID      deleteFloatingIP
@@ -110,6 +117,7 @@ package rest
 // @Success 204 "the floating IP is deleted"
 // @Failure 400,404,409,507
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/floating-ip/{key} [delete]
 
 // @ID      listLoadBalancers
@@ -128,7 +136,7 @@ package rest
 // @Param       loadbalancer body api.LoadBalancer true "the load balancer"
 // @Param       allocate query bool false "with true, the server allocates vip if the body leaves it out"
 // @Success     201 "the load balancer is stored"
-// @Failure     409 "a load balancer with this name exists, or concurrent changes kept conflicting"
+// @Failure     409 "a load balancer with this name exists, another object uses its vip or a port of it, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/loadbalancer [post]
@@ -141,6 +149,7 @@ package rest
 // @Success 200 {object} api.LoadBalancer "the load balancer"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/loadbalancer/{key} [get]
 
 // @ID          updateLoadBalancer
@@ -153,8 +162,10 @@ package rest
 // @Param       loadbalancer body api.LoadBalancer true "the load balancer"
 // @Param       allocate query bool false "with true, the server allocates vip if the body leaves it out"
 // @Success     200 "the load balancer is replaced"
-// @Failure     404,409,507
+// @Failure     404,507
+// @Failure     409 "another object uses its vip or a port of it, it belongs to a team in Kubernetes, or concurrent changes kept conflicting"
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/loadbalancer/{key} [put]
 
 // @ID      deleteLoadBalancer
@@ -164,6 +175,7 @@ package rest
 // @Success 204 "the load balancer is deleted"
 // @Failure 400,404,409,507
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/loadbalancer/{key} [delete]
 
 // @ID      listSecurityGroups
@@ -194,6 +206,7 @@ package rest
 // @Success 200 {object} api.SecurityGroup "the security group"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/security-group/{key} [get]
 
 // @ID          updateSecurityGroup
@@ -205,8 +218,10 @@ package rest
 // @Param       key path string true "id of the security group" extensions(x-example=sg-1)
 // @Param       securitygroup body api.SecurityGroup true "the security group"
 // @Success     200 "the security group is replaced"
-// @Failure     404,409,507
+// @Failure     404,507
+// @Failure     409 "it belongs to a team in Kubernetes, or concurrent changes kept conflicting"
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/security-group/{key} [put]
 
 // @ID      deleteSecurityGroup
@@ -216,6 +231,7 @@ package rest
 // @Success 204 "the security group is deleted"
 // @Failure 400,404,409,507
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/security-group/{key} [delete]
 
 // @ID      listFirewallPolicies
@@ -247,6 +263,7 @@ package rest
 // @Success 200 {object} api.FirewallPolicy "the firewall policy"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/firewall-policy/{key} [get]
 
 // @ID          updateFirewallPolicy
@@ -258,8 +275,10 @@ package rest
 // @Param       key path string true "name of the firewall policy" extensions(x-example=no-smtp)
 // @Param       policy body api.FirewallPolicy true "the firewall policy"
 // @Success     200 "the firewall policy is replaced"
-// @Failure     404,409,507
+// @Failure     404,507
+// @Failure     409 "it comes from Kubernetes, or concurrent changes kept conflicting"
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/firewall-policy/{key} [put]
 
 // @ID      deleteFirewallPolicy
@@ -269,6 +288,7 @@ package rest
 // @Success 204 "the firewall policy is deleted"
 // @Failure 400,404,409,507
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/firewall-policy/{key} [delete]
 
 // @ID      listPorts
@@ -287,7 +307,7 @@ package rest
 // @Produce     json
 // @Param       port body api.Port true "the port"
 // @Success     201 {object} api.Port "the port as it is stored"
-// @Failure     409 "a port with this macAddress exists, the ipPool has no free address, or concurrent changes kept conflicting"
+// @Failure     409 "a port with this macAddress exists, another object uses its address, the ipPool has no free address, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/port [post]
@@ -300,6 +320,7 @@ package rest
 // @Success 200 {object} api.Port "the port"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/port/{key} [get]
 
 // @ID          updatePort
@@ -311,8 +332,10 @@ package rest
 // @Param       key path string true "macAddress of the port" extensions(x-example=02:00:00:00:00:11)
 // @Param       port body api.Port true "the port"
 // @Success     200 {object} api.Port "the port as it is stored now"
-// @Failure     404,409,507
+// @Failure     404,507
+// @Failure     409 "another object uses its address, it belongs to a team in Kubernetes, or concurrent changes kept conflicting"
 // @x-added     true
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/port/{key} [put]
 
 // @ID      deletePort
@@ -322,4 +345,5 @@ package rest
 // @Success 204 "the port is deleted"
 // @Failure 400,404,409,507
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/port/{key} [delete]

@@ -56,6 +56,7 @@ func (s *Server) listGateways(c *gin.Context) error {
 // @Failure     400,404,507
 // @Failure     409 "no other gateway is available, or the node is not a gateway"
 // @x-added     true
+// @x-etag      true
 // @Router      /kvnet/v1/gateways/{hostname}/drain [post]
 func (s *Server) drain(c *gin.Context) error {
 	force, err := asked(c, "force")
@@ -77,6 +78,7 @@ func (s *Server) drain(c *gin.Context) error {
 // @Failure     400,404,507
 // @Failure     409 "the node is not a gateway"
 // @x-added     true
+// @x-etag      true
 // @Router      /kvnet/v1/gateways/{hostname}/undrain [post]
 func (s *Server) undrain(c *gin.Context) error { return s.setDrained(c, false, true) }
 

@@ -49,6 +49,7 @@ func (s *Server) listNetworks(c *gin.Context) error {
 // @Param   id path string true "networkId of the network" extensions(x-example=net1)
 // @Success 200 {object} api.Network "the network"
 // @Failure 400,404
+// @x-etag  true
 // @Router  /onos/kubevirtnetworking/network/{id} [get]
 func (s *Server) getNetwork(c *gin.Context) error {
 	db, n, err := s.networkOf(c)
@@ -137,7 +138,9 @@ func (s *Server) createNetwork(c *gin.Context) error {
 // @Param       network body api.Network true "the network"
 // @Param       allocate query bool false "with true, the server allocates segmentId of a tunnel network if the body leaves it out"
 // @Success     200 "the network is replaced"
-// @Failure     409,507
+// @Failure     507
+// @Failure     409 "another network uses its segmentId, it belongs to a team in Kubernetes, or concurrent changes kept conflicting"
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/network/{id} [put]
 func (s *Server) updateNetwork(c *gin.Context) error {
 	id, err := param(c, "id")
@@ -179,6 +182,7 @@ func (s *Server) updateNetwork(c *gin.Context) error {
 // @Param       id path string true "networkId of the network" extensions(x-example=net1)
 // @Success     204 "the network is deleted"
 // @Failure     400,409,507
+// @x-etag      true
 // @Router      /onos/kubevirtnetworking/network/{id} [delete]
 func (s *Server) deleteNetwork(c *gin.Context) error {
 	id, err := param(c, "id")

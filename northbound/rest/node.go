@@ -53,6 +53,7 @@ func (s *Server) listNodes(c *gin.Context) error {
 // @Success 200 {object} api.Node "the node"
 // @Failure 400,404
 // @x-added true
+// @x-etag  true
 // @Router  /onos/kubevirtnode/node/{hostname} [get]
 func (s *Server) getNode(c *gin.Context) error {
 	host, err := param(c, "hostname")
@@ -161,6 +162,7 @@ var errNodeAbsent = errors.New("a node does not exist")
 // @Success     200 "the nodes are replaced"
 // @Success     304 "one of the nodes doesn't exist; nothing was changed"
 // @Failure     409,507
+// @x-etag      true
 // @Router      /onos/kubevirtnode/node [put]
 func (s *Server) updateNodes(c *gin.Context) error {
 	body, err := decodeBody[api.Nodes](c)
@@ -305,6 +307,7 @@ func sameBridge(id model.DeviceID) model.DeviceID {
 // @Success 304 "there is no such node"
 // @Failure 400,409,507
 // @Failure 405 {object} errorJSON "a node named healthz cannot be deleted, because that path is another endpoint"
+// @x-etag  true
 // @Router  /onos/kubevirtnode/node/{hostname} [delete]
 func (s *Server) deleteNode(c *gin.Context) error {
 	host, err := param(c, "hostname")

@@ -1,5 +1,5 @@
 // This program builds a tenant through the generated client, which the test puts beside it.
-// It leaves out all that the server can allocate, and prints what it reads back.
+// It leaves out all that the server can allocate, and prints what it reads back. Then it makes two writes that must fail.
 package main
 
 import (
@@ -69,4 +69,20 @@ func main() {
 	fmt.Println("port", *port.IpAddress)
 	fmt.Println("vip", *must(c.GetLoadBalancerWithResponse(ctx, "web", nil)).JSON200.Vip)
 	fmt.Println("floating", *must(c.GetFloatingIPWithResponse(ctx, "web", nil)).JSON200.FloatingIp)
+
+	taken, err := c.CreateLoadBalancerWithResponse(ctx, nil, KubevirtLoadBalancer{Name: "other", NetworkId: "blue/app", Vip: port.IpAddress})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("taken", taken.JSON409.Code)
+
+	read := must(c.GetRouterWithResponse(ctx, "edge", nil))
+	etag := new(read.HTTPResponse.Header.Get("ETag"))
+	read.JSON200.Description = new("edited")
+	must(c.UpdateRouterWithResponse(ctx, "edge", &UpdateRouterParams{IfMatch: etag}, *read.JSON200))
+	outdated, err := c.UpdateRouterWithResponse(ctx, "edge", &UpdateRouterParams{IfMatch: etag}, router)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("outdated", outdated.JSON412.Code)
 }

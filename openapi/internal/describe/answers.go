@@ -16,6 +16,7 @@ var sentences = map[int]string{
 	http.StatusNotFound:              "not found",
 	http.StatusNotAcceptable:         "the Accept header excludes JSON",
 	http.StatusConflict:              "concurrent changes kept conflicting; nothing was stored",
+	http.StatusPreconditionFailed:    "the object was written since If-Match's ETag was read; nothing was stored",
 	http.StatusRequestEntityTooLarge: "the body exceeds 4 MiB or the store's transaction limit; nothing was stored",
 	http.StatusUnsupportedMediaType:  "the content type of the body is not JSON",
 	http.StatusServiceUnavailable:    "the server or its store is unavailable; Retry-After says when to retry",
@@ -45,6 +46,14 @@ func complete(method string, op *spec.Operation) error {
 	}
 	if slices.ContainsFunc(op.Parameters, func(p spec.Parameter) bool { return p.In == "body" }) {
 		usual = append(usual, http.StatusBadRequest)
+	}
+	switch hasETag := take(op, "x-etag"); {
+	case hasETag && method == http.MethodGet:
+		found := statuses[http.StatusOK]
+		statuses[http.StatusOK] = *found.AddHeader("ETag", header("the version of the object, for If-Match; a change of status keeps it"))
+	case hasETag:
+		op.AddParam(spec.HeaderParam("If-Match").AsOptional().Typed("string", "").WithDescription("an ETag from a GET of the object; if it is outdated, the response is 412"))
+		usual = append(usual, http.StatusPreconditionFailed)
 	}
 	if !public {
 		readsStore := method == http.MethodGet && !slices.ContainsFunc(op.Tags, func(t string) bool { return slices.Contains(ofThisServer, t) })

@@ -6,6 +6,7 @@
 //     document and not in that of an app.
 //   - @x-public true: the call needs no credentials.
 //   - @x-rules true: the call reads the desired rules, so it has the parameter consistent.
+//   - @x-etag true: a GET returns an ETag, and any other method takes If-Match.
 //   - @x-optional ["a"]: members of the answer that may be absent; all others of
 //     an answer that is written as object{…} are there.
 //   - @Produce json: the call declares JSON as the type of its answer, as ONOS's

@@ -21,6 +21,8 @@ var allRoutes = document{
 		"Each path also supports OPTIONS, and HEAD if it supports GET.",
 }
 
+const pcapType = "application/vnd.tcpdump.pcap"
+
 const (
 	unlessAllocated = "Required unless the request has allocate=true."
 	unlessPlain     = "Required unless the network is plain."
@@ -91,6 +93,9 @@ func separateMediaTypes(op *openapi3.Operation) {
 		isError := strings.HasPrefix(status, "4") || strings.HasPrefix(status, "5")
 		if content := response.Value.Content; len(content) > 1 {
 			maps.DeleteFunc(content, func(mediaType string, _ *openapi3.MediaType) bool { return (mediaType == jsonType) != isError })
+		}
+		if response.Value.Content[pcapType] != nil { // the annotation's schema is that of the other format
+			response.Value.Content[pcapType] = openapi3.NewMediaType().WithSchema(openapi3.NewStringSchema().WithFormat("binary"))
 		}
 	}
 }
