@@ -40,6 +40,10 @@ type AgentReport struct {
 	LogsConnections bool
 	// CopiesConnections says that the agent copies conntrack entries in a live migration, which older ones do not.
 	CopiesConnections bool
+	// CleansEgress says that the agent deletes the conntrack entries of released egress addresses. Older ones do not, nor
+	// one whose server is older. It has done so for the hold-downs that were written up to the revision EgressCleaned.
+	CleansEgress  bool
+	EgressCleaned int64
 	// Encryption is zero unless the agent takes part in encrypting tunnels.
 	Encryption EncryptionReport
 }

@@ -45,6 +45,11 @@ type HoldDown struct {
 	Router     string `json:"router,omitempty"`
 	RouterLife int64  `json:"routerLife,omitempty"`
 
+	// EgressHosts are from the status of a router that gives up an address of the node egress. Their agents must delete
+	// its conntrack entries. RulesGone lets them begin: no switch has a rule that could make those again.
+	EgressHosts []string `json:"egressHosts,omitempty" rules:"-" since:"24"`
+	RulesGone   bool     `json:"rulesGone,omitempty" rules:"-" since:"24"`
+
 	// Listed says that an absent node has rules only for Identifiers, which are separated by commas.
 	Listed      bool   `json:"listed,omitempty"`
 	Identifiers string `json:"identifiers,omitempty"`

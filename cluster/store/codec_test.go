@@ -153,8 +153,9 @@ func full() []model.Object {
 		&model.APIConfig{Scheme: model.SchemeHTTPS, IPAddress: ip, Port: 6443, DatacenterID: &text, ClusterID: &text, CACertData: &text,
 			ClientCertData: &text, ClientKeyData: "key", Token: "token", ServiceFQDN: &text, APIServerFQDN: &text, ControllerIP: ip},
 		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", FailedGateway: "f", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, CombinedZone: 7, Moves: 4,
-			Routed:     []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
-			OtherPorts: []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
+			EgressHosts: []string{"g"},
+			Routed:      []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
+			OtherPorts:  []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
 		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, RankedByAge: true, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true}}},
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
 			Encryption: model.NodeEncryption{Step: model.EncryptionSend, PublicKey: "k"},
@@ -170,7 +171,7 @@ func full() []model.Object {
 			TunnelPorts: model.TunnelPorts{VXLAN: 14789, Geneve: 16081}, TunnelPortsPending: true, NodeEgressUsed: true, FloatingIPsByAge: true},
 		&model.HoldDown{Identifier: "VLAN 7", Holder: "red", Life: 3, Segment: 4, Name: "n",
 			PhysicalNetwork: "lan", Strict: true, NetworkZone: 1, RouterZone: 2, CombinedZone: 3,
-			Router: "r", RouterLife: 2, Listed: true, Identifiers: "VLAN 7,zone 1"},
+			Router: "r", RouterLife: 2, Listed: true, Identifiers: "VLAN 7,zone 1", EgressHosts: []string{"g"}, RulesGone: true},
 	}
 	for _, o := range objects {
 		if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {

@@ -64,6 +64,7 @@ const (
 	AgentAddressed      = Agent + "-addressed"
 	AgentMACs           = Agent + "-macs"
 	AgentEgressFault    = Agent + "-egress-fault"
+	AgentEgressCleaned  = Agent + "-egress-cleaned"
 	AgentAllowTunnels   = Agent + "-allow-tunnels"
 	AgentSwitchVersion  = Agent + "-switch-version"
 	AgentNode           = Agent + "-node"

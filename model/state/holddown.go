@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -21,7 +22,8 @@ func segmentOf(n *model.Network) netid.ID {
 // HoldDownsFor returns the hold-downs that must accompany the edit of an object, or with a nil next its deletion. They cover what it
 // gives up, and what it asks for, because the older of two objects takes an identifier from the younger.
 func (v View) HoldDownsFor(old, next model.Object) []*model.HoldDown {
-	return v.renewed(slices.Concat(v.idHoldDowns(old, next), v.addressHoldDowns(old, next), v.address6HoldDowns(old, next), statusHoldDowns(old, next)))
+	return v.renewed(slices.Concat(v.idHoldDowns(old, next), v.addressHoldDowns(old, next), v.takenEgressHoldDowns(old, next),
+		v.address6HoldDowns(old, next), statusHoldDowns(old, next)))
 }
 
 // renewed keeps the holders of the hold-downs that exist already. A later object of the same name was only waiting.
@@ -31,6 +33,7 @@ func (v View) renewed(holds []*model.HoldDown) []*model.HoldDown {
 			h.Life = min(h.Life, earlier.Life)
 			h.Router = earlier.Router
 			h.RouterLife = earlier.RouterLife
+			h.EgressHosts = dedup.List(slices.Concat(earlier.EgressHosts, h.EgressHosts))
 		}
 	}
 	return dedup.By(holds, (*model.HoldDown).Key)
@@ -101,6 +104,9 @@ func (v View) addressHoldDowns(old, next model.Object) []*model.HoldDown {
 		h.Router = r.Name
 		h.RouterLife = r.Created
 	}
+	if !floating {
+		h.EgressHosts = v.egressHostsOf(had.router)
+	}
 	return []*model.HoldDown{h}
 }
 
@@ -127,7 +133,7 @@ func (v View) address6HoldDowns(old, next model.Object) []*model.HoldDown {
 // statusHoldDowns covers conntrack zones and routed prefixes.
 func statusHoldDowns(old, next model.Object) (holds []*model.HoldDown) {
 	h := zonesOf(old)
-	if zone := h.NetworkZone | h.RouterZone; zone != 0 && h != zonesOf(next) {
+	if zone := h.NetworkZone | h.RouterZone; zone != 0 && !reflect.DeepEqual(h, zonesOf(next)) {
 		h.Identifier = netid.Zone(zone).String()
 		holds = append(holds, new(h))
 	}

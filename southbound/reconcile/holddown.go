@@ -42,7 +42,11 @@ func (e *Engine) withAwaitedNodes(p *model.Problem) *model.Problem {
 	for _, h := range db.HoldDownsAgainst(db.Get(p.Cause.Kind, p.Cause.Key)) {
 		if nodes := slow[h.Identifier]; len(nodes) > 0 {
 			named := *p
-			named.Message += " (not confirmed by " + strings.Join(nodes[:min(len(nodes), shown)], ", ") + ")"
+			by := "not confirmed by "
+			if h.RulesGone {
+				by = "its connections are yet to be deleted by the agent of "
+			}
+			named.Message += " (" + by + strings.Join(nodes[:min(len(nodes), shown)], ", ") + ")"
 			return &named
 		}
 	}

@@ -29,6 +29,10 @@ func (v *view) agent() model.AgentReport {
 	}
 	r.CopiesConnections = key(externalids.AgentCopies) == "true"
 	r.LogsConnections = key(externalids.AgentLogs) == "true"
+	if revision, err := strconv.ParseInt(key(externalids.AgentEgressCleaned), 10, 64); err == nil {
+		r.CleansEgress = true
+		r.EgressCleaned = revision
+	}
 	r.Encryption = encryptionReport(key)
 	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
 	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))

@@ -10,6 +10,7 @@ import (
 	"kvnet/cmd/internal/agent/duties/connections"
 	"kvnet/cmd/internal/agent/duties/dns"
 	"kvnet/cmd/internal/agent/duties/egress"
+	"kvnet/cmd/internal/agent/duties/egresscleanup"
 	"kvnet/cmd/internal/agent/duties/encryption"
 	"kvnet/cmd/internal/agent/duties/inspect"
 	"kvnet/cmd/internal/agent/duties/listener"
@@ -50,7 +51,8 @@ func newNode(c Config, log *slog.Logger) *node {
 }
 
 func (n *node) input() duty.Input {
-	return duty.Input{Credentials: n.enrolment.Credentials(), Settings: n.enrolment.Settings(), Stream: n.stream.Current()}
+	asOf := n.enrolment.SettingsAsOf() // first, so that the settings are at least as new
+	return duty.Input{Credentials: n.enrolment.Credentials(), Settings: n.enrolment.Settings(), SettingsAsOf: asOf, Stream: n.stream.Current()}
 }
 
 // newTable lists the duties. What they share is an argument.
@@ -74,6 +76,7 @@ func newTable(c Config, env duty.Env, enrolment *feed.Enrolment, stream *feed.St
 	// A failover waits for this report. Each pod that starts is a change, and a round reads all interfaces.
 	links := duty.NewLoop(duty.LoopConfig{Throttled: true, Transaction: uplinks.Task},
 		egress.New(env, egress.Config{Enabled: c.NodeEgress, OpenFirewall: c.OpenFirewall, Probes: c.EgressProbes, Limit: c.ZoneLimit}, guard),
+		egresscleanup.New(env),
 		uplinks.New(env),
 	)
 	// Each line of the stream starts a round, so these leave their work to Run.

@@ -63,6 +63,8 @@ type Settings struct {
 	Egress *Egress `json:"egress,omitempty"`
 	// EgressRouters are the routers that leave through the node. It is nil without Egress, and from servers up to v0.5.0.
 	EgressRouters []EgressRouter `json:"egressRouters,omitzero"`
+	// EgressCleanup is nil from servers up to v0.10.0. It holds only for the moment, so the agent does not store it.
+	EgressCleanup *EgressCleanup `json:"egressCleanup,omitempty"`
 
 	// OVSDBPort is the port to open with TLS.
 	OVSDBPort uint16 `json:"ovsdbPort"`
@@ -123,6 +125,21 @@ type EgressRouter struct {
 	Address netip.Addr `json:"address"`
 	// Created tells it from a former router with that address.
 	Created int64 `json:"created"`
+}
+
+// EgressCleanup says which conntrack entries of the node egress are no router's any more.
+type EgressCleanup struct {
+	// Released are held down until the agent has deleted their entries.
+	Released []EgressRelease `json:"released,omitempty"`
+	// OnlyRouters says that no VM is attached to the node egress itself, so only the EgressRouters need entries.
+	OnlyRouters bool `json:"onlyRouters,omitempty"`
+}
+
+// EgressRelease is an address for which no switch has its former router's rules.
+type EgressRelease struct {
+	Address netip.Addr `json:"address"`
+	// Revision is that of its hold-down. The agent reports the highest when it has done all.
+	Revision int64 `json:"revision"`
 }
 
 // Names is a line of NamesPath.

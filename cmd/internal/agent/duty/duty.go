@@ -4,6 +4,7 @@ package duty
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -84,7 +85,9 @@ type Input struct {
 	// Credentials and Settings are nil while they are unknown.
 	Credentials *statedir.Credentials
 	Settings    *agentapi.Settings
-	Stream      Stream
+	// SettingsAsOf is when the last request began that a server has answered with these Settings. It is zero for stored ones.
+	SettingsAsOf time.Time
+	Stream       Stream
 	// OVSDB also has an error if Open vSwitch is another CNI's.
 	OVSDB ovs.Snapshot
 }

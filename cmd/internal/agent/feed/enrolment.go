@@ -54,6 +54,7 @@ type Enrolment struct {
 
 	credentials atomic.Pointer[statedir.Credentials]
 	settings    atomic.Pointer[agentapi.Settings]
+	asOf        atomic.Pointer[time.Time]
 	storeErr    error
 }
 
@@ -95,6 +96,9 @@ func (e *Enrolment) Credentials() *statedir.Credentials { return e.credentials.L
 
 // Settings returns nil while they are unknown.
 func (e *Enrolment) Settings() *agentapi.Settings { return e.settings.Load() }
+
+// SettingsAsOf returns when the last request for the settings began that a server has answered, or zero.
+func (e *Enrolment) SettingsAsOf() time.Time { return *cmp.Or(e.asOf.Load(), &time.Time{}) }
 
 // Client returns a new client.
 func (e *Enrolment) Client() *Client {
@@ -152,7 +156,9 @@ func (e *Enrolment) store(in duty.Input) error {
 	if in.Settings == nil {
 		return nil
 	}
-	return e.env.State.WriteJSON(settingsFile, in.Settings)
+	stored := *in.Settings
+	stored.EgressCleanup = nil // a released address may be a new router's by the next start
+	return e.env.State.WriteJSON(settingsFile, stored)
 }
 
 // Run keeps the certificate and the settings current until ctx ends.

@@ -99,7 +99,7 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 
 	want = agentapi.Settings{DataIP: full.DataIP, OVSDBPort: 6651, PlaintextOVSDBPort: 6650, DataAddresses: []netip.Addr{full.DataIP, full.DataIP.Next()}}
 	expect("../testdata/format-1-data-addresses")
-	testsample.RequireAllFields(t, full, want)
+	testsample.RequireAllFieldsExcept(t, []string{"Settings.EgressCleanup"}, full, want)
 }
 
 func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {

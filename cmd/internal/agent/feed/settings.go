@@ -33,6 +33,7 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
+	began := time.Now()
 	resp, err := e.client.Do(ctx, Request{Method: http.MethodGet, Path: agentapi.SettingsPath, header: http.Header{"If-None-Match": {etag}}})
 	if etag != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return etag, nil // time to renew
@@ -41,6 +42,7 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 		return "", err
 	}
 	if resp.Status == http.StatusNotModified {
+		e.asOf.Store(&began)
 		return etag, nil
 	}
 	var settings agentapi.Settings
@@ -59,6 +61,7 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 		settings.Encryption = keepEncryption(settings.Encryption, old.Encryption, settings.Provisional)
 	}
 	e.settings.Store(&settings)
+	e.asOf.Store(&began)
 	e.changed()
 	return resp.etag, nil
 }

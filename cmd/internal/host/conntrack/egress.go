@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/agent/filter"
@@ -188,6 +189,27 @@ type staleEntries struct {
 	departed map[netip.Addr]bool
 	// untranslated flows began while the table was missing. They would never get NAT.
 	untranslated bool
+}
+
+// EgressRouters returns the addresses of the routers that have entries behind a bridge.
+func EgressRouters(bridge netip.Prefix) (map[netip.Addr]bool, error) {
+	routers := map[netip.Addr]bool{}
+	err := eachEntry(func(e entry) {
+		if f, ok := flowOf(e, bridge); ok {
+			routers[f.router.addr()] = true
+		}
+	})
+	return routers, err
+}
+
+// DeleteEgressRouters deletes the entries of some routers' addresses. Those outlast the bridge, so it needs none.
+func DeleteEgressRouters(routers map[netip.Addr]bool) error {
+	if len(routers) == 0 {
+		return nil
+	}
+	return deleteIf(func(e entry) bool {
+		return e.zone == 0 && e.family == unix.AF_INET && (routers[sourceOf(e.tuple).ip.addr()] || routers[sourceOf(e.reply).ip.addr()])
+	})
 }
 
 func (s staleEntries) delete(bridge netip.Prefix) error {

@@ -47,7 +47,8 @@ func (h hashedSettings) etag(n *model.Node, own nodeSettings) string {
 // nodeSettings are the settings that differ between nodes.
 type nodeSettings struct {
 	conntrackUsers
-	respond agentapi.Respond
+	respond       agentapi.Respond
+	egressCleanup agentapi.EgressCleanup
 	// node is here so that its agent is woken when it is edited or deleted.
 	node *model.Node
 }
@@ -57,7 +58,7 @@ func nodeSettingsOf(db state.View, hostname string) (settings nodeSettings, exis
 	if n == nil {
 		return nodeSettings{}, false
 	}
-	return nodeSettings{conntrackUsersOn(db, n), respondOn(db, n), n}, true
+	return nodeSettings{conntrackUsersOn(db, n), respondOn(db, n), egressCleanupOn(db, n), n}, true
 }
 
 // watchState keeps the settings up to date until ctx ends.
@@ -227,6 +228,7 @@ func withNode(settings agentapi.Settings, n *model.Node, own nodeSettings) *agen
 		settings.Egress = nil
 	}
 	settings.Respond = own.respond
+	settings.EgressCleanup = &own.egressCleanup
 	settings.Zones = own.zones
 	settings.Namespaces = own.namespaces
 	if settings.Egress != nil {

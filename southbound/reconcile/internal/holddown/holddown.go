@@ -2,6 +2,7 @@
 //
 // The Keeper ends a model.HoldDown when no switch may have such a rule (switches.go). It stores what an unreachable node
 // has, for later leaders (absence.go). Where the store may not know the owner, it asks the installed rules (survey.go).
+// An address of the node egress also waits until agents have deleted its conntrack entries (egress.go).
 package holddown
 
 import (
@@ -116,8 +117,9 @@ func (k *Keeper) Run(ctx context.Context, end Write) {
 		busy := false
 		if plan := k.switches.Plan(); plan != nil {
 			p := k.newPoll(plan)
-			ended := k.write(ctx, end, slices.Concat(p.confirmed(), p.disproved(), p.outdatedAbsences()))
-			if ended || k.add != nil && k.write(ctx, k.add, append(p.unproven(), p.newAbsence()...)) {
+			due, forAgents := p.confirmed()
+			ended := k.write(ctx, end, slices.Concat(due, p.disproved(), p.outdatedAbsences()))
+			if k.write(ctx, k.add, forAgents) || ended || k.add != nil && k.write(ctx, k.add, append(p.unproven(), p.newAbsence()...)) {
 				continue
 			}
 			busy = p.busy
@@ -151,8 +153,8 @@ func (k *Keeper) write(ctx context.Context, write Write, holds []*model.HoldDown
 	return err == nil
 }
 
-// confirmed returns some hold-downs that may end.
-func (p *poll) confirmed() (due []*model.HoldDown) {
+// confirmed returns some hold-downs that may end, and some to store, because they now wait only for agents.
+func (p *poll) confirmed() (due, forAgents []*model.HoldDown) {
 	byIdentifier := map[string][]*model.HoldDown{}
 	for o := range p.now.Objects(model.KindHoldDown) {
 		if h := o.(*model.HoldDown); h.Stored() && h.Identifier != model.HoldDownAbsence {
@@ -168,26 +170,32 @@ func (p *poll) confirmed() (due []*model.HoldDown) {
 			continue
 		}
 		waits[w.waitKey] = w
+		over := p.over(w)
+		agents := p.agentsBehind(holds)
 		switch {
-		case p.over(w) && len(due) < batchSize:
+		case over && len(agents) == 0 && len(due) < batchSize:
 			due = append(due, holds...)
 			p.survey.release(w)
 		case len(w.pending) > 0 && time.Since(w.began) > slowAfter:
 			slow[identifier] = p.nodesBehind(w)
+		case over && len(agents) > 0 && !rulesAreGone(holds) && len(forAgents) < batchSize:
+			forAgents = append(forAgents, withRulesGone(holds)...)
+		case len(agents) > 0 && time.Since(w.began) > slowAfter:
+			slow[identifier] = agents
 		default:
 			p.busy = true
 		}
 	}
 	p.waits = waits
 	p.report(slow)
-	return due
+	return due, forAgents
 }
 
 func (k *Keeper) report(slow map[string][]string) {
 	former := *k.slow.Swap(&slow)
 	for identifier, nodes := range slow {
 		if _, logged := former[identifier]; !logged {
-			k.log.Info("an identifier stays reserved until nodes have deleted its old rules, or are deleted", "identifier", identifier, "nodes", nodes)
+			k.log.Info("an identifier stays reserved until nodes have deleted its old rules and connections, or are deleted", "identifier", identifier, "nodes", nodes)
 		}
 	}
 }
@@ -203,6 +211,9 @@ func (p *poll) waitFor(holds []*model.HoldDown) *wait {
 		return w
 	}
 	w := &wait{waitKey: key, version: p.plan.Version, pending: p.programmed(), began: time.Now()}
+	if rulesAreGone(holds) {
+		w.pending = nil
+	}
 	for _, h := range holds {
 		w.ids = append(w.ids, heldBy(h)...)
 		w.unknownHolder = w.unknownHolder || h.HolderUnknown()
