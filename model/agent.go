@@ -26,6 +26,8 @@ type AgentReport struct {
 	UplinkFilters map[string]uplinks.VLANFilter
 	// ActiveNICs names those that carry the frames, for each uplink that is a bond or a Linux bridge.
 	ActiveNICs map[string]string
+	// BlockedPorts names those on which spanning tree does not forward, for each uplink that is down for this reason.
+	BlockedPorts map[string]string
 	// ConntrackPercent says how full the fullest conntrack table is.
 	ConntrackPercent int
 	// AllowTunnels has the commands that open the host's firewall for tunnels, if it has one.

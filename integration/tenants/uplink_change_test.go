@@ -96,6 +96,22 @@ func TestANewUplinkThatIsALinuxBridgeIsAnnounced(t *testing.T) {
 	s.expectWaitingVMs(vms)
 }
 
+func TestAnUplinkWithSpanningTreeIsAnnouncedOnceItForwards(t *testing.T) {
+	t.Parallel()
+	s := newAgentSite(t, gatewayAndWorkers)
+	vms := s.addWaitingVMs(w1)
+	n := s.addNIC(w1, lab.SegmentProvider)
+	// Listening and learning take 3 s each, which outlasts the repeats of an early announcement.
+	s.Shell(w1, "ip link add host0 up type bridge forward_delay 300 stp_state 1; ip link set "+n.name+" master host0")
+	s.setUplinks(w1, map[string]string{"flt": "host0"})
+	s.expectWaitingVMs(vms)
+
+	s.Shell(w1, "ip link set host0 type bridge forward_delay 3000; ip link set "+n.name+" nomaster; ip link set "+n.name+" master host0")
+	s.Eventually("kvnet check names the cause", func() error {
+		return testsite.Contains(s.Request(http.MethodGet, "/kvnet/v1/check", nil).Body, "its spanning tree does not forward on "+n.name, "stp_state 0")
+	})
+}
+
 func TestCheckWarnsOfAMigrationToANodeWithoutAWorkingUplink(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()

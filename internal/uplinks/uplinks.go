@@ -24,8 +24,10 @@ const (
 // Report is what the agent says of one uplink.
 type Report struct {
 	Kind Kind `json:"kind"`
-	// NoCarrier says that no NIC of a Linux bridge has a carrier. OVSDB has that of the other kinds.
+	// NoCarrier says that a Linux bridge forwards on none of its NICs, or not on kvnet's port. OVSDB has the carrier of the other kinds.
 	NoCarrier bool `json:"noCarrier,omitempty"`
+	// BlockedPorts are those where the bridge's spanning tree is the cause of that, sorted. Agents up to v0.10.0 report none.
+	BlockedPorts []string `json:"blockedPorts,omitempty"`
 	// ActiveNICs are those inside a bond or a Linux bridge that carry its frames now, sorted.
 	ActiveNICs []string `json:"activeNics,omitempty"`
 	// Shared says that the host has an address on a device, or on one of its VLANs.

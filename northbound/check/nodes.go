@@ -31,7 +31,7 @@ func (c *checker) nodes() {
 			c.disconnected(n, host, uncontrolled[name])
 			c.takenOver(name, uncontrolled[name])
 			c.setup(n, host)
-			c.carriers(n)
+			c.carriers(n, host)
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (c *checker) reachOVSDB(n *model.Node) string {
 }
 
 // carriers reports the uplinks of a node that are down. That is a warning on a worker where no VM uses them.
-func (c *checker) carriers(n *model.Node) {
+func (c *checker) carriers(n *model.Node, host *model.Host) {
 	for _, p := range n.PhysIntfs {
 		if !c.isDown(n, p) {
 			continue
@@ -143,8 +143,13 @@ func (c *checker) carriers(n *model.Node) {
 			severity = problem
 		}
 		found := fmt.Sprintf("interface %s to physical network %s is down", p.Intf, p.Network)
-		c.addFor(severity, "node", model.RefOf(n), found,
-			on(n.Hostname, "ip link set %s up; if it has no carrier, check its cable and its port on the physical switch", p.Intf)).
+		remedy := on(n.Hostname, "ip link set %s up; if it has no carrier, check its cable and its port on the physical switch", p.Intf)
+		if ports := host.Agent.BlockedPorts[p.Intf]; ports != "" {
+			found += ", because its spanning tree does not forward on " + ports
+			remedy = "a new port waits 30 s by default; if it stays blocked, look for a loop; if the bridge cannot form one, " +
+				on(n.Hostname, "ip link set %s type bridge stp_state 0, and the same in the host's network configuration", p.Intf)
+		}
+		c.addFor(severity, "node", model.RefOf(n), found, remedy).
 			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affects(vms...).withEvidence(found).
 			causedBy(faultSetup.on(n.Hostname)) // an interface that does not exist is down too
 	}

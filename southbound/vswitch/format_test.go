@@ -103,7 +103,11 @@ func TestTheLeaderReadsAReleasedReportOfUplinks(t *testing.T) {
 	later := uplinks.Report{Kind: uplinks.LinuxBridge, ActiveNICs: []string{"eth0"}, VLANs: vlans, Filter: uplinks.VLANFilter{
 		NICs: []string{"bond0"}, OfNICs: uplinks.VLANs{{First: 1, Last: 200}}, Untagged: uplinks.VLANs{{First: 1, Last: 1}}, Manual: true,
 	}}
-	testsample.RequireAllFields(t, want["br0"], want["eth1"], later)
+	blocked := uplinks.Report{Kind: uplinks.LinuxBridge, NoCarrier: true, BlockedPorts: []string{"eth0", "kvv1-br0"}}
+	testsample.RequireAllFields(t, want["br0"], want["eth1"], later, blocked)
+	if got := uplinks.Decode(string(testsample.Read(t, "testdata/format-1-uplinks-blocked.json")))["br0"]; !reflect.DeepEqual(got, blocked) {
+		t.Errorf("the report with blocked ports is %+v, want %+v", got, blocked)
+	}
 	if got := uplinks.Decode(string(testsample.Read(t, "testdata/format-1-uplinks-nics.json")))["br0"]; !reflect.DeepEqual(got, later) {
 		t.Errorf("the report with NICs is %+v, want %+v", got, later)
 	}

@@ -59,6 +59,12 @@ func (v *view) agent() model.AgentReport {
 			}
 			r.ActiveNICs[name] = clip(strings.Join(uplink.ActiveNICs, " "))
 		}
+		if len(uplink.BlockedPorts) > 0 {
+			if r.BlockedPorts == nil {
+				r.BlockedPorts = map[string]string{}
+			}
+			r.BlockedPorts[name] = clip(strings.Join(uplink.BlockedPorts, ", "))
+		}
 		if len(uplink.VLANs) == 0 {
 			continue
 		}

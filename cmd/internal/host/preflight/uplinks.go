@@ -28,6 +28,9 @@ func (h Host) uplinks() (results Results) {
 		case u.Kind == uplinks.Device && port != nil && !port.HasExternalID(externalids.Cluster):
 			results = append(results, Result{CheckUplinks, Warning, u.Name + " is a port of an Open vSwitch bridge, and kvnet will not move it",
 				"name that bridge as the uplink, unless it is the physical network's br-NAME"})
+		case len(u.BlockedPorts) > 0:
+			results = append(results, Result{CheckUplinks, Warning, "the spanning tree of " + u.Name + " does not forward on " + strings.Join(u.BlockedPorts, ", "),
+				"a new port waits 30 s by default; if the bridge cannot form a loop, turn its spanning tree off"})
 		case u.Carrier || u.Kind == uplinks.OVSBridge:
 			results = append(results, Result{CheckUplinks, OK, u.Name + " can be used", ""})
 		default:

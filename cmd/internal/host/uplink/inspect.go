@@ -29,8 +29,10 @@ type Uplink struct {
 	Name string
 	Kind uplinks.Kind
 	// Carrier is that of a device, or of the NICs of a Linux bridge.
-	Carrier  bool
-	Findings []Finding
+	Carrier bool
+	// BlockedPorts are those of a Linux bridge by which its spanning tree cuts the uplink off.
+	BlockedPorts []string
+	Findings     []Finding
 }
 
 // Finding is a fault of an uplink.
@@ -66,6 +68,7 @@ func Inspect(names []string, s Switch) ([]Uplink, error) {
 			u.Carrier = hasCarrier(link)
 		case uplinks.LinuxBridge:
 			u.Carrier = h.bridgeCarrier(link)
+			u.BlockedPorts = h.blockedPorts(link)
 			if name != model.NodeEgress { // that one is routed, and has a probe
 				u.Findings = slices.Concat(u.Findings, h.vlanFiltering(link), forwardPolicy(name))
 			}
@@ -80,8 +83,9 @@ type Host struct {
 	ovs   Switch
 	links []netlink.Link
 	// addresses are those by which the host can be reached, by the index of the interface.
-	addresses map[int][]netip.Prefix
-	raised    []string
+	addresses  map[int][]netip.Prefix
+	portStates map[int]portState
+	raised     []string
 }
 
 // ReadHost takes a snapshot.
@@ -94,7 +98,11 @@ func ReadHost(s Switch) (*Host, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses: %w", err)
 	}
-	h := &Host{ovs: s, links: links, addresses: map[int][]netip.Prefix{}}
+	portStates, err := readPortStates()
+	if err != nil {
+		return nil, err
+	}
+	h := &Host{ovs: s, links: links, addresses: map[int][]netip.Prefix{}, portStates: portStates}
 	for _, a := range addresses {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		if ip = ip.Unmap(); ip.Is4() || ip.IsGlobalUnicast() {
@@ -273,7 +281,7 @@ func (h *Host) nics(bridge netlink.Link) []netlink.Link {
 // only the host's own addresses, and a bridge nothing.
 func (h *Host) activeNICs(link netlink.Link) (names []string) {
 	attrs := link.Attrs()
-	if member, ok := attrs.Slave.(*netlink.BondSlave); !hasCarrier(link) || ok && member.State == netlink.BondStateBackup {
+	if member, ok := attrs.Slave.(*netlink.BondSlave); !h.forwards(link) || ok && member.State == netlink.BondStateBackup {
 		return nil
 	}
 	lower := h.nics(link)

@@ -330,6 +330,30 @@ func TestLinuxBridgeThatIsAPortAlreadyStaysOne(t *testing.T) {
 	}
 }
 
+func TestALinuxBridgeIsUpOnlyWhileItForwards(t *testing.T) {
+	newHost(t)
+	run(t, `ip link add eth1 up type veth peer name wire1; ip link set wire1 up
+		ip link add br0 up type bridge; ip link set eth0 master br0; ip link set eth1 master br0`)
+	attached := Switch{Interfaces: []string{uplinks.Veth("br0").Inner}}
+	// Without the kernel's spanning tree, a port stays in the state that it is given, unless that is blocking.
+	const listening, learning, forwarding = "1", "2", "3"
+	state := func(port, state string) string { return "bridge link set dev " + port + " state " + state }
+	for _, step := range []struct{ script, want string }{
+		{"true", "down: false, blocked: [], active: [eth0 eth1]"},
+		{state("eth0", listening), "down: false, blocked: [], active: [eth1]"},
+		{state("eth1", learning), "down: true, blocked: [eth0 eth1], active: []"},
+		{state("eth0", forwarding), "down: false, blocked: [], active: [eth0]"},
+		{state("kvv1-br0", learning), "down: true, blocked: [kvv1-br0], active: [eth0]"},
+		{state("kvv1-br0", forwarding) + "; ip link set wire down; ip link set wire1 down", "down: true, blocked: [], active: []"},
+	} {
+		run(t, step.script)
+		testenv.Until(t, step.want, func() bool {
+			r := prepare(t, attached, "br0")["br0"]
+			return fmt.Sprintf("down: %t, blocked: %v, active: %v", r.NoCarrier, r.BlockedPorts, r.ActiveNICs) == step.want
+		})
+	}
+}
+
 func TestTheReportNamesTheActiveNICsInsideAnUplink(t *testing.T) {
 	const (
 		second = "ip link add eth1 type veth peer name wire1; ip link set wire1 up\n"
