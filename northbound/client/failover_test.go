@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 func TestFailOver(t *testing.T) {
@@ -33,6 +34,9 @@ func TestFailOver(t *testing.T) {
 			for i, h := range []http.HandlerFunc{c.first, status(http.StatusOK)} {
 				if h != nil {
 					s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+						if r.URL.Path == "/readyz" {
+							return
+						}
 						calls[i].Add(1)
 						h(w, r)
 					}))
@@ -54,5 +58,50 @@ func TestFailOver(t *testing.T) {
 	_, err := Client{}.WithServers(nobody+"/a", nobody+"/b").Write(t.Context(), http.MethodGet, "/", nil)
 	if err == nil || !strings.Contains(err.Error(), "/a/") || !strings.Contains(err.Error(), "/b/") {
 		t.Errorf("the error must name each server: %v", err)
+	}
+}
+
+func TestARequestThatCannotBeRepeatedAvoidsAServerThatHangsOrIsCutOff(t *testing.T) {
+	for _, c := range []struct {
+		servers []string
+		want    int
+	}{
+		{[]string{"ready", "ready"}, 0},
+		{[]string{"hangs", "ready"}, 1},
+		{[]string{"cut off", "hangs", "ready"}, 2},
+		{[]string{"hangs", "cut off", "hangs"}, 1},
+	} {
+		t.Run(strings.Join(c.servers, ", "), func(t *testing.T) {
+			t.Parallel()
+			posts := make([]atomic.Int32, len(c.servers))
+			var urls []string
+			for i, kind := range c.servers {
+				s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if r.Method == http.MethodPost {
+						posts[i].Add(1)
+					}
+					switch {
+					case kind == "hangs":
+						<-r.Context().Done()
+					case kind == "cut off" && r.URL.Path == "/readyz":
+						w.WriteHeader(http.StatusServiceUnavailable)
+					default:
+						_, _ = w.Write([]byte("{}"))
+					}
+				}))
+				defer s.Close()
+				urls = append(urls, s.URL)
+			}
+			client := Client{Timeout: 20 * time.Second}.WithServers(urls...)
+			client.servers.responseTimeout = time.Second
+			if _, err := client.Check(t.Context(), true, false); err != nil {
+				t.Error(err)
+			}
+			for i := range posts {
+				if got := posts[i].Load(); (got == 1) != (i == c.want) {
+					t.Errorf("server %d has got %d requests, want one for server %d", i, got, c.want)
+				}
+			}
+		})
 	}
 }
