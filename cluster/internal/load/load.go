@@ -19,6 +19,8 @@ const (
 	// minDelay is the shortest delay that counts. The ordinary timeouts cover shorter ones.
 	minDelay      = 250 * time.Millisecond
 	timerInterval = 250 * time.Millisecond
+	// minPause is longer than a process waits for its turn on a busy host. From then on, switches may also give up on a server.
+	minPause = 5 * time.Second
 )
 
 // Monitor remembers delays. Its zero value is ready to use.
@@ -26,12 +28,19 @@ type Monitor struct {
 	mu         sync.Mutex
 	own, peers peaks
 	stalled    time.Duration
+	paused     time.Duration
+	// resumed is the start of Run or the end of the last pause, and ticked when its timer has last fired.
+	resumed, ticked time.Time
 	// These are apart, because one stall also delays the operations in progress.
 	stalls, operations series
 }
 
 // Run measures how late timers fire, until ctx ends. That covers a busy host, a CPU limit and swapping alike.
 func (m *Monitor) Run(ctx context.Context) {
+	m.mu.Lock()
+	m.resumed = time.Now()
+	m.ticked = m.resumed
+	m.mu.Unlock()
 	for last := time.Now(); ; {
 		wait := pause.Aligned(timerInterval)
 		if !pause.For(ctx, wait) {
@@ -44,12 +53,18 @@ func (m *Monitor) Run(ctx context.Context) {
 }
 
 func (m *Monitor) addStall(late time.Duration) {
-	if late < minDelay {
-		return
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.stalled += late
+	m.ticked = time.Now()
+	switch {
+	case late < minDelay:
+		return
+	case late < minPause:
+		m.stalled += late
+	default:
+		m.paused += late
+		m.resumed = m.ticked
+	}
 	if late <= 2*MaxGrace { // else the server was suspended, which says nothing of its load
 		m.own.add(m.stalls.repeated(late))
 	}
@@ -86,11 +101,28 @@ func (m *Monitor) Grace() time.Duration {
 	return min(graceFactor*max(m.own.longest(Window), m.peers.longest(Window)), MaxGrace)
 }
 
-// Stalled returns the total time for which this server could not run.
+// Stalled returns the total time for which this server has waited for the CPU.
 func (m *Monitor) Stalled() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.stalled
+}
+
+// Paused returns the total time for which this server was paused or suspended.
+func (m *Monitor) Paused() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.paused
+}
+
+// RunningFor returns the time since the start of Run, or since the last pause.
+func (m *Monitor) RunningFor() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.ticked) >= minPause { // Run has yet to notice that pause
+		return 0
+	}
+	return time.Since(m.resumed)
 }
 
 // series has the recent delays of one kind.

@@ -58,3 +58,20 @@ func TestAStallCountsAsFarAsItIsRepeated(t *testing.T) {
 		}
 	})
 }
+
+func TestAPauseIsNoWaitForTheCPU(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m Monitor
+		m.addStall(2 * time.Second)
+		time.Sleep(52 * time.Second)
+		if running := m.RunningFor(); running != 0 {
+			t.Errorf("before the timer has fired, it has been running for %s", running)
+		}
+		m.addStall(52 * time.Second)
+		time.Sleep(time.Second)
+		m.addStall(time.Second)
+		if m.Stalled() != 3*time.Second || m.Paused() != 52*time.Second || m.RunningFor() != time.Second {
+			t.Errorf("stalled for %s, paused for %s, running for %s", m.Stalled(), m.Paused(), m.RunningFor())
+		}
+	})
+}

@@ -1,4 +1,4 @@
-// Package overload tells kvnet check whether a server lacks CPU, has a slow disk, or sees frequent elections.
+// Package overload tells kvnet check whether a server lacks CPU, was paused, has a slow disk, or sees frequent elections.
 package overload
 
 import (
@@ -27,7 +27,7 @@ const (
 // Counters only grow.
 type Counters struct {
 	Term             uint32
-	Stalled          time.Duration
+	Stalled, Paused  time.Duration
 	Syncs, SlowSyncs uint64
 }
 
@@ -80,6 +80,10 @@ func (h *History) Findings(subject string) (own, elections []api.Finding) {
 	if stalled := now.Stalled - then.Stalled; stalled >= longStall {
 		own = append(own, warning(subject, fmt.Sprintf("it has waited %s for the CPU", stalled.Round(time.Second)),
 			"raise the chart's servers.resources.requests.cpu to 1 or more and set no CPU limit, or raise CPUWeight in its systemd unit"))
+	}
+	if paused := now.Paused - then.Paused; paused > 0 {
+		own = append(own, warning(subject, fmt.Sprintf("it was paused or suspended for %s", paused.Round(time.Second)),
+			"look for a snapshot or migration of its machine, a frozen container, or heavy swapping; with three servers, another one takes over meanwhile"))
 	}
 	all := now.Syncs - then.Syncs
 	if slow := now.SlowSyncs - then.SlowSyncs; slow >= max(manySlowSyncs, all/10) {

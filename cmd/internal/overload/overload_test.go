@@ -13,6 +13,7 @@ func TestAnOverloadIsReportedForTenMinutes(t *testing.T) {
 		"":                       {Term: 4, Stalled: 9 * time.Second, Syncs: 1000, SlowSyncs: 99},
 		"held 7 elections":       {Term: 7},
 		"waited 30s for the CPU": {Stalled: 30 * time.Second},
+		"suspended for 52s":      {Paused: 52 * time.Second},
 		"for 12 of 40 syncs":     {Syncs: 40, SlowSyncs: 12},
 	} {
 		synctest.Test(t, func(t *testing.T) {
