@@ -72,6 +72,7 @@ func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, erro
 }
 
 func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Finding {
+	d.s.awaitReconnects(ctx)
 	out := d.s.checkServers(ctx)
 	unchecked := func(why error, remedy string) api.Finding {
 		return api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.Name,
