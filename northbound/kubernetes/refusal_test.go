@@ -102,6 +102,11 @@ func TestAMigrationThatWouldLoseTheUplinkIsRefused(t *testing.T) {
 			if c.want == "" && len(events) > 0 || c.want != "" && (len(events) != 1 || events[0].Kind != source.Machines.Name || !strings.Contains(events[0].Text, c.want)) {
 				t.Errorf("the events are %+v", events)
 			}
+			for _, e := range events {
+				if !strings.Contains(e.Text, "repair the uplink, or to cordon node w2 and delete that pod") {
+					t.Errorf("the event names no way out: %s", e.Text)
+				}
+			}
 		})
 	}
 }

@@ -26,7 +26,8 @@ func CheckMigration(in source.Input, node, namespace, id string) *source.Finding
 		from := instance.VM.GuestNode()
 		if lost := diagnosis.LostUplink(in.DB.View, in.DB.Network(targetNetwork(in, vm, i)), in.DB.Node(from), in.DB.Node(node)); lost != "" {
 			return vm.Finding(fmt.Errorf("interface %q: %w", i.Name, warning.New(noUplink, "the migration is refused, because %s. "+
-				"The VM keeps running on node %s. Ask the administrator for the uplink, or keep the VM off that node with a node affinity", lost, from)))
+				"The VM keeps running on node %s. The pending pod can hold up other migrations until KubeVirt gives up after 15 minutes. "+
+				"Ask the administrator to repair the uplink, or to cordon node %s and delete that pod. A node affinity keeps the VM off that node", lost, from, node)))
 		}
 	}
 	return nil
