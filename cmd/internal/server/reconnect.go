@@ -11,8 +11,8 @@ import (
 	"kvnet/model/state"
 )
 
-// reconnectTime covers the longest backoff between two attempts to connect, which is 8 s for both OpenFlow and OVSDB.
-const reconnectTime = 10 * time.Second
+// reconnectGrace covers the longest backoff between two attempts to connect, which is 8 s for both OpenFlow and OVSDB.
+const reconnectGrace = 10 * time.Second
 
 // awaitReconnects gives hosts time to come back after the leader was started or paused, so that none is blamed for that.
 // After a pause it waits the whole time, because the state may still show connections that have ended meanwhile.
@@ -20,7 +20,7 @@ func (s *server) awaitReconnects(ctx context.Context) {
 	for s.leading.Load() != nil {
 		running := s.node.RunningFor()
 		neverPaused := running > 0 && s.node.Paused() == 0
-		if running >= reconnectTime || neverPaused && s.hostsAreBack(s.db.Snapshot()) || !pause.For(ctx, 100*time.Millisecond) {
+		if running >= reconnectGrace || neverPaused && s.hostsAreBack(s.db.Snapshot()) || !pause.For(ctx, 100*time.Millisecond) {
 			return
 		}
 	}
