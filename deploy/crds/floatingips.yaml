@@ -20,6 +20,9 @@ spec:
         - jsonPath: .status.conditions[?(@.type=="Ready")].status
           name: Ready
           type: string
+        - jsonPath: .status.conditions[?(@.type=="Degraded")].reason
+          name: Degraded
+          type: string
         - description: The external address.
           jsonPath: .spec.floatingIp
           name: Floating-IP
@@ -102,7 +105,7 @@ spec:
               description: The observed state of the object.
               properties:
                 conditions:
-                  description: The condition Ready says whether the object works, and if not, why.
+                  description: The condition Ready says whether the object works, and if not, why. Degraded says whether a part of it does not.
                   items:
                     properties:
                       lastTransitionTime:

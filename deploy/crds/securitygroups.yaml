@@ -20,6 +20,9 @@ spec:
         - jsonPath: .status.conditions[?(@.type=="Ready")].status
           name: Ready
           type: string
+        - jsonPath: .status.conditions[?(@.type=="Degraded")].reason
+          name: Degraded
+          type: string
         - jsonPath: .spec.name
           name: Group
           type: string
@@ -126,7 +129,7 @@ spec:
               description: The observed state of the object.
               properties:
                 conditions:
-                  description: The condition Ready says whether the object works, and if not, why.
+                  description: The condition Ready says whether the object works, and if not, why. Degraded says whether a part of it does not.
                   items:
                     properties:
                       lastTransitionTime:

@@ -217,12 +217,12 @@ func TestTwoTeamsPeerAndEitherEndsIt(t *testing.T) {
 	}
 	const ready = `"status":"True","type":"Ready"`
 	blue.consent()
-	blue.shows(`"state":"Waiting"`, ready, `"type":"Degraded"`)
+	blue.shows(`"state":"Waiting"`, ready, `"status":"True","type":"Degraded"`)
 	if passed := passing(l.udp); len(passed) > 0 {
 		t.Fatalf("with the consent of one team these pass: %v", passed)
 	}
 	red.consent()
-	blue.shows(`{"namespace":"red","prefixes":["10.50.0.0/24","fd00:50::/64"],"router":"edge","state":"Active"}`, ready, "!Degraded")
+	blue.shows(`{"namespace":"red","prefixes":["10.50.0.0/24","fd00:50::/64"],"router":"edge","state":"Active"}`, ready, `"status":"False","type":"Degraded"`)
 
 	l.expectEnd("an edit", blue.withdraw)
 	blue.shows("!peerings")

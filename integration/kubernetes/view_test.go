@@ -180,7 +180,7 @@ func (w *world) checkAvailableNetworks() {
   domain: {devices: {interfaces: [{name: a, bridge: {}}, {name: b, bridge: {}}]}},
   networks: [{name: a, multus: {networkName: lan}}, {name: b, multus: {networkName: small}}]}}}}`, "")
 	w.shows(dev+"get kanet", header, "lan 192.0.2.0/24 192.0.2.1 false 192.0.2.10 192.0.2.11 50", outside)
-	w.shows(dev+"get knet small", "NAME READY REASON CIDR GATEWAY USED FREE AGE", "small True Ready 10.30.0.0/29 10.30.0.1 1 4 *")
+	w.shows(dev+"get knet small", "NAME READY REASON DEGRADED CIDR GATEWAY USED FREE AGE", "small True Ready None 10.30.0.0/29 10.30.0.1 1 4 *")
 	w.prints(dev+"get kvnet-status", "availablenetwork.kvnet.io/lan", "port.kvnet.io/two.a")
 
 	w.refuses("kubectl apply -f -", lan("lan", "10", "early"), "")

@@ -27,7 +27,19 @@ func taggedColumns(body any) (headings, cells []string) {
 			headings, cells = append(headings, f.Column), append(cells, cellOf(v.Field(f.Index)))
 		}
 	}
+	if r, ok := body.(api.Router); ok {
+		headings, cells = append(headings, "PEERINGS"), append(cells, peeringsCell(r))
+	}
 	return headings, cells
+}
+
+// peeringsCell writes each peering as router=state.
+func peeringsCell(r api.Router) string {
+	var parts []string
+	for _, p := range r.PeeringStatus {
+		parts = append(parts, p.Router+"="+p.State)
+	}
+	return commas(parts)
 }
 
 // cellOf writes a field's value as one cell. An object is name=value for each field that is set.

@@ -237,7 +237,7 @@ func TestARouterWithoutAWayOutIsReadyAndDegraded(t *testing.T) {
 	l.observe("a broken host")
 	wantEqual(t, "conditions", conditions(), "[Ready=True:Ready Degraded=True:NoWayOut]")
 	l.observe("an underlay")
-	wantEqual(t, "after the repair", conditions(), "[Ready=True:Ready]")
+	wantEqual(t, "after the repair", conditions(), "[Ready=True:Ready Degraded=False:None]")
 }
 
 func TestCorrectValuesGetNoEvent(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/internal/dedup"
@@ -79,7 +78,8 @@ func teamWarnings(o *source.Object, in statusInput) warning.List {
 		isInherited := f.Check == idleIPv6 && network != nil && len(network.DNSServers) == 0 // from the ProviderNetwork
 		return isInherited || f.Check.Severity == lint.Advisory && f.Check.NotInKubernetes != ""
 	})
-	return warning.From(found.Renamed(func(path string) string { return o.Spec.FieldName(in.outcome.paths, path) }))
+	renamed := found.Renamed(func(path string) string { return o.Spec.FieldName(in.outcome.paths, path) })
+	return append(warning.From(renamed), team.ExhaustionWarning(in.DB.View, o.Spec)...)
 }
 
 func vmWarnings(in source.Input, vm *source.Object) (out warning.List) {
@@ -128,17 +128,14 @@ func warningReminders(o *source.Object, warnings warning.List) (out []reminder) 
 	return out
 }
 
-// conditionDegraded is there only while a part of an object does not work. Its reason is the name of a check.
+// conditionDegraded is true while a part of an object does not work. Its reason is then the name of a check.
 const conditionDegraded = "Degraded"
 
 func setDegraded(conditions *[]metav1.Condition, o *source.Object, warnings warning.List) {
+	c := metav1.Condition{Type: conditionDegraded, Status: metav1.ConditionFalse, ObservedGeneration: o.Generation, Reason: "None"}
 	faults := slices.DeleteFunc(slices.Clone(warnings), func(w warning.Warning) bool { return w.Check.Severity != lint.Degraded })
-	if len(faults) == 0 {
-		meta.RemoveStatusCondition(conditions, conditionDegraded)
-		return
+	if len(faults) > 0 {
+		c.Status, c.Reason, c.Message = metav1.ConditionTrue, faults[0].Check.Name, source.JoinFirst(dedup.List(faults.Texts()))
 	}
-	setCondition(conditions, metav1.Condition{
-		Type: conditionDegraded, Status: metav1.ConditionTrue, ObservedGeneration: o.Generation,
-		Reason: faults[0].Check.Name, Message: source.JoinFirst(dedup.List(faults.Texts())),
-	})
+	setCondition(conditions, c)
 }

@@ -76,7 +76,7 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 		t.Fatal(err)
 	}
 	next, ok := statusOf(db.Snapshot(), o, nil, "", nil)
-	if !ok || next.Gateway != "gw2" || next.PeerMAC != "" || len(next.Conditions) != 2 || next.Conditions[1].ObservedGeneration != 3 {
+	if !ok || next.Gateway != "gw2" || next.PeerMAC != "" || len(next.Conditions) != 3 || next.Conditions[1].ObservedGeneration != 3 {
 		t.Errorf("%+v", next)
 	}
 	if len(o.Status.Conditions) != 1 {

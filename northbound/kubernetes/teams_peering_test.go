@@ -87,7 +87,7 @@ func TestTheStatusOfARouterShowsItsPeerings(t *testing.T) {
 	l.peerBlueAndRed()
 	l.wantStatus(team.KindRouter, "blue/edge", `"type":"Ready","status":"True"`,
 		`"peerings":[{"namespace":"red","router":"edge","state":"Active","prefixes":["10.50.0.0/24","fd00:50::/64"]},{"namespace":"green","router":"edge","state":"Waiting"}]`)
-	if status := l.status(team.KindRouter, "red/edge"); strings.Contains(status, "Degraded") || strings.Contains(status, "reach nothing") {
+	if status := l.status(team.KindRouter, "red/edge"); !strings.Contains(status, notDegraded) || strings.Contains(status, "reach nothing") {
 		t.Errorf("a Router with a working peering has the status %s", status)
 	}
 	wantEqual(t, "writes of a new leader", l.restart(), "0")
@@ -214,7 +214,7 @@ var withdrawals = []struct {
 		l.unset(l.latest().At(source.Namespaces, "blue"))
 		l.clock = l.clock.Add(time.Minute)
 		l.apply("", namespaceYAML("blue", "{}"))
-		l.wantStatus(team.KindRouter, "blue/edge", "Degraded", "earlier namespace")
+		l.wantStatus(team.KindRouter, "blue/edge", `"type":"Degraded","status":"True"`, "earlier namespace")
 	}},
 	{"a new namespace with an invalid Router", "[]", func(l *teamLab) {
 		l.unset(l.latest().At(teamRouters, "blue/edge"))

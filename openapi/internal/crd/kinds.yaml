@@ -13,6 +13,7 @@
       subresources: {status: {}}
       additionalPrinterColumns:
       - &ready {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
+      - &degraded {name: Degraded, type: string, jsonPath: '.status.conditions[?(@.type=="Degraded")].reason'}
       - {name: Gateway, type: string, jsonPath: .status.gateway, description: The node that is the router's gateway now.}
       - {name: External, type: string, jsonPath: .spec.external..ip, description: The router's external address.}
       - {name: Internal, type: string, jsonPath: .spec.internal, description: The networks that the router connects.}
@@ -38,7 +39,7 @@
                 gateway: {type: string, description: The node that is the router's gateway now.}
                 peerMAC: {type: string, description: The MAC address of the upstream router.}
                 conditions: &conditions
-                  description: The condition Ready says whether the object works, and if not, why.
+                  description: The condition Ready says whether the object works, and if not, why. Degraded says whether a part of it does not.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -67,6 +68,7 @@
       subresources: {status: {}}
       additionalPrinterColumns:
       - *ready
+      - *degraded
       - {name: Floating-IP, type: string, jsonPath: .spec.floatingIp, description: The external address.}
       - {name: Fixed-IP, type: string, jsonPath: .spec.fixedIp, description: The address that it forwards to.}
       - {name: Router, type: string, jsonPath: .spec.routerName}
@@ -104,6 +106,7 @@
       subresources: {status: {}}
       additionalPrinterColumns:
       - *ready
+      - *degraded
       - {name: VIP, type: string, jsonPath: .spec.vip, description: The virtual address.}
       - {name: Network, type: string, jsonPath: .spec.networkId}
       - {name: Members, type: string, jsonPath: .spec.members, description: The addresses of the backend VMs., priority: 1}
@@ -136,6 +139,7 @@
       subresources: {status: {}}
       additionalPrinterColumns:
       - *ready
+      - *degraded
       - {name: Group, type: string, jsonPath: .spec.name}
       - {name: Description, type: string, jsonPath: .spec.description, priority: 1}
       - *reason
@@ -167,6 +171,7 @@
       subresources: {status: {}}
       additionalPrinterColumns:
       - *ready
+      - *degraded
       - {name: Group, type: string, jsonPath: .spec.securityGroupId}
       - {name: Direction, type: string, jsonPath: .spec.direction}
       - {name: Protocol, type: string, jsonPath: .spec.protocol}

@@ -26,6 +26,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Degraded")].reason
+      name: Degraded
+      type: string
     - jsonPath: .spec.networks
       name: Networks
       type: string
@@ -226,7 +229,7 @@ spec:
                 type: object
               conditions:
                 description: The condition Ready says whether the object works, and
-                  if not, why.
+                  if not, why. Degraded says whether a part of it does not.
                 items:
                   description: Condition is one aspect of an object's state.
                   properties:

@@ -46,7 +46,7 @@ type Condition struct {
 type CommonStatus struct {
 	// The generation that the status describes. It is -1 until kvnet has seen the object.
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// The condition Ready says whether the object works, and if not, why.
+	// The condition Ready says whether the object works, and if not, why. Degraded says whether a part of it does not.
 	// +listType=map
 	// +listMapKey=type
 	// +kubebuilder:validation:MaxItems=8
