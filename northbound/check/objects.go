@@ -99,7 +99,7 @@ func (c *checker) migrationTargets(p *model.Port) {
 func (c *checker) pool(n *model.Network) {
 	if first, last := decide.PoolRange(n); first != last && decide.AddressPoolOf(c.DB.View, n).Free() == 0 {
 		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its address pool %s-%s is exhausted", first, last),
-			"delete unused ports and floating IPs, or widen "+poolField(n)+": "+c.edit(model.RefOf(n))).
+			"delete unused ports and floating IPs, or widen "+diagnosis.FieldToWiden(n)+": "+c.edit(model.RefOf(n))).
 			affects("new VMs and other objects that need an address in it")
 	}
 	if n.HasFloatingPool() && decide.FloatingPoolOf(c.DB.View, n).Free() == 0 {

@@ -69,14 +69,6 @@ func (c *checker) addGateway(which string) string {
 	return "give " + which + " worker enableGateway and gatewayBridgeName, or add a node of type GATEWAY"
 }
 
-// poolField returns the name that a network's ipPool has for its owner.
-func poolField(n *model.Network) string {
-	if n.IsTeams() {
-		return "pool"
-	}
-	return "ipPool"
-}
-
 // setServers says how to give all servers a boolean flag with the value true.
 func (c *checker) setServers(flag string) string {
 	if c.usesChart() {

@@ -136,7 +136,7 @@ func TestARefusedPodLearnsWhyAndTakesNoAddress(t *testing.T) {
 		teamYAML(team.KindNetwork, "api", "{cidr: 10.96.0.0/24}"), teamYAML(team.KindNetwork, "dns", "{cidr: 10.97.0.0/24}"))
 	first := l.start("red", "first", "tiny")
 	for networks, want := range map[string]string{
-		"tiny": "Enlarge", "api": "covers 10.96.0.1", "dns": "covers 10.97.0.10", "blue/app": "admits the VMs of namespace red", "outside": "is external",
+		"tiny": "Widen", "api": "covers 10.96.0.1", "dns": "covers 10.97.0.10", "blue/app": "admits the VMs of namespace red", "outside": "is external",
 		"tiny@other":                                  "entries of the annotation",
 		withIPs("", "tiny", "10.1.0.2"):               `in use by pod "first"`,
 		withIPs("", "tiny", "10.2.0.2"):               "not a host address",
@@ -213,7 +213,7 @@ func TestAFullPoolGivesNoOtherTeamTheAddressOfALostPort(t *testing.T) {
 	l.start("blue", "a", "lan")
 	offer("{matchLabels: {team: red}}")
 	wantEqual(t, "without a grant", l.ports(), "map[]")
-	l.refused(l.start("red", "b", "lan").Refusal, "Enlarge")
+	l.refused(l.start("red", "b", "lan").Refusal, "Widen")
 	offer("{}")
 	wantEqual(t, "with the grant", l.ports(), "map[blue/a/net1:10.1.0.2]")
 }

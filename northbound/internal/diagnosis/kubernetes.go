@@ -21,6 +21,10 @@ var (
 		Name: "LimitExceeded", Severity: lint.Degraded, Field: "spec",
 		Summary: "A VM or a Service exceeds a limit, and gets only what fits.",
 	}
+	PoolExhausted = &lint.Check{
+		Name: "PoolExhausted", Severity: lint.Degraded, Field: "cidr",
+		Summary: "A Network or ProviderNetwork has no free address.",
+	}
 	IdleField = &lint.Check{
 		Name: "IdleField", Severity: lint.Advisory, Field: "spec",
 		Summary: "A field or an annotation has no effect beside the object's other settings.",
@@ -112,7 +116,7 @@ var (
 )
 
 var kubernetesChecks = lint.Table{
-	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
+	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, PoolExhausted, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
 	MissingInterface, PodRangeOverlap,

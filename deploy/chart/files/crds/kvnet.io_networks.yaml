@@ -109,7 +109,8 @@ spec:
                 type: object
               cidr:
                 description: The network's IPv4 prefix, of 8 to 30 bits. Only a plain
-                  Network has none. Immutable.
+                  Network has none. It can change only to a wider prefix with the
+                  same first address.
                 maxLength: 18
                 type: string
                 x-kubernetes-validations:
@@ -119,8 +120,9 @@ spec:
                 - message: must have 8 to 30 bits
                   rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength()
                     <= 30'
-                - message: is immutable
-                  rule: self == oldSelf
+                - message: can change only to a wider prefix with the same first address
+                  rule: self == oldSelf || isCIDR(self) && cidr(self).containsCIDR(oldSelf)
+                    && cidr(oldSelf).containsIP(cidr(self).ip())
               cidr6:
                 description: 'Adds IPv6: a /64, or auto for a unique local one. A
                   change renumbers the VMs.'

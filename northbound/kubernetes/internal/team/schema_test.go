@@ -113,6 +113,8 @@ func TestSchemasAreCurrentDescribedAndBounded(t *testing.T) {
 
 // relaxedRules maps a CEL rule to the released one that it replaces, and whose objects it still accepts.
 var relaxedRules = map[string]string{
+	"self == oldSelf || isCIDR(self) && cidr(self).containsCIDR(oldSelf) && cidr(oldSelf).containsIP(cidr(self).ip())": "self == oldSelf",
+
 	"isCIDR(self) && cidr(self) in [cidr(self).masked()]":                                  "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
 	"isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) in [cidr(self).masked()]": "isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()",
 }

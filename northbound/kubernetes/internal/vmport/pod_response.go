@@ -54,7 +54,7 @@ func (r *request) podRemedy(err error) string {
 	case errors.Is(err, errDenied):
 		return "Use a network that exists and admits the VMs of namespace " + r.vm.Namespace
 	case errors.As(err, new(*store.NoAddressError)):
-		return "Enlarge the network's pool, or delete pods or VMs in it"
+		return "Widen the network's cidr or pool, or delete pods or VMs in it"
 	case errors.Is(err, store.ErrNoSpace):
 		return "Ask the administrator to run kvnet check"
 	case errors.Is(err, errHidesClusterIP):

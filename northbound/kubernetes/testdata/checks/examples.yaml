@@ -52,6 +52,9 @@ examples:
 - check: EmptyValue
   says: 'egress has no value, so it counts as absent: give it one or remove it, and apply the file again'
   objects: [{<<: *group, spec: {vmSelector: {}, egress: null, ingress: []}}]
+- check: PoolExhausted
+  says: 'no address of 10.10.0.2 to 10.10.0.2 is free: delete what is unused, or widen cidr'
+  objects: [*vm, {<<: *app, spec: {cidr: 10.10.0.0/30}}]
 - check: UnusableAddress
   says: 'ipAddress 10.10.0.255 is the broadcast address'
   objects:
