@@ -118,6 +118,9 @@ spec:
                         - message: must be a prefix without host bits, such as 10.10.0.0/24
                             or 2001:db8::/64; write one address with /32 or /128
                           rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
+                        - message: is a default route, but a peering leads only to
+                            the peer's own networks
+                          rule: '!self.endsWith(''/0'')'
                       maxItems: 256
                       minItems: 1
                       type: array
@@ -129,10 +132,11 @@ spec:
                       minLength: 8
                       type: string
                     namespace:
+                      default: ""
                       description: The namespace of the other Router. Defaults to
                         this one's.
                       maxLength: 63
-                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$
                       type: string
                     router:
                       description: The name of the other Router.
@@ -146,6 +150,10 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+                x-kubernetes-list-map-keys:
+                - namespace
+                - router
+                x-kubernetes-list-type: map
                 x-kubernetes-validations:
                 - message: may have at most 256 cidrs in all
                   rule: self.map(p, size(p.cidrs)).sum() <= 256

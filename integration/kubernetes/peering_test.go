@@ -230,9 +230,9 @@ func TestTwoTeamsPeerAndEitherEndsIt(t *testing.T) {
 	blue.consent()
 
 	l.expectEnd("an invalid edit", func() {
-		red.asUser("apply -f -", red.router("{namespace: blue, router: edge, key: 4f9c27d1, cidrs: [0.0.0.0/0]}"))
+		red.asUser("apply -f -", red.router("{namespace: blue, router: edge, key: 4f9c27d1, cidrs: [10.10.0.0/16, 10.10.1.0/24]}"))
 	})
-	red.shows(`"reason":"Invalid"`, "peerings[0].cidrs[0] 0.0.0.0/0 is a default route")
+	red.shows(`"reason":"Invalid"`, "peerings[0].cidrs[1] 10.10.1.0/24 overlaps")
 	red.consent()
 
 	// kvnet keeps the stored router during the first minute of its CRD.

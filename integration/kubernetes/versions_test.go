@@ -106,9 +106,13 @@ func (f specForm) manifest(name, fields string) string {
 // largestRules must stay within the cost of CEL that an API server allows at run time.
 var largestRules = "[" + strings.Repeat("{cidr: '::/0', except: ["+strings.Repeat("'fd00::/8',", 64)+"]},", 64) + "]"
 
-// peerings returns the spec of a Router with equal entries.
+// peerings returns the spec of a Router with entries that differ only in their router.
 func peerings(count int, fields string) string {
-	return "networks: [a], peerings: [" + strings.Repeat("{router: edge, "+fields+"},", count) + "]"
+	var entries strings.Builder
+	for i := range count {
+		fmt.Fprintf(&entries, "{router: r%d, %s},", i, fields)
+	}
+	return "networks: [a], peerings: [" + entries.String() + "]"
 }
 
 // verdicts has the refusal of each spec. Those without one are accepted.
@@ -159,6 +163,10 @@ var verdicts = []struct {
 	{aRouter, peerings(1, "key: 4f9c27d1"), "spec.peerings[0].cidrs"},
 	{aRouter, peerings(1, "key: 4f9c27d1, cidrs: []"), "spec.peerings[0].cidrs"},
 	{aRouter, peerings(1, "key: 4f9c27d1, cidrs: ['fd00:50::1/48']"), "without host bits"},
+	{aRouter, peerings(1, "key: 4f9c27d1, cidrs: [0.0.0.0/0]"), "is a default route"},
+	{aRouter, peerings(1, "key: 4f9c27d1, cidrs: ['::/0']"), "is a default route"},
+	{aRouter, strings.Replace(peerings(2, "key: 4f9c27d1, cidrs: [10.50.0.0/16]"), "r1", "r0", 1), "Duplicate value"},
+	{aRouter, strings.Replace(peerings(2, "key: 4f9c27d1, cidrs: [10.50.0.0/16]"), "r1", "r0, namespace: red", 1), ""},
 	{aRouter, peerings(65, "key: 4f9c27d1, cidrs: [10.50.0.0/16]"), "at most 64"},
 	{aRouter, peerings(64, "key: 4f9c27d1, cidrs: ["+strings.Repeat("'fd00::/8',", 5)+"]"), "256 cidrs in all"},
 	{aRouter, peerings(64, "key: 4f9c27d1, cidrs: ["+strings.Repeat("'fd00::/8',", 4)+"]"), ""},
