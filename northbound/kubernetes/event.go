@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"time"
@@ -14,7 +15,7 @@ import (
 
 // eventAbout returns an event about the object. It is normal for a new object to wait, as for VMs that are being created.
 func eventAbout(o *source.Object, reason, text string) kubeevent.Event {
-	return kubeevent.Event{Tenant: o.Tenant(), APIVersion: o.Kind.Resource.GroupVersion().String(), Kind: o.Kind.Name,
+	return kubeevent.Event{Tenant: o.Tenant(), APIVersion: o.Kind.Resource.GroupVersion().String(), Kind: cmp.Or(o.KindName, o.Kind.Name),
 		Namespace: o.Namespace, Name: o.Name, UID: o.UID, Reason: reason, Text: text,
 		Normal: reason == reasonWaiting && isNew(o)}
 }

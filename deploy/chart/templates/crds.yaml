@@ -4,6 +4,13 @@
 {{- $crd := $.Files.Get $path | fromYaml }}
 {{- if eq (get $crd "kind") "CustomResourceDefinition" }}
 {{- $_ := merge $crd.metadata (dict "labels" (include "kvnet.labels" $ | fromYaml) "annotations" (dict "helm.sh/resource-policy" "keep")) }}
+{{- /* A fork of ONOS spells this kind FloatingIp, and the API server lets nobody change it. */}}
+{{- if eq $crd.metadata.name "floatingips.kubevirt.io" }}
+{{- $kind := $.Values.crds.floatingIPKind | default $crd.spec.names.kind }}
+{{- $existing := lookup $crd.apiVersion $crd.kind "" $crd.metadata.name | dig "spec" "names" dict }}
+{{- $_ := set $crd.spec.names "kind" ($existing.kind | default $kind) }}
+{{- $_ := set $crd.spec.names "listKind" ($existing.listKind | default (print $kind "List")) }}
+{{- end }}
 ---
 {{ toYaml $crd }}
 {{- end }}

@@ -22,8 +22,9 @@ func (o *Object) check(annotations map[string]string, raw []byte) {
 		found = o.VM.warnings
 		ignored += "," + o.VM.ignoredChecks
 	case o.Kind == Nodes:
-		found = append(unreadJSON[GatewayConfig](GatewayAnnotation, annotations[GatewayAnnotation]),
-			unreadJSON[[]physnetConfig](PhysnetAnnotation, annotations[PhysnetAnnotation])...)
+		found = slices.Concat(unreadJSON[GatewayConfig](GatewayAnnotation, annotations[GatewayAnnotation]),
+			unreadJSON[[]physnetConfig](PhysnetAnnotation, annotations[PhysnetAnnotation]),
+			unreadJSON[tunnelConfig](tunnelAnnotation, annotations[tunnelAnnotation]))
 	case o.Kind == NetworkDefinitions && o.Wanted != nil:
 		found = append(o.Plugin.mismatches(o.Wanted.Apply(nil).(*model.Network)), unreadOfNetwork(o.Name, annotations[NetworkAnnotation])...)
 	case o.Kind == TeamKinds[team.KindService] && (o.Service == nil || o.Service.classless != nil):

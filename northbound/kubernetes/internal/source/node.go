@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,8 @@ const (
 	dataIPAnnotation  = "sonaproject.github.io/data-ip"
 	GatewayAnnotation = "sonaproject.github.io/gateway-config"
 	PhysnetAnnotation = "sonaproject.github.io/physnet-config"
+	// tunnelAnnotation replaces dataIPAnnotation in a fork of ONOS.
+	tunnelAnnotation = "sonaproject.github.io/tunnel-config"
 )
 
 // rolePrefix begins the labels and the taints that say what a node is for.
@@ -83,15 +86,12 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 	if _, err := netip.ParseAddr(*n.ManagementIP); err != nil {
 		return nil, fmt.Errorf("status.addresses: InternalIP %q is not an IP address", model.Shown(*n.ManagementIP))
 	}
-	n.DataIP = n.ManagementIP
-	if ip, ok := m.Annotations[dataIPAnnotation]; ok {
-		if a, err := netip.ParseAddr(ip); err != nil || a.IsUnspecified() || a.IsMulticast() {
-			return nil, fmt.Errorf("annotation %s: %q is not the IP address of a host", dataIPAnnotation, model.Shown(ip))
-		}
-		n.DataIP = &ip
+	dataIP, err := dataIPOf(m.Annotations)
+	if err != nil {
+		return nil, err
 	}
+	n.DataIP = cmp.Or(dataIP, n.ManagementIP)
 	if text, ok := m.Annotations[PhysnetAnnotation]; ok {
-		var err error
 		if n.PhysIntfs, err = physicalInterfaces(text); err != nil {
 			return nil, fmt.Errorf("annotation %s: %w", PhysnetAnnotation, err)
 		}
@@ -101,6 +101,31 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 		return nil, faults.Err()
 	}
 	return node{n}, nil
+}
+
+// tunnelConfig is the value of tunnelAnnotation.
+type tunnelConfig struct {
+	IP string `json:"ip"`
+}
+
+// dataIPOf returns the tunnel endpoint that the annotations of a node name, or nil.
+func dataIPOf(annotations map[string]string) (*string, error) {
+	name := dataIPAnnotation
+	ip, isSet := annotations[name]
+	if text, ok := annotations[tunnelAnnotation]; ok {
+		var config tunnelConfig
+		if err := decodeJSON(text, &config); err != nil {
+			return nil, fmt.Errorf("annotation %s: %w", tunnelAnnotation, err)
+		}
+		name, ip, isSet = tunnelAnnotation+": ip", config.IP, true
+	}
+	if !isSet {
+		return nil, nil
+	}
+	if a, err := netip.ParseAddr(ip); err != nil || a.IsUnspecified() || a.IsMulticast() {
+		return nil, fmt.Errorf("annotation %s: %q is not the IP address of a host", name, model.Shown(ip))
+	}
+	return &ip, nil
 }
 
 func isIPv4(text string) bool {

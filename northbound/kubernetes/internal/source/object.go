@@ -33,6 +33,8 @@ type Object struct {
 	// ObjectMeta has only the fields that Read copies.
 	metav1.ObjectMeta
 	Kind *Kind
+	// KindName is how the object spells its kind, if that differs from Kind.Name, as in the CRDs of a fork of ONOS.
+	KindName string
 	// Wanted is nil if the object wants nothing, and if Err says why it can't have it.
 	Wanted Wanted
 	Err    error
@@ -67,6 +69,7 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 		return readPod(raw)
 	}
 	var head struct {
+		Kind     string            `json:"kind"`
 		Metadata metav1.ObjectMeta `json:"metadata"`
 		Status   json.RawMessage   `json:"status"`
 	}
@@ -75,6 +78,9 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 	}
 	m := &head.Metadata
 	o := k.newObject(m)
+	if head.Kind != k.Name {
+		o.KindName = head.Kind
+	}
 	o.ReadAllocated(m.Annotations)
 	if k.parse != nil {
 		o.Labels, o.OwnerReferences, o.RawStatus = m.Labels, m.OwnerReferences, head.Status
