@@ -41,6 +41,8 @@ type Allocated struct {
 	HealthCheck  bool  `json:"healthCheck,omitempty"`
 	DNSDomain    bool  `json:"dnsDomain,omitempty"`
 	InheritsDNS  bool  `json:"inheritsDns,omitempty"`
+	// ExplicitMTU says that MTU is no default, but came from the spec.
+	ExplicitMTU bool `json:"explicitMtu,omitempty"`
 }
 
 // Interface is what an interface of a VM has got.
@@ -133,6 +135,14 @@ func (c Claim) wellFormed() bool {
 // IsZero reports whether nothing is recorded, as for a new object.
 func (a Allocated) IsZero() bool { return a.Name == "" }
 
+// defaultMTU returns the MTU that kvnet has chosen for a network, or 0.
+func (a Allocated) defaultMTU() int32 {
+	if a.ExplicitMTU {
+		return 0
+	}
+	return a.MTU
+}
+
 // Claims returns the values that only one object can have.
 func (a Allocated) Claims() (out []Claim) {
 	all := []Claim{a.VIP, a.External}
@@ -212,6 +222,7 @@ func (a Allocated) WithStored(db state.View, ref Ref) (_ Allocated, ok bool) {
 		ok = true
 		if n, is := o.(*model.Network); is {
 			a.MTU = n.MTU
+			a.ExplicitMTU = n.ExplicitMTU
 			a.HostName = n.HostNameByDefault
 			a.NoDefaultDNS = n.NoDefaultDNS
 			a.DNSDomain = n.DNSDomainByDefault

@@ -48,7 +48,8 @@ func (t Translator) hasGuests(network *Object) bool {
 }
 
 func (t Translator) translatePlain(r *Result, o *Object, spec *NetworkSpec, old *model.Network) {
-	n := model.PlainNetwork(o.ID(), cmp.Or(spec.MTU, t.networkDefaults(o).MTU))
+	n := model.PlainNetwork(o.ID(), cmp.Or(spec.MTU, t.networkDefaults(o).defaultMTU()))
+	n.ExplicitMTU = spec.MTU != 0
 	if n.MTU == 0 {
 		n.MTU = defaults.FittingPlainMTU(t.DB)
 	}
