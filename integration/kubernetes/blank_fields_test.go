@@ -52,12 +52,12 @@ func blankFields() []blankField {
 		{aPolicy, "ingress: [{}], vmSelector: null", rejected},
 		{aNetwork, "bandwidth: null", warned},
 		{aNetwork, "bandwidth: {ingress: 1M, egress: null}", warned},
-		{specForm{"ProviderNetwork", "physicalNetwork: NAME, cidr: 10.0.0.0/24, "}, "namespaceSelector: {}, external: true, blockedPrefixes: null", warned},
+		{specForm{"ProviderNetwork", "physicalNetwork: NAME, cidr: 10.0.0.0/24, pool: {start: 10.0.0.2, end: 10.0.0.254}, "}, "namespaceSelector: {}, external: true, blockedPrefixes: null", warned},
 	}
 	for _, form := range []specForm{
 		{"SecurityGroup", "ingress: [], vmSelector: "},
 		{"Network", "cidr: 10.0.0.0/24, namespaceSelector: "},
-		{"ProviderNetwork", "physicalNetwork: NAME, cidr: 10.0.0.0/24, namespaceSelector: "},
+		{"ProviderNetwork", "physicalNetwork: NAME, cidr: 10.0.0.0/24, pool: {start: 10.0.0.2, end: 10.0.0.254}, namespaceSelector: "},
 		{"FirewallPolicy", "priority: 1, action: Deny, egress: [{}], namespaceSelector: "},
 		{"FirewallPolicy", "priority: 1, action: Deny, egress: [{}], namespaceSelector: {}, vmSelector: "},
 	} {

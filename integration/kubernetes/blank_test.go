@@ -26,7 +26,7 @@ var blankForms = []blankForm{
 	policyForm("cidr", "namespaceSelector: {}, ingress: [{cidr: %s}]", "192.0.2.0/24"),
 	policyForm("cidrs", "namespaceSelector: {}, ingress: [{cidrs: %s}]", "[192.0.2.0/24]"),
 	{"network", "Network", "{cidr: 10.1.0.0/24, namespaceSelector: {matchLabels: {team: %s}}}", "red"},
-	{"provider", "ProviderNetwork", "{physicalNetwork: lan, cidr: 10.2.0.0/24, namespaceSelector: {matchLabels: {team: %s}}}", "red"},
+	{"provider", "ProviderNetwork", "{physicalNetwork: lan, cidr: 10.2.0.0/24, pool: {start: 10.2.0.2, end: 10.2.0.254}, namespaceSelector: {matchLabels: {team: %s}}}", "red"},
 	{"group", "SecurityGroup", "{ingress: [{}], vmSelector: {matchLabels: {app: %s}}}", "db"},
 }
 

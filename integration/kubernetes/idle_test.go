@@ -39,7 +39,7 @@ func BenchmarkIdleCPU(b *testing.B) {
 	measure(0)
 
 	manifests := []string{teamManifest("ProviderNetwork", outside, fmt.Sprintf(
-		"{physicalNetwork: %s, cidr: 203.0.0.0/16, gateway: %s, external: true, routedPrefixes: [10.128.0.0/9], namespaceSelector: {}}", outside, PeerIP))}
+		"{physicalNetwork: %s, cidr: 203.0.0.0/16, pool: {start: 203.0.0.2, end: 203.0.255.254}, gateway: %s, external: true, routedPrefixes: [10.128.0.0/9], namespaceSelector: {}}", outside, PeerIP))}
 	must(k.Host(lab.External).IP(ctx, "route", "add", "203.0.0.0/16", "dev", "eth0"))
 	const perTeam = 10
 	for i := range idleRouters {

@@ -201,7 +201,7 @@ func TestVMsThroughTheSequencesOfKubeVirt(t *testing.T) {
 apiVersion: kvnet.io/v1alpha1
 kind: ProviderNetwork
 metadata: {name: lan}
-spec: {physicalNetwork: flt, cidr: 198.51.100.0/24, namespaceSelector: {}}`)
+spec: {physicalNetwork: flt, cidr: 198.51.100.0/24, pool: {start: 198.51.100.2, end: 198.51.100.254}, namespaceSelector: {}}`)
 	for _, c := range []struct {
 		name string
 		test func(tenant)

@@ -74,7 +74,7 @@ func TestBadAllowedMACsAreReportedAndLeftOut(t *testing.T) {
 func TestAProviderNetworkGrantsRangesOfMACs(t *testing.T) {
 	l := newTeamLab(t)
 	offer := func(more string) {
-		l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 192.0.2.0/24, namespaceSelector: {}, "+more+"}"))
+		l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 192.0.2.0/24, pool: {start: 192.0.2.2, end: 192.0.2.254}, namespaceSelector: {}, "+more+"}"))
 	}
 	offer("")
 	l.apply("blue", hypervisorYAML("lan", 1, `["`+firstNested+`","`+secondNested+`"]`))

@@ -55,7 +55,7 @@ func TestAVMOverridesItsNetworksBandwidthAndKeepsItsOwnWhileTheAnnotationIsInval
 func TestAGuestInANetworkCanOnlyLowerItsBandwidth(t *testing.T) {
 	l := newTeamLab(t)
 	lan := func(bandwidth string) {
-		l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 192.168.7.0/24, namespaceSelector: {}, bandwidth: "+bandwidth+"}"))
+		l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 192.168.7.0/24, pool: {start: 192.168.7.2, end: 192.168.7.254}, namespaceSelector: {}, bandwidth: "+bandwidth+"}"))
 	}
 	l.apply("", namespaceYAML("red", "{}"))
 	lan("{ingress: 100M, egress: 100M}")

@@ -88,7 +88,7 @@ func deniedPorts(t *testing.T, allowed map[string][]string) checkedStore {
 
 func TestAPolicySelectsThePortsOfAVMInEveryKindOfNetwork(t *testing.T) {
 	l := newTeamLab(t)
-	l.apply("", file(t, "networks.yaml"), teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 198.51.100.0/24, namespaceSelector: {}}"))
+	l.apply("", file(t, "networks.yaml"), teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, cidr: 198.51.100.0/24, pool: {start: 198.51.100.2, end: 198.51.100.254}, namespaceSelector: {}}"))
 	l.apply("red", teamYAML(team.KindNetwork, "shared", "{cidr: 10.9.0.0/24, namespaceSelector: {}}"), vmYAML("owner", "shared", 1, ""))
 	l.apply("blue", vmYAML("guest", "red/shared", 2, ""), vmYAML("onos", "default/office", 3, ""), instanceYAML("db", "lan", macOf(4), true, "labels: {}"))
 	l.apply("", denyYAML("all", everywhere, 25), denyYAML("blue", inBlue, 26), allowYAML("web", inBlue+onWeb))
@@ -405,7 +405,7 @@ func withBlankLabel(kind team.Kind, name, selector, rest string) string {
 func TestAStoredBlankLabelCostsNoVMItsPortOrGroup(t *testing.T) {
 	l := newRestoreLab(t)
 	write := func(object func(kind team.Kind, name, selector, rest string) string) {
-		l.apply("", object(team.KindProviderNetwork, "lan", "namespaceSelector", "physicalNetwork: lan, cidr: 198.51.100.0/24"))
+		l.apply("", object(team.KindProviderNetwork, "lan", "namespaceSelector", "physicalNetwork: lan, cidr: 198.51.100.0/24, pool: {start: 198.51.100.2, end: 198.51.100.254}"))
 		l.apply("red", object(team.KindNetwork, "shared", "namespaceSelector", "cidr: 10.9.0.0/24"))
 		l.apply("blue", object(team.KindSecurityGroup, "open", "vmSelector", "ingress: [{}]"))
 	}

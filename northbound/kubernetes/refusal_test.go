@@ -42,7 +42,7 @@ func (l *teamLab) setWorker(n int, uplinks string, st model.NodeStatus) {
 // newUplinkLab has a network of each kind, and the node w1 with their uplink.
 func newUplinkLab(t *testing.T) *restoreLab {
 	l := newRestoreLab(t)
-	l.apply("", officeYAML(""), teamYAML(team.KindProviderNetwork, "flat", "{physicalNetwork: lan, cidr: 192.0.2.0/24, namespaceSelector: {}}"))
+	l.apply("", officeYAML(""), teamYAML(team.KindProviderNetwork, "flat", "{physicalNetwork: lan, cidr: 192.0.2.0/24, pool: {start: 192.0.2.2, end: 192.0.2.254}, namespaceSelector: {}}"))
 	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), `{kind: NetworkAttachmentDefinition, metadata: {name: onos, annotations: {network-config:
   '{"type":"VLAN","segmentId":7,"mtu":1500,"cidr":"10.1.0.0/24","gatewayIp":"10.1.0.1","ipPool":{"start":"10.1.0.2","end":"10.1.0.9"}}'}},
   spec: {config: '{"type":"kvnet"}'}}`)

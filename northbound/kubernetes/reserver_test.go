@@ -12,7 +12,7 @@ import (
 
 func routingProviderYAML(selector string) string {
 	return teamYAML(team.KindProviderNetwork, "outside",
-		"{physicalNetwork: outside, cidr: 203.0.113.0/24, external: true, routedPrefixes: [10.10.0.0/16], namespaceSelector: {matchLabels: {"+selector+"}}}")
+		"{physicalNetwork: outside, cidr: 203.0.113.0/24, pool: {start: 203.0.113.2, end: 203.0.113.254}, external: true, routedPrefixes: [10.10.0.0/16], namespaceSelector: {matchLabels: {"+selector+"}}}")
 }
 
 // newRoutingContest has red route a prefix, for which blue's older Router waits.

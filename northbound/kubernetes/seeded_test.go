@@ -84,7 +84,7 @@ func seededManifests() (namespaced, global []string) {
 	global = []string{
 		teamYAML(team.KindProviderNetwork, "outside", `{physicalNetwork: outside, cidr: 203.0.113.0/24, pool: {start: 203.0.113.100, end: 203.0.113.199},
 			external: true, namespaceSelector: $SELECT, $OF_OUTSIDE}`),
-		teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: $SELECT, $OF_LAN}"),
+		teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, pool: {start: 192.168.7.2, end: 192.168.7.254}, namespaceSelector: $SELECT, $OF_LAN}"),
 		namespaceYAML("$TEAM", "{team: $TEAM}"),
 		definitionText("blue", "old", 10, "$OF_OLD", "kvnet"),
 		teamYAML(team.KindFirewallPolicy, "deny", "{priority: 1, action: Deny, namespaceSelector: $SELECT, $DIRECTION: [{protocol: TCP, port: $PORT}]}"),

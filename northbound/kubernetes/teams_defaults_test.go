@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"kvnet/northbound/kubernetes/internal/team"
@@ -31,5 +32,56 @@ func TestARemovedMTUReturnsToItsDefault(t *testing.T) {
 				wantEqual(t, "the MTU without the field", l.db.Snapshot().Network(c.id).MTU, c.mtu)
 			})
 		}
+	}
+}
+
+func lanYAML(fields string) string {
+	return teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, namespaceSelector: {}, "+fields+"}")
+}
+
+func TestAProviderNetworkHasNoDefaultPool(t *testing.T) {
+	l := newRestoreLab(t)
+	wantPool := func(when, want string) {
+		t.Helper()
+		l.converge()
+		wantEqual(t, "the pool "+when, l.db.Snapshot().Network("kvnet.io/lan").IPPool, want)
+	}
+	wantRefusal := func() {
+		t.Helper()
+		l.wantStatus(team.KindProviderNetwork, "lan", `"reason":"Invalid"`, "pool is required")
+		l.refused(l.events(), "pool is required")
+	}
+	l.apply("", lanYAML("cidr: 192.0.2.0/25"))
+	l.apply("blue", guest{name: "vm", network: "lan"}.machine())
+	wantRefusal()
+	l.wantIdentity("without a pool", "blue", "vm", "no port")
+
+	l.apply("", lanYAML("cidr: 192.0.2.0/25, ipv4Mode: External"))
+	l.apply("", lanYAML("cidr: 192.0.2.0/25"))
+	wantRefusal()
+	l.apply("red", guest{name: "vm", network: "lan"}.machine())
+	l.wantIdentity("while the stored mode is still External", "red", "vm", "no port")
+
+	const pool = "{192.0.2.50 192.0.2.59}"
+	l.apply("", lanYAML("cidr: 192.0.2.0/25, pool: {start: 192.0.2.50, end: 192.0.2.59}"))
+	wantPool("of the spec", pool)
+	l.refused(l.identity("red", "vm"), "192.0.2.5")
+	l.apply("", lanYAML("cidr: 192.0.2.0/24"))
+	wantPool("without the field, and with a wider cidr", pool)
+	l.replaceStore(nil)
+	wantPool("after the loss of the store", pool)
+}
+
+func TestAProviderNetworkFromABackupHasItsPool(t *testing.T) {
+	for recorded, want := range map[string]string{
+		`"mtu":1500`: "{192.0.2.2 192.0.2.254}", // v0.10.0
+		`"mtu":1500,"pool":{"start":"192.0.2.50","end":"192.0.2.59"}`: "{192.0.2.50 192.0.2.59}",
+	} {
+		t.Run(want, func(t *testing.T) {
+			l := newTeamLab(t)
+			annotation := `annotations: {kvnet.io/allocated: '{"kind":"ProviderNetwork","name":"lan",` + recorded + `}'}`
+			l.apply("", strings.Replace(lanYAML("cidr: 192.0.2.0/24"), `name: "lan"`, "name: lan, "+annotation, 1))
+			wantEqual(t, "the pool", l.db.Snapshot().Network("kvnet.io/lan").IPPool, want)
+		})
 	}
 }

@@ -129,8 +129,8 @@ func (l *teamLab) routed() state.View {
 func TestATeamGetsNoIPv6AddressOfAnother(t *testing.T) {
 	l := newTeamLab(t)
 	l.apply("", teamYAML(team.KindProviderNetwork, "lan",
-		"{physicalNetwork: lan, cidr: 10.6.0.0/24, cidr6: 'fd06::/64', gatewayIp6: 'fe80::ff:fe00:99', ipv6Mode: External, namespaceSelector: {}}"),
-		teamYAML(team.KindProviderNetwork, "leased", "{physicalNetwork: other, cidr: 10.7.0.0/24, cidr6: 'fd07::/64', gatewayIp6: 'fd07::a07:9', namespaceSelector: {}}"))
+		"{physicalNetwork: lan, cidr: 10.6.0.0/24, pool: {start: 10.6.0.2, end: 10.6.0.254}, cidr6: 'fd06::/64', gatewayIp6: 'fe80::ff:fe00:99', ipv6Mode: External, namespaceSelector: {}}"),
+		teamYAML(team.KindProviderNetwork, "leased", "{physicalNetwork: other, cidr: 10.7.0.0/24, pool: {start: 10.7.0.2, end: 10.7.0.254}, cidr6: 'fd07::/64', gatewayIp6: 'fd07::a07:9', namespaceSelector: {}}"))
 	l.apply("red", teamYAML(team.KindNetwork, "own", "{cidr: 10.8.0.0/24, cidr6: 'fd08::/64'}"))
 	ask := func(network, fields string) string {
 		return fmt.Sprintf(`annotations: {%s: '[{"network":%q,%s}]'}`, source.AddressesAnnotation, network, fields)

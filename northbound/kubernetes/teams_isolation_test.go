@@ -27,7 +27,7 @@ var upstreamMAC = model.MAC{0x52, 0x54, 0, 0, 0, 1}
 func TestNothingThatOneTeamDoesAffectsAnother(t *testing.T) {
 	l := newTeamLab(t)
 	l.inputs.Legacy = source.LegacyNamespaces{"kvnet"}
-	l.apply("", teamYAML(team.KindProviderNetwork, "lan", `{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: {},
+	l.apply("", teamYAML(team.KindProviderNetwork, "lan", `{physicalNetwork: external, vlan: 7, cidr: 192.168.7.0/24, pool: {start: 192.168.7.2, end: 192.168.7.254}, namespaceSelector: {},
 	  grantedAddresses: [192.168.7.0/24, 10.0.0.0/8], grantedMacs: [{start: "00:00:5e:00:01:00", end: "00:00:5e:00:01:ff"}]}`),
 		strings.Replace(example(t, "provider-network.yaml"), "physicalNetwork: outside", "physicalNetwork: external", 1))
 	for _, node := range recorded(t, "nodes.yaml") {

@@ -186,7 +186,7 @@ func TestOnlyANamespaceSelectorSharesANetwork(t *testing.T) {
 
 func TestAProviderNetworkServesOnlyTheNamespacesThatItSelects(t *testing.T) {
 	l := newTeamLab(t)
-	l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, vlan: 7, cidr: 192.168.7.0/24, namespaceSelector: {matchLabels: {team: blue}}}"))
+	l.apply("", teamYAML(team.KindProviderNetwork, "lan", "{physicalNetwork: lan, vlan: 7, cidr: 192.168.7.0/24, pool: {start: 192.168.7.2, end: 192.168.7.254}, namespaceSelector: {matchLabels: {team: blue}}}"))
 	for i, ns := range []string{"blue", "red"} {
 		l.populate(ns, i)
 		l.apply(ns, instanceYAML("printer", "lan", fmt.Sprintf("02:00:00:00:09:0%d", i), true, "labels: {}"),

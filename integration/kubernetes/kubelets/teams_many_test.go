@@ -15,7 +15,7 @@ const manyTeams = 200
 
 // largeProvider has three addresses for each team: SNAT, floating IP and Service.
 const largeProvider = `{apiVersion: kvnet.io/v1alpha1, kind: ProviderNetwork, metadata: {name: outside},
-  spec: {physicalNetwork: outside, cidr: 203.0.112.0/22, gateway: 203.0.113.1, external: true, namespaceSelector: {}}}`
+  spec: {physicalNetwork: outside, cidr: 203.0.112.0/22, pool: {start: 203.0.112.2, end: 203.0.115.254}, gateway: 203.0.113.1, external: true, namespaceSelector: {}}}`
 
 // allocated is what kvnet shows in the status of a team's object.
 type allocated struct {

@@ -318,8 +318,7 @@ spec:
                 - External
                 type: string
               mtu:
-                description: The MTU. Defaults to 1500. Removing the field keeps its
-                  value.
+                description: The MTU. Defaults to 1500.
                 format: int32
                 maximum: 9216
                 minimum: 576
@@ -412,8 +411,10 @@ spec:
                 - message: is immutable
                   rule: self == oldSelf
               pool:
-                description: The addresses that kvnet allocates. Defaults to all host
-                  addresses. A change takes no address away.
+                description: The addresses that kvnet allocates. In a Network, it
+                  defaults to all host addresses. A ProviderNetwork needs it, except
+                  with ipv4Mode External or on the node egress, and keeps its last
+                  one without it. A change takes no address away.
                 properties:
                   end:
                     description: The last address.

@@ -43,6 +43,8 @@ type Allocated struct {
 	InheritsDNS  bool  `json:"inheritsDns,omitempty"`
 	// ExplicitMTU says that MTU is no default, but came from the spec.
 	ExplicitMTU bool `json:"explicitMtu,omitempty"`
+	// Pool is the last one of a ProviderNetwork that needs one. It stays in effect if the spec has none.
+	Pool model.IPPool `json:"pool,omitzero"`
 }
 
 // Interface is what an interface of a VM has got.
@@ -223,6 +225,10 @@ func (a Allocated) WithStored(db state.View, ref Ref) (_ Allocated, ok bool) {
 		if n, is := o.(*model.Network); is {
 			a.MTU = n.MTU
 			a.ExplicitMTU = n.ExplicitMTU
+			a.Pool = model.IPPool{}
+			if ref.Kind == KindProviderNetwork && !n.ExternalIPv4 && !n.IsNodeEgress() {
+				a.Pool = n.IPPool
+			}
 			a.HostName = n.HostNameByDefault
 			a.NoDefaultDNS = n.NoDefaultDNS
 			a.DNSDomain = n.DNSDomainByDefault

@@ -24,7 +24,7 @@ const format1WithFloatingPool = `{"kind":"VirtualMachine","namespace":"blue","na
 
 func TestAnAnnotationOfFormat1IsReadWhole(t *testing.T) {
 	var all []Allocated
-	for _, sample := range []string{format1, format1WithDNS, format1WithFloatingPool, format1WithQualified} {
+	for _, sample := range []string{format1, format1WithDNS, format1WithFloatingPool, format1WithQualified, format1WithPool} {
 		a := ParseAllocated(sample, "VirtualMachine", "blue", "vm")
 		if got, err := json.Marshal(a); err != nil || string(got) != sample {
 			t.Errorf("%s is read as %s: %v", sample, got, err)
@@ -35,6 +35,8 @@ func TestAnAnnotationOfFormat1IsReadWhole(t *testing.T) {
 }
 
 const format1WithQualified = `{"kind":"VirtualMachine","namespace":"blue","name":"vm","interfaces":{"net":{"network":"blue/app","qualified":true}}}`
+
+const format1WithPool = `{"kind":"VirtualMachine","namespace":"blue","name":"vm","mtu":9000,"explicitMtu":true,"pool":{"start":"192.0.2.50","end":"192.0.2.59"}}`
 
 func FuzzParseAllocated(f *testing.F) {
 	f.Add(format1)

@@ -87,7 +87,7 @@ func readableSpec(kind Kind, raw []byte) Spec {
 	return nil
 }
 
-// fault says why an object is invalid, or has a list that is too large to be translated.
+// fault says why an object is invalid, lacks a pool, or has a list that is too large to be translated.
 func (t Translator) fault(o *Object) error {
 	if o.Err != nil {
 		return o.Err
@@ -97,6 +97,9 @@ func (t Translator) fault(o *Object) error {
 		if spec.large {
 			return inSpecTerms(model.CheckLimits(stored[*model.SecurityGroup](t.DB, o.ID()), spec.withoutPeers()))
 		}
+	case *ProviderNetworkSpec:
+		_, err := t.poolOf(o, spec)
+		return err
 	case *RouterSpec:
 		if len(spec.Networks) > model.MaxRouterNetworks {
 			return inSpecTerms(model.CheckLimits(stored[*model.Router](t.DB, o.ID()), &model.Router{Internal: spec.Networks}))

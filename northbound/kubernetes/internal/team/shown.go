@@ -52,6 +52,7 @@ func (t Translator) ReadShown(o *Object, status []byte, port PortStatus) Shown {
 	case *ProviderNetworkSpec:
 		n := decode[NetworkStatus](status)
 		s.MTU = orZero(n.MTU)
+		s.Pool = model.IPPool(orZero(n.Pool))
 		s.Zone = n.ConntrackZone
 	case *RouterSpec:
 		r := decode[RouterStatus](status)

@@ -36,7 +36,7 @@ examples:
 - check: MisleadingEgressFilter
   says: 'allowedPrefixes 172.16.0.0/24 has no effect'
   objects:
-  - {<<: *provider, metadata: {name: filtered}, spec: {physicalNetwork: external, vlan: 12, cidr: 192.168.2.0/24, namespaceSelector: {}, external: true, blockedPrefixes: [10.0.0.0/8], allowedPrefixes: [172.16.0.0/24]}}
+  - {<<: *provider, metadata: {name: filtered}, spec: {physicalNetwork: external, vlan: 12, cidr: 192.168.2.0/24, pool: {start: 192.168.2.2, end: 192.168.2.254}, namespaceSelector: {}, external: true, blockedPrefixes: [10.0.0.0/8], allowedPrefixes: [172.16.0.0/24]}}
 - check: IdleSourceRange
   says: 'loadBalancerSourceRanges 192.0.2.0/24 restricts nothing'
   objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, loadBalancerSourceRanges: [0.0.0.0/0, 192.0.2.0/24]}}]
@@ -82,16 +82,16 @@ examples:
 - check: SegmentInUse
   says: 'vlan 7 is the VLAN id of the older'
   objects:
-  - {<<: *provider, metadata: {name: first}, spec: {physicalNetwork: external, vlan: 7, cidr: 192.168.3.0/24, namespaceSelector: {}}}
-  - {<<: *provider, metadata: {name: second}, spec: {physicalNetwork: external, vlan: 7, cidr: 192.168.4.0/24, namespaceSelector: {}}}
+  - {<<: *provider, metadata: {name: first}, spec: {physicalNetwork: external, vlan: 7, cidr: 192.168.3.0/24, pool: {start: 192.168.3.2, end: 192.168.3.254}, namespaceSelector: {}}}
+  - {<<: *provider, metadata: {name: second}, spec: {physicalNetwork: external, vlan: 7, cidr: 192.168.4.0/24, pool: {start: 192.168.4.2, end: 192.168.4.254}, namespaceSelector: {}}}
 - check: NoUplink
   says: 'no node has wan in its uplinks'
-  objects: [{<<: *provider, metadata: {name: wan}, spec: {physicalNetwork: wan, vlan: 15, cidr: 192.168.5.0/24, namespaceSelector: {}}}]
+  objects: [{<<: *provider, metadata: {name: wan}, spec: {physicalNetwork: wan, vlan: 15, cidr: 192.168.5.0/24, pool: {start: 192.168.5.2, end: 192.168.5.254}, namespaceSelector: {}}}]
 - check: FloatingPoolOverlap
   says: 'floatingPool overlaps the cidr'
   objects:
-  - {<<: *provider, metadata: {name: overlapped}, spec: {physicalNetwork: external, vlan: 16, cidr: 198.18.0.0/24, namespaceSelector: {}}}
-  - {<<: *provider, metadata: {name: pooled}, spec: {physicalNetwork: external, vlan: 17, cidr: 192.168.7.0/24, namespaceSelector: {}, external: true, floatingPool: {start: 198.18.0.1, end: 198.18.0.9}}}
+  - {<<: *provider, metadata: {name: overlapped}, spec: {physicalNetwork: external, vlan: 16, cidr: 198.18.0.0/24, pool: {start: 198.18.0.2, end: 198.18.0.254}, namespaceSelector: {}}}
+  - {<<: *provider, metadata: {name: pooled}, spec: {physicalNetwork: external, vlan: 17, cidr: 192.168.7.0/24, pool: {start: 192.168.7.2, end: 192.168.7.254}, namespaceSelector: {}, external: true, floatingPool: {start: 198.18.0.1, end: 198.18.0.9}}}
 - check: RouterAsServer
   says: 'which resolves no names'
   objects: [*router, {<<: *app, spec: {cidr: 10.10.0.0/24, dnsDomain: '', dnsServers: [10.10.0.1]}}]
@@ -275,7 +275,7 @@ examples:
 - check: IdleField
   says: 'routerBandwidth has no effect'
   objects:
-  - {<<: *provider, metadata: {name: limited}, spec: {physicalNetwork: external, vlan: 18, cidr: 192.168.8.0/24, namespaceSelector: {}, routerBandwidth: {egress: 1M}}}
+  - {<<: *provider, metadata: {name: limited}, spec: {physicalNetwork: external, vlan: 18, cidr: 192.168.8.0/24, pool: {start: 192.168.8.2, end: 192.168.8.254}, namespaceSelector: {}, routerBandwidth: {egress: 1M}}}
 - check: PluginMismatch
   says: 'spec.config gives pods the mtu 1400'
   objects:
@@ -288,7 +288,7 @@ examples:
 - check: AddressOfDNSServer
   says: '192.168.53.53 is a DNS server'
   objects:
-  - {<<: *provider, metadata: {name: office}, spec: {physicalNetwork: external, vlan: 20, cidr: 192.168.53.0/24, namespaceSelector: {}, dnsServers: [192.168.53.53]}}
+  - {<<: *provider, metadata: {name: office}, spec: {physicalNetwork: external, vlan: 20, cidr: 192.168.53.0/24, pool: {start: 192.168.53.2, end: 192.168.53.254}, namespaceSelector: {}, dnsServers: [192.168.53.53]}}
   - {<<: *vm, spec: {runStrategy: Halted, template: {spec: {<<: *inApp, networks: [{name: net, multus: {networkName: office}}]}, metadata: {annotations: {interfaces: '[{"network":"office","ipAddress":"192.168.53.53"}]'}}}}}
 - check: SelectsNoVM
   says: 'vmSelector selects no VM'
