@@ -98,3 +98,27 @@ func TestARestoreKeepsTheReservationsOfAnEarlierRelease(t *testing.T) {
 	l.wantRouted("after the restore", "[10.10.0.0/24] []")
 	l.wantHoldings(want)
 }
+
+func TestAnInvalidRequestOutlastsTheMistakeOfAProviderNetwork(t *testing.T) {
+	for name, request := range map[string]string{"unreadable": "annotations: {interfaces: '['}", "refused": requesting("office", "10.0.0.9")} {
+		t.Run(name, func(t *testing.T) {
+			l := newRestoreLab(t)
+			good := guest{name: "vm", network: "office"}
+			l.apply("", officeYAML(""))
+			l.apply("blue", good.machine())
+			l.converge()
+			had := l.identity("blue", "vm")
+
+			l.apply("", strings.Replace(officeYAML(""), "namespaceSelector: {}", "namespaceSelector: {matchLabels: {teem: blue}}", 1))
+			l.apply("blue", guest{name: "vm", network: "office", meta: request}.machine())
+			l.apply("", officeYAML(""))
+			l.converge()
+			l.endReturnPeriod()
+			for i := range 3 { // as many as the pool has
+				l.apply("red", guest{name: fmt.Sprint("other", i), network: "office"}.machine())
+			}
+			l.apply("blue", good.machine())
+			l.wantIdentity("after both corrections", "blue", "vm", had)
+		})
+	}
+}

@@ -133,11 +133,25 @@ func (l *Ledger) reserveAll(ctx context.Context, in source.Input, stored, next *
 	return l.Reservations.Reserve(ctx, stored, lost)
 }
 
-// Review is reservation.Table.Review with the present grants.
+// Review is reservation.Table.Review with the present grants. The period does not begin while a holder cannot take its values back.
 func (l *Ledger) Review(ctx context.Context, network string, now time.Time) (remain bool, err error) {
 	return l.Reservations.Review(ctx, network, now, func(values []reservation.Value) []reservation.Value {
 		in := l.inputs.Latest()
+		if o := Holder(in.Snapshot, values[0].Holder); o != nil && cannotTakeBack(in, o, network) {
+			return values
+		}
 		return ungranted(in, in.DB.Network(network), values)
+	})
+}
+
+// cannotTakeBack reports whether an object is invalid, or is a VM that gets no port for an interface in a network.
+func cannotTakeBack(in source.Input, o *source.Object, network string) bool {
+	if o.Err != nil || o.VM == nil {
+		return o.Err != nil
+	}
+	ports := in.PortsOf(o)
+	return slices.ContainsFunc(o.VM.Interfaces, func(i source.Interface) bool {
+		return providerID(i.Network) == network && !slices.ContainsFunc(ports, func(p *model.Port) bool { return p.Origin.Part == i.Name })
 	})
 }
 

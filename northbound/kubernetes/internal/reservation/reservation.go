@@ -139,7 +139,7 @@ func (t *Table) Has(values []Value) bool {
 }
 
 // Review ends the reservations of a network that were given up, and those whose grant has been back for Period.
-// ungranted selects among the values of one holder.
+// ungranted selects among the values of one holder those whose period has yet to begin.
 func (t *Table) Review(ctx context.Context, id string, now time.Time, ungranted func([]Value) []Value) (remain bool, err error) {
 	if t.all()[id] == nil {
 		return false, nil
