@@ -58,4 +58,6 @@ type IPRequest struct {
 	NetworkID string
 	MAC       MAC
 	IP, IP6   netip.Addr
+	// OmittedRoutes are the granted prefixes that the plugin has not routed, separated by spaces.
+	OmittedRoutes string
 }

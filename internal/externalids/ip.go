@@ -11,6 +11,8 @@ const (
 	IPRequest = "kvnet-ip-request"
 	// IPResponse is an IPConfig in JSON. It stays, and tells later leaders what the pod has.
 	IPResponse = "kvnet-ip"
+	// OmittedRoutes has the routes of that response which overlap another interface of the pod, separated by spaces.
+	OmittedRoutes = "kvnet-omitted-routes"
 )
 
 // IPConfig is the leader's response to an IPRequest. An empty one leaves the interface without a port.

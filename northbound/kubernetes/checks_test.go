@@ -111,6 +111,10 @@ func (l *teamLab) observe(need string) {
 		podLab{teamLab: l}.connect()
 	case "a pod's interface":
 		podLab{l, map[string]model.Interface{}}.plug("blue/web/net1")
+	case "a route that the plugin omits":
+		pods := podLab{l, map[string]model.Interface{}}
+		pods.plug("blue/web/net1")
+		pods.omitRoutes("blue/web/net1", "10.244.0.0/16")
 	case "a broken host":
 		elect()
 		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})

@@ -246,3 +246,21 @@ func TestTheRemedyForARunningPodIsNotToEditIt(t *testing.T) {
 		t.Errorf("the remedy is %+v", r)
 	}
 }
+
+func (l podLab) omitRoutes(name, routes string) {
+	link := l.links[name]
+	link.IPRequest.OmittedRoutes = routes
+	l.links[name] = link
+	l.observe()
+}
+
+func TestAPodIsToldOfARouteThatThePluginOmits(t *testing.T) {
+	l := newConnectedPodLab(t)
+	l.start("blue", "a", "app,db")
+	l.plug("blue/a/net2")
+	own := l.db.Snapshot().Network("blue/app").CIDR
+	l.omitRoutes("blue/a/net2", own)
+	l.refused(l.findingsOf("a"))
+	l.omitRoutes("blue/a/net2", own+" 10.244.0.0/16")
+	l.refused(l.findingsOf("a"), `interface "net2": the pod has no route through its Router to 10.244.0.0/16, which overlaps`)
+}

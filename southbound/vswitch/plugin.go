@@ -97,6 +97,7 @@ func ipRequestOf(iface *ovsdb.Record) model.IPRequest {
 		return model.IPRequest{State: model.IPRefused}
 	}
 	r := model.IPRequest{State: model.IPGranted, NetworkID: c.Network, MAC: mac}
+	r.OmittedRoutes, _ = iface.Key("external_ids", externalids.OmittedRoutes)
 	for _, s := range c.Subnets {
 		if s.Prefix.Addr().Is4() {
 			r.IP = s.Address

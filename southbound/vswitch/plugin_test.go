@@ -36,10 +36,10 @@ func TestTheLeaderReadsTheAddressesOfPodsInFormat1(t *testing.T) {
 		sample("format-1-ip-plain.json"):   {State: model.IPGranted, NetworkID: "blue/lab", MAC: model.MAC{2, 0, 0, 0, 0, 6}},
 		sample("format-1-ip.json"): {
 			State: model.IPGranted, NetworkID: "blue/app", MAC: model.MAC{2, 0, 0, 0, 0, 5},
-			IP: netip.MustParseAddr("10.10.0.5"), IP6: netip.MustParseAddr("fd00:10::a0a:5"),
+			IP: netip.MustParseAddr("10.10.0.5"), IP6: netip.MustParseAddr("fd00:10::a0a:5"), OmittedRoutes: "10.244.0.0/16 fd00:20::/64",
 		},
 	} {
-		ids := map[string]string{"kvnet-ip-request": "true"}
+		ids := map[string]string{"kvnet-ip-request": "true", "kvnet-omitted-routes": want.OmittedRoutes}
 		if response != "" {
 			ids["kvnet-ip"] = response
 		}

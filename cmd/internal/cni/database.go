@@ -185,6 +185,15 @@ func insertPort(bridge ovsdb.UUID, name string, ids map[string]string) []ovsdb.O
 	}
 }
 
+// setExternalID sets a key of an attachment's Interface row.
+func (d *database) setExternalID(ctx context.Context, a attachment, key, value string) error {
+	_, err := d.session.Transact(ctx, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{
+		{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(key)},
+		{Column: "external_ids", Mutator: "insert", Value: ovsdb.Map{key: value}},
+	}, ovsdb.Condition{Column: "name", Function: "==", Value: ovsdb.Of(a.hostName())}))
+	return err
+}
+
 // waitAttached waits until ovs-vswitchd has opened the port of an attachment.
 func (d *database) waitAttached(ctx context.Context, a attachment) error {
 	slotAt := time.Now().Add(switchGrace)

@@ -10,7 +10,6 @@ import (
 
 	"kvnet/internal/externalids"
 	"kvnet/model"
-	"kvnet/southbound/ovsdb"
 )
 
 // assignMAC gives the container's interface the MAC of its VM's port, so that the guest has the same at each start.
@@ -33,11 +32,7 @@ func setMAC(ctx context.Context, db *database, s *sandbox, r *request, container
 		return fmt.Errorf("give interface %s the MAC %q: %w", r.ifName, model.Shown(text), err)
 	}
 	container.Attrs().HardwareAddr = net.HardwareAddr(mac[:])
-	_, err = db.session.Transact(ctx, ovsdb.Mutate(tableInterface, []ovsdb.Mutation{
-		{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of(externalids.AttachedMAC)},
-		{Column: "external_ids", Mutator: "insert", Value: ovsdb.Map{externalids.AttachedMAC: mac.String()}},
-	}, ovsdb.Condition{Column: "name", Function: "==", Value: ovsdb.Of(r.hostName())}))
-	return err
+	return db.setExternalID(ctx, r.attachment, externalids.AttachedMAC, mac.String())
 }
 
 // waitMAC returns the switch port once the leader has responded, or is known not to. A refusal is an error.

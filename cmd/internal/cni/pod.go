@@ -95,7 +95,11 @@ func configurePod(ctx context.Context, db *database, s *sandbox, r *request, lin
 	if err != nil || c.Network == "" {
 		return nil, err
 	}
-	if err := s.avoidOverlaps(&c); err != nil {
+	omitted, err := s.avoidOverlaps(&c)
+	if err == nil && len(omitted) > 0 {
+		err = db.setExternalID(ctx, r.attachment, externalids.OmittedRoutes, strings.Join(omitted, " "))
+	}
+	if err != nil {
 		return nil, err
 	}
 	if err := s.isolatePod(r, c); err != nil {

@@ -91,6 +91,7 @@ func TestAPodGetsItsAddressesAndKeepsItsPodNetwork(t *testing.T) {
 		return announced["10.10.0.5"] && announced["fd00:10::a0a:5"]
 	})
 	w.expectText(result, "10.10.0.5/24", "fd00:10::a0a:5/64", "02:00:00:00:00:05", "10.20.0.0/24", "!10.244.0.0")
+	w.expectText(w.sh("ovs-vsctl --bare --columns=external_ids list interface"), "kvnet-omitted-routes=10.244.0.0/")
 	w.expectText(w.in(c.Container, "ip address show net1; sysctl net.ipv6.conf.net1.accept_ra"), "fe80::ff:fe00:5", "!tentative", "accept_ra = 0")
 	for query, want := range map[string]string{
 		"192.0.2.1": "eth0", "10.244.0.9": "eth0", "10.20.0.9": "via 10.10.0.1", "fd00:20::9": "via fd00:10::1",

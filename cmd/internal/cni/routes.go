@@ -67,20 +67,27 @@ func nextHopOf(route netlink.Route) net.IP {
 	return route.Gw
 }
 
-// avoidOverlaps refuses a network that overlaps another interface, and leaves out such routes.
-func (s *sandbox) avoidOverlaps(c *externalids.IPConfig) error {
+// avoidOverlaps refuses a network that overlaps another interface, and removes and returns such routes.
+func (s *sandbox) avoidOverlaps(c *externalids.IPConfig) (omitted []string, err error) {
 	inUse, err := s.prefixesInUse()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i, subnet := range c.Subnets {
 		if at := slices.IndexFunc(inUse, subnet.Prefix.Overlaps); at >= 0 {
-			return errorf(types.ErrInvalidNetworkConfig, "network %s (%s) overlaps %s of another interface of the pod: use a prefix that overlaps neither the pod network nor the pod's other networks",
+			return nil, errorf(types.ErrInvalidNetworkConfig, "network %s (%s) overlaps %s of another interface of the pod: use a prefix that overlaps neither the pod network nor the pod's other networks",
 				c.Network, subnet.Prefix, inUse[at])
 		}
-		c.Subnets[i].Routes = slices.DeleteFunc(subnet.Routes, func(p netip.Prefix) bool { return slices.ContainsFunc(inUse, p.Overlaps) })
+		c.Subnets[i].Routes = nil
+		for _, route := range subnet.Routes {
+			if slices.ContainsFunc(inUse, route.Overlaps) {
+				omitted = append(omitted, route.String())
+			} else {
+				c.Subnets[i].Routes = append(c.Subnets[i].Routes, route)
+			}
+		}
 	}
-	return nil
+	return omitted, nil
 }
 
 // hasIPv6DefaultRoute reports whether the main table has one, on an interface with a source address for it.

@@ -109,6 +109,10 @@ var (
 		Name: "MissingInterface", Severity: lint.Degraded, Field: "metadata.annotations",
 		Summary: "A pod runs without an interface that it asks for.",
 	}
+	OmittedRoute = &lint.Check{
+		Name: "OmittedRoute", Severity: lint.Advisory, Field: "metadata.annotations",
+		Summary: "A pod has no route to a prefix of its Router, because that overlaps another of its interfaces.",
+	}
 	PodRangeOverlap = &lint.Check{
 		Name: "PodRangeOverlap", Severity: lint.Advisory, Field: "metadata.annotations",
 		Summary: "A pod's Network, or one of its routes, overlaps the `podCIDRs` of a Node.",
@@ -119,5 +123,5 @@ var kubernetesChecks = lint.Table{
 	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, PoolExhausted, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
-	MissingInterface, PodRangeOverlap,
+	MissingInterface, OmittedRoute, PodRangeOverlap,
 }

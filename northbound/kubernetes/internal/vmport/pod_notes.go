@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -28,6 +29,7 @@ func (p *planner) warnPod(o *source.Object, requests []*request) {
 	for _, r := range requests {
 		r.notePodEntry()
 		r.noteHiddenPods()
+		r.noteOmittedRoutes(requests)
 	}
 	warnings := slices.Clone(pod.Warnings)
 	isStarting := slices.ContainsFunc(requests, func(r *request) bool { return r.pod.isWaiting() })
@@ -81,5 +83,18 @@ func (r *request) noteHiddenPods() {
 	if len(overlaps) > 0 {
 		r.warn(diagnosis.PodRangeOverlap, "%s. The pod reaches those addresses through only one of its interfaces: give the Network or the route another prefix",
 			source.JoinFirst(overlaps))
+	}
+}
+
+// noteOmittedRoutes notes the routes that the plugin has left out. The pod needs none to the networks of its other interfaces.
+func (r *request) noteOmittedRoutes(all []*request) {
+	omitted := strings.Fields(r.pod.has.OmittedRoutes)
+	for _, other := range all {
+		n := r.in.DB.Network(other.attachment.network)
+		omitted = slices.DeleteFunc(omitted, func(route string) bool { return route == n.CIDR || route == n.CIDR6.String() })
+	}
+	if len(omitted) > 0 {
+		r.warn(diagnosis.OmittedRoute, "the pod has no route through its Router to %s, which overlaps another of its interfaces: "+
+			"give the Network or the route another prefix, and recreate the pod", source.JoinFirst(omitted))
 	}
 }

@@ -337,6 +337,10 @@ examples:
   says: 'the pod has no working interface "net1"'
   needs: a node that was read
   objects: [*app, {<<: *pod, status: {conditions: [{type: PodReadyToStartContainers, status: "True"}]}}]
+- check: OmittedRoute
+  says: 'the pod has no route through its Router to 10.244.0.0/16'
+  needs: a route that the plugin omits
+  objects: [*app, *pod]
 - check: PodRangeOverlap
   says: '10.10.0.0/24 overlaps the podCIDR of node w3'
   needs: a pod's interface
