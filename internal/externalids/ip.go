@@ -15,6 +15,9 @@ const (
 	OmittedRoutes = "kvnet-omitted-routes"
 )
 
+// NotALauncher is the MACRefusal for a pod that only has the name of a VM's. The plugin then attaches it like any other pod.
+const NotALauncher = "no VirtualMachineInstance owns the pod"
+
 // IPConfig is the leader's response to an IPRequest. An empty one leaves the interface without a port.
 // It is stored, so fields may be added, and none may change.
 type IPConfig struct {

@@ -66,6 +66,11 @@ func (s *session) responseFor(i *model.Interface) (r vmport.Response, known bool
 	return r, true
 }
 
+// isOrdinaryPod reports whether an interface belongs to a pod that is known to run no VM. id is as in model.Interface.
+func (s *session) isOrdinaryPod(id string) bool {
+	return s.inputs.Cache.Snapshot().ByUID(source.Pods, path.Dir(id)) != nil
+}
+
 // podsSince is the first rules version whose leader does not delete the ports of pods.
 const podsSince = 21
 

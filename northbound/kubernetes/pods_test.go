@@ -308,7 +308,8 @@ func TestPodsAreListedOnlyOnRequestAndFewAreKept(t *testing.T) {
 				return false
 			}
 			for _, pod := range []string{
-				podYAML("a", "app"), podYAML("plain", ""), podYAML("virt-launcher-a", "app"),
+				podYAML("a", "app"), podYAML("plain", ""),
+				strings.Replace(podYAML("virt-launcher-a", "app"), "labels:", "ownerReferences: [{kind: VirtualMachineInstance, name: a}], labels:", 1),
 				strings.Replace(podYAML("edited", "[{},{}]"), "/networks", "/network-status", 1),
 			} {
 				s.apply(pod)
@@ -360,4 +361,19 @@ func TestPortsEqualLivePodsThroughLostStores(t *testing.T) {
 			check("after the restore")
 		}
 	}
+}
+
+func TestAPodWithTheNameOfALauncherIsNoVMs(t *testing.T) {
+	s := newAPIServer(t)
+	s.apply(podYAML("virt-launcher-tools", "app"))
+	w := watchingWith(t, Config{Kubeconfig: s.kubeconfig(), AttachPods: true})
+	untilReason(t, w, "")
+	objects := w.now.Load().session.inputs.Cache
+	testenv.Until(t, "the pod", func() bool { return objects.Snapshot().Len(source.Pods) == 1 })
+	pod := objects.Snapshot().All(source.Pods)[0]
+	testenv.Until(t, "the response to its plugin", func() bool {
+		_, known := w.MACOf(pod.Namespace, pod.PodInterfaceID("net1"))
+		refusal, _ := w.RefusalOf("w1", pod.Namespace, pod.PodInterfaceID("net1"))
+		return known && refusal == externalids.NotALauncher
+	})
 }

@@ -27,6 +27,8 @@ func (w *Watcher) MACOf(namespace, id string) (mac model.MAC, known bool) {
 		return mac, errors.Is(a.problem, errNoServer)
 	case !a.session.gate.isOpen():
 		return mac, false
+	case a.session.isOrdinaryPod(id):
+		return mac, true // RefusalOf says so
 	default:
 		in := a.session.inputs.Latest()
 		return vmport.MACOf(in, a.session.ledger.At(in), namespace, id)

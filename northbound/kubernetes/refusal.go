@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvnet/internal/externalids"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
@@ -18,6 +19,9 @@ func (w *Watcher) RefusalOf(node, namespace, id string) (reason string, known bo
 	a := w.now.Load()
 	if a == nil || a.session == nil || !a.session.gate.isOpen() || !a.session.inputs.Latest().Listed(source.Machines, source.Instances, source.NetworkDefinitions) {
 		return "", !mayLoseUplink(w.c.DB.Snapshot().View, node, id)
+	}
+	if a.session.isOrdinaryPod(id) {
+		return externalids.NotALauncher, true
 	}
 	f := vmport.CheckMigration(a.session.inputs.Latest(), node, namespace, id)
 	if f == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/containernetworking/cni/pkg/skel"
 	"github.com/containernetworking/cni/pkg/types"
@@ -11,11 +12,12 @@ import (
 	"github.com/containernetworking/cni/pkg/version"
 	"github.com/vishvananda/netlink"
 
+	"kvnet/internal/agent/filter"
 	"kvnet/southbound/ovsdb"
 )
 
 // add implements ADD.
-func add(ctx context.Context, args *skel.CmdArgs) (err error) {
+func add(ctx context.Context, args *skel.CmdArgs) error {
 	c, err := parseConfig(args.StdinData)
 	if err != nil {
 		return err
@@ -24,11 +26,22 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := attach(ctx, c, r, args.Netns); !errors.Is(err, errNotALauncher) {
+		return err
+	}
+	if err := r.setRole(c, false); err != nil {
+		return err
+	}
+	return attach(ctx, c, r, args.Netns)
+}
+
+// attach gives a container its interface and prints the result, or rolls back.
+func attach(ctx context.Context, c *config, r *request, netns string) (err error) {
 	result, err := previousResult(c)
 	if err != nil {
 		return err
 	}
-	s, err := openSandbox(args.Netns)
+	s, err := openSandbox(netns)
 	if err != nil {
 		return err
 	}
@@ -55,10 +68,15 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 		return err
 	}
 	defer func() {
+		if errors.Is(err, errNotALauncher) {
+			if err := s.do(func() error { return filter.RemoveLauncher(r.ifName, guestBridge(r.ifName)) }); err != nil {
+				fmt.Fprintf(os.Stderr, "kvnet: rules for a VM stay in the pod: %v\n", err)
+			}
+		}
 		if err != nil {
 			err = errors.Join(err, rollBack(ctx, c.OVSDB, r.attachment))
 			if r.needsAddresses {
-				cleanUpPod(args.Netns, r.attachment)
+				cleanUpPod(netns, r.attachment)
 			}
 		}
 	}()
@@ -87,7 +105,7 @@ func add(ctx context.Context, args *skel.CmdArgs) (err error) {
 	if err != nil {
 		return err
 	}
-	result.Interfaces = append(result.Interfaces, describe(host, ""), describe(container, args.Netns))
+	result.Interfaces = append(result.Interfaces, describe(host, ""), describe(container, netns))
 	addToResult(result, subnets)
 	return types.PrintResult(result, resultVersion(c.CNIVersion))
 }

@@ -96,6 +96,8 @@ type request struct {
 	mtu int
 
 	clusterIngress bool
+	// isLauncher says that the pod runs a VM.
+	isLauncher bool
 	// needsAddresses says that the interface is for the pod itself, and not for a guest.
 	needsAddresses bool
 }
@@ -112,8 +114,7 @@ func parseRequest(c *config, args *skel.CmdArgs) (*request, error) {
 	if p := r.pod; p != (pod{}) && (p.namespace == "" || p.name == "" || p.uid == "") {
 		return nil, errorf(types.ErrInvalidEnvironmentVariables, "CNI_ARGS must have all of K8S_POD_NAMESPACE, K8S_POD_NAME and K8S_POD_UID, or none")
 	}
-	r.needsAddresses = c.AttachPods && r.pod != (pod{}) && !r.pod.isLauncher()
-	if err := r.checkPodLinkName(); err != nil {
+	if err := r.setRole(c, r.pod.hasLauncherName()); err != nil {
 		return nil, err
 	}
 	if mac = cmp.Or(c.RuntimeConfig.MAC, mac); mac != "" {
@@ -143,4 +144,11 @@ func parseArgs(text string, wanted map[string]*string) error {
 		}
 	}
 	return nil
+}
+
+// setRole decides whether the interface is for a guest or for the pod itself.
+func (r *request) setRole(c *config, isLauncher bool) error {
+	r.isLauncher = isLauncher
+	r.needsAddresses = c.AttachPods && r.pod != (pod{}) && !isLauncher
+	return r.checkPodLinkName()
 }

@@ -150,7 +150,7 @@ func (d *database) addPorts(ctx context.Context, bridge ovsdb.UUID, r *request, 
 		ids[externalids.PodUID] = r.pod.uid
 	}
 	// Also with a MAC of its own: a port is bound by its pod, so KubeVirt must not migrate a VM to one that the leader does not know.
-	if r.pod.isLauncher() && d.leaderAssignsMACs() {
+	if r.isLauncher && d.leaderAssignsMACs() {
 		ids[externalids.MACRequest] = "true"
 	}
 	if r.needsAddresses {

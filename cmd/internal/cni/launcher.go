@@ -11,6 +11,7 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/internal/agent/filter"
+	"kvnet/internal/externalids"
 	"kvnet/internal/istio"
 	"kvnet/model"
 )
@@ -23,7 +24,10 @@ const (
 	ingressLink = "kvnet0"
 )
 
-func (p pod) isLauncher() bool { return strings.HasPrefix(p.name, "virt-launcher-") }
+// errNotALauncher says that the leader has corrected what the pod's name suggests. The plugin is not told a pod's owner.
+var errNotALauncher = errors.New(externalids.NotALauncher)
+
+func (p pod) hasLauncherName() bool { return strings.HasPrefix(p.name, "virt-launcher-") }
 
 // guestBridge returns the name of the bridge by which KubeVirt will join a pod's interface to the guest.
 func guestBridge(ifName string) string { return "k6t-" + strings.TrimPrefix(ifName, "pod") }
@@ -99,7 +103,7 @@ func (s *sandbox) addIngress(r *request, userspace bool) (bool, error) {
 
 // prepareLauncher does what a VM's pod needs besides its interface, and reports whether it has added the cluster ingress.
 func (s *sandbox) prepareLauncher(r *request, link netlink.Link, userspace bool) (ingress bool, err error) {
-	if r.pod != (pod{}) && !r.pod.isLauncher() || r.ifName == podLink {
+	if r.pod != (pod{}) && !r.isLauncher || r.ifName == podLink {
 		return false, nil
 	}
 	// Most guests work without this, so they must start on a node that lacks nftables for bridges.
@@ -108,7 +112,7 @@ func (s *sandbox) prepareLauncher(r *request, link netlink.Link, userspace bool)
 	}
 	if !r.clusterIngress {
 		// A node without nftables must go on starting VMs.
-		if r.pod.isLauncher() {
+		if r.isLauncher {
 			if err := s.isolateGuest(r); err != nil {
 				fmt.Fprintf(os.Stderr, "kvnet: the guest is not isolated from its pod: %v\n", err)
 			}

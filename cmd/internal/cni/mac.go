@@ -42,6 +42,9 @@ func (d *database) waitMAC(ctx context.Context, a attachment) (switchPort, error
 	port, err := d.awaitResponse(ctx, a, responseGrace, missing, func(p switchPort) bool {
 		return !p.macRequested || p.macResponse != "" || p.macRefusal != "" || !d.leaderAssignsMACs()
 	})
+	if port.macRefusal == externalids.NotALauncher {
+		return port, errNotALauncher
+	}
 	if port.macRefusal != "" {
 		return port, errorf(types.ErrTryAgainLater, "%s", port.macRefusal)
 	}

@@ -179,6 +179,25 @@ func TestOnlyAPlainPodAsksForAddresses(t *testing.T) {
 	w.expectText(result, "net1", "!ips")
 }
 
+func TestAPodWithTheNameOfALauncherGetsItsAddresses(t *testing.T) {
+	w := newWorker(t)
+	w.sh(leaderAssignsMACs)
+	c, node := w.podIn("virt-launcher-tools")
+	c.Config["clusterIngress"] = true
+	var leader sync.WaitGroup
+	defer leader.Wait()
+	leader.Go(func() {
+		port := attachment{"lab", c.Container.Name, c.IfName}.hostName()
+		w.sh("ovs-vsctl --timeout 60 wait-until interface " + port + " external_ids:kvnet-mac-request=true")
+		w.sh("ovs-vsctl set interface " + port + ` 'external_ids:kvnet-mac-refusal="no VirtualMachineInstance owns the pod"'`)
+	})
+	result, err := w.addWith(c, w.storedResponse())
+	w.must(err)
+	w.expectText(result, "10.10.0.5/24", "fd00:10::a0a:5/64")
+	w.expectText(w.in(c.Container, "nft list tables; ip link"), "!ingress", "!kvnet-loopback", "!k6t", "!bridge", "!kvnet0")
+	w.must(probe.Ping(w.ctx, node, netip.MustParseAddr("10.244.0.5")))
+}
+
 func TestWaitingPodsLeaveSlotsToLaunchers(t *testing.T) {
 	socket := testsample.ServeDatabase(t, "../localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
 	var got []bool

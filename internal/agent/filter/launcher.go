@@ -17,7 +17,7 @@ func notTo(link string) []expr.Any   { return via(expr.MetaKeyOIFNAME, expr.CmpO
 
 // IsolateBridge keeps the pod from receiving or routing what arrives on a bridge, which need not exist yet.
 func IsolateBridge(bridge string) error {
-	w := replace(&nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet-" + bridge})
+	w := replace(podTable(bridge))
 	w.add(w.hook("input", nftables.ChainHookInput, afterDNAT), from(bridge), drop)
 	// With br_netfilter, the frames that the bridge switches pass this hook too.
 	w.add(w.hook("forward", nftables.ChainHookForward, afterDNAT), from(bridge), notTo(bridge), drop)
@@ -46,7 +46,7 @@ const guestBridges = "k6t-"
 
 // ApplyIngress replaces the table.
 func ApplyIngress(i Ingress) error {
-	w := replace(&nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet-ingress"})
+	w := replace(ingressTable)
 	raw := w.hook("prerouting-raw", nftables.ChainHookPrerouting, beforeDefragmentation)
 	// NAT turns conntrack on, and with br_netfilter that would see all traffic of the guest.
 	fromGuest := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(guestBridges)...)}
@@ -105,7 +105,7 @@ const (
 // It also gives later fragments the source i.Target, which a userspace switch cannot do without corrupting them.
 // It has a transaction of its own, because Linux 7.2 refuses it in a user namespace.
 func AllowFragmentation(i Ingress) error {
-	w := replace(&nftables.Table{Family: nftables.TableFamilyNetdev, Name: "kvnet-ingress"})
+	w := replace(fragmentationTable)
 	// In any other hook, Linux 7.2 accepts the rule and skips the write.
 	ingress := w.AddChain(&nftables.Chain{
 		Table: w.table, Name: "ingress", Type: nftables.ChainTypeFilter,

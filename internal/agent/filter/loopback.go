@@ -48,7 +48,7 @@ func ForwardLoopback(i Ingress) error {
 }
 
 func forwardLoopback(i Ingress, withhold []expr.Any) error {
-	w := replace(&nftables.Table{Family: nftables.TableFamilyINet, Name: "kvnet-loopback"})
+	w := replace(loopbackTable)
 	tried := attemptSet(w.table, 1, "tried")
 	refused := attemptSet(w.table, 2, "refused")
 	if err := errors.Join(w.AddSet(tried, nil), w.AddSet(refused, nil)); err != nil {

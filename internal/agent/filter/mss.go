@@ -27,7 +27,7 @@ var (
 // ClampBridgedMSS makes TCP fit the MTU of an interface of a pod, once that is a port of a bridge. A bridge drops larger
 // frames without an ICMP error. The rules name the interface by its index, because KubeVirt renames it.
 func ClampBridgedMSS(link string, index, mtu int) error {
-	w := replace(&nftables.Table{Family: nftables.TableFamilyBridge, Name: "kvnet-" + link})
+	w := replace(clampTable(link))
 	forward := w.hook("forward", nftables.ChainHookForward, bridgeFilter)
 	clamp := w.chain("clamp")
 	// The option limits what its receiver sends, and the other end may have no clamp.

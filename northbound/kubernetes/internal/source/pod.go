@@ -149,10 +149,15 @@ func (o *Object) PodInterface(name, namespace, network string) Interface {
 
 func (p *podJSON) mayAttach() bool {
 	hasEnded := p.Status.Phase == PhaseSucceeded || p.Status.Phase == PhaseFailed
-	if hasEnded || p.Spec.NodeName == "" || p.Spec.HostNetwork || strings.HasPrefix(p.Metadata.Name, LauncherPrefix) {
+	if hasEnded || p.Spec.NodeName == "" || p.Spec.HostNetwork || p.isLauncher() {
 		return false
 	}
 	return namesNetwork(p.Metadata.Annotations)
+}
+
+func (p *podJSON) isLauncher() bool {
+	return strings.HasPrefix(p.Metadata.Name, LauncherPrefix) &&
+		slices.ContainsFunc(p.Metadata.OwnerReferences, func(owner metav1.OwnerReference) bool { return owner.Kind == "VirtualMachineInstance" })
 }
 
 // namedPorts reads those of containers and sidecars. As in Kubernetes, the first with a name counts.
