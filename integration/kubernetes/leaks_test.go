@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,9 +46,9 @@ func expectDelivery(t *testing.T, from *netns.NS, to netip.Addr, at *probe.Captu
 
 func TestATeamsMistakeLeaksNothing(t *testing.T) {
 	l := newPeeringLab(t)
-	l.expectPeersTrafficToStayInside()
 	l.expectARemovedNetworkToLeaveThePeer()
 	l.expectABlankRuleToAdmitNobody()
+	l.expectPeersTrafficToStayInside()
 }
 
 func (l peeringLab) expectPeersTrafficToStayInside() {
@@ -84,6 +85,8 @@ func (l peeringLab) expectPeersTrafficToStayInside() {
 	blue.asUser(`patch krouter edge --type merge -p '{"metadata":{"finalizers":["example.com/hold"]}}'`, "")
 	expectDrop("a deletion that a finalizer holds", func() { blue.asUser("delete krouter edge --wait=false", "") })
 	blue.asUser(`patch krouter edge --type merge -p '{"metadata":{"finalizers":null}}'`, "")
+	// No controller empties the namespace here, so its VMs go on running.
+	expectDrop("the deletion of the namespace", func() { blue.kubectl("delete namespace blue --wait=false") })
 }
 
 func (l peeringLab) expectARemovedNetworkToLeaveThePeer() {
@@ -100,23 +103,26 @@ func (l peeringLab) expectARemovedNetworkToLeaveThePeer() {
 func (l peeringLab) expectABlankRuleToAdmitNobody() {
 	l.blue.consent()
 	l.red.consent()
-	for i, c := range []struct{ write, blank string }{
-		{"apply", "cidr: "},
-		{"apply --server-side --force-conflicts", "cidr: "},
-		{"apply", "cluster: false"},
+	for i, c := range []struct{ write, rule string }{
+		{"apply", "protocol: UDP, port: PORT, cidr: "},
+		{"apply --server-side --force-conflicts", "protocol: UDP, port: PORT, cidr: "},
+		{"apply", "protocol: UDP, port: PORT, cluster: false"},
+		{"apply", "protocol: UDP, port: "},
+		{"apply", "protocol: "},
 	} {
 		// The rule for the second port shows that the switch has the group.
 		port := uint16(5000 + 2*i)
 		l.red.asUser(c.write+" -f -", teamManifest("SecurityGroup", "peer", fmt.Sprintf(`{vmSelector: {}, ipFamilies: [IPv4, IPv6],
-			ingress: [{network: app}, {protocol: UDP, port: %d, %s}, {protocol: UDP, port: %d}]}`, port, c.blank, port+1)))
+			ingress: [{network: app}, {%s}, {protocol: UDP, port: %d}]}`, strings.ReplaceAll(c.rule, "PORT", fmt.Sprint(port)), port+1)))
 		for family := range l.blue.addresses {
 			l.red.openUDP(family, port+1) // A closed port would answer with an error.
 			l.expectArrival([]peerSocket{l.blue.openUDP(family, port+1)})
 			if passed := passing([]peerSocket{l.blue.openUDP(family, port)}); len(passed) > 0 {
-				l.t.Errorf("after %s of %q these pass: %v", c.write, c.blank, passed)
+				l.t.Errorf("after %s of %q these pass: %v", c.write, c.rule, passed)
 			}
 		}
 	}
+	l.red.asUser("apply -f -", teamManifest("SecurityGroup", "peer", "{vmSelector: {}, ipFamilies: [IPv4, IPv6], ingress: [{}]}"))
 }
 
 func TestATeamCannotTakeTheMACOfTheLANsRouter(t *testing.T) {
