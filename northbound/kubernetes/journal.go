@@ -88,7 +88,7 @@ func (j *journal) reportWidening(old, next *source.Object) {
 
 // record takes the result of a reconciliation. Each finding is logged and becomes an event once.
 func (j *journal) record(x subject, err error) {
-	if errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, source.ErrUnsynced) || errors.Is(err, errViewPending) {
+	if errors.Is(err, store.ErrConflict) && !isTaken(err) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, source.ErrUnsynced) || errors.Is(err, errViewPending) {
 		return // the next attempt will tell
 	}
 	if err == nil {

@@ -46,6 +46,8 @@ func (l *legacyReconciler) reconcile(ctx context.Context, x subject) error {
 		refusal = upgrade
 	} else if errors.Is(err, model.ErrUnencryptable) {
 		refusal = model.ErrUnencryptable
+	} else if isTaken(err) {
+		refusal = err
 	}
 	if refusal == nil || len(candidates) == 0 {
 		return errors.Join(findings, err)

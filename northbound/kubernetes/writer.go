@@ -61,11 +61,17 @@ func (w *writer) put(ctx context.Context, writes ...store.Write) error {
 	if refused, ok := errors.AsType[*store.NoAddressError](err); ok {
 		return refused // a team reads it, so it goes without the store's context
 	}
+	if taken, ok := errors.AsType[*store.TakenError](err); ok {
+		return source.Transient(taken) // the holder may be newer than the decision, and the next one avoids it
+	}
 	if err != nil {
 		return err
 	}
 	return w.inputs.DB.WaitRevision(ctx, revision)
 }
+
+// isTaken reports whether the store has refused a write because another object uses one of its values.
+func isTaken(err error) bool { return errors.As(err, new(*store.TakenError)) }
 
 // allocate is replace for an object that may lack what the store allocates.
 func (w *writer) allocate(ctx context.Context, old, next model.Object) error {
@@ -83,6 +89,9 @@ func (w *writer) allocateWith(ctx context.Context, old, next model.Object, how s
 	how.Granted = func(namespace string) bool { return w.inputs.Latest().Translator().MayUsePoolOf(next, namespace) }
 	ctx = store.WithWarnings(ctx, func(text string) { w.warnOfAllocation(next, text) })
 	revision, err := a.AllocateWith(ctx, w.term, store.Write{Old: old, New: next}, how)
+	if taken, ok := errors.AsType[*store.TakenError](err); ok {
+		return &store.AllocationError{Network: taken.Network, Reason: taken.Error()}
+	}
 	if err != nil {
 		return err
 	}
