@@ -146,7 +146,7 @@ func TestEgressReuseAfterARouterThatTheAgentNeverSaw(t *testing.T) {
 func TestEgressReuseAfterRulesThatOutlastTheirRouter(t *testing.T) {
 	r := newEgressReuse(t)
 	r.openRedConnections()
-	reconnect := r.rejectServer(w1, "tcp sport 6654")
+	reconnect := r.rejectServer(w1, r.Servers[0].Host, "tcp sport 6654")
 	r.Delete("router", "router1")
 	r.waitHostEntries(0)
 	r.exchangeUDP() // that makes the entry again
