@@ -17,7 +17,8 @@ import (
 //
 // A connection that a port opens from its own address carries the port's mark, and only that port gets the
 // replies. So the next VM with the address doesn't inherit it. Other connections have no mark: those from
-// elsewhere, those that a VM forwards, those of virtual addresses, and those from before an upgrade.
+// elsewhere, those that a VM forwards, and those of virtual addresses. No port gets their replies at its own
+// address, because a former holder may have opened them on another worker.
 
 // Priorities in flow.TableGroupAllowed, from low to high.
 const (
@@ -54,7 +55,6 @@ func connections(bridge rule.Draft) {
 	ingress.After(commit).Goto(flow.TableOutput)
 	ingress.Priority(priorityKnown).If(reg.NoPendingMark).Goto(flow.TableOutput)
 	ingress.Priority(priorityNew).If(reg.NoPendingMark).State(began).After(commit).Goto(flow.TableOutput)
-	ingress.Priority(priorityOwnMark).Tracked(flow.CTRpl).Mark(0).Goto(flow.TableOutput)
 
 	allowed.If(reg.Stateless).Goto(flow.TableOutput)
 }
@@ -108,7 +108,7 @@ func (v *vm) errorsAboutReplies(port rule.Draft) {
 	}
 }
 
-// ownConnections mark the connections that a port opens from its address. A reply with another port's mark
+// ownConnections mark the connections that a port opens from its address. A reply without that mark
 // is evaluated again as the first packet of a connection.
 func (v *vm) ownConnections(port rule.Draft) {
 	mark := handlers.PortMark(v.Port)

@@ -116,6 +116,21 @@ func TestMigratedConnectionsKeepTheirTenantAndDirection(t *testing.T) {
 	s.waitFindings(notCopied, 0)
 }
 
+// The target knows these connections as its own VM's, from a client elsewhere.
+func TestMigratedClientsJoinTheirServer(t *testing.T) {
+	t.Parallel()
+	s := newMigrationSite(t, nil)
+	s.StartAgentsOn(s.Nodes())
+	n := s.addNetwork(1, "10.10.0.0/24")
+	vm, peer := s.addVM(n, 11, w1), s.addVM(n, 12, w2)
+	s.settle()
+	sessions := slices.Concat(s.openAll(vm, clientPort, peer, servicePort), s.openAll(peer, clientPort, vm, servicePort))
+	s.migrate(w1, w2, func() {}, vm)
+	marked := fmt.Sprintf(`echo "$(ovs-appctl dpctl/dump-conntrack | grep -w dport=%d | grep -c mark=) marked"`, servicePort)
+	s.WaitOutput(w2, marked, fmt.Sprint(len(sessions), " marked"))
+	s.serversSpeakFirst(sessions)
+}
+
 // sctpEnd sends chunks of SCTP (RFC 9260) from a raw socket.
 type sctpEnd struct {
 	net.Conn

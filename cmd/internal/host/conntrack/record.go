@@ -63,7 +63,6 @@ type Record struct {
 	Status
 	// Master is the control connection of an Expected one.
 	Master Tuple
-	Mark   uint32
 	// Tags are SCTP's verification tags, of requests and of replies.
 	Tags [2]uint32
 	// Translated says that DNAT has replaced VIP with the destination of Tuple.
@@ -79,10 +78,11 @@ func (r Record) Original() Tuple {
 	return r.Tuple
 }
 
-// Status is the progress of a connection.
+// Status is the progress of a connection, and its mark.
 type Status struct {
 	// Timeout is in seconds.
 	Timeout          uint32
+	Mark             uint32
 	State            State
 	Replied, Assured bool
 	// HasHelper says that the entry has Tuple.Helper, and Expected that a helper has admitted it.

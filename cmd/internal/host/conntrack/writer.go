@@ -47,6 +47,16 @@ func (w *Writer) Update(r Record) error {
 	return w.send(update)
 }
 
+// SetMark writes only the mark of an entry, if there is one.
+func (w *Writer) SetMark(t Tuple, mark uint32) error {
+	update := w.request(nl.IPCTNL_MSG_CT_NEW, 0, t.Reversed())
+	update.AddData(nl.NewRtAttr(nl.CTA_MARK, nl.BEUint32Attr(mark)))
+	if err := w.send(update); !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return nil
+}
+
 // Delete removes the entry of either direction, if there is one.
 func (w *Writer) Delete(t Tuple) error {
 	if err := w.send(w.request(nl.IPCTNL_MSG_CT_DELETE, 0, t.Reversed())); !errors.Is(err, unix.ENOENT) {

@@ -25,6 +25,7 @@ const (
 	create
 	replace
 	update
+	setMark
 	remove
 )
 
@@ -46,6 +47,9 @@ type comparison struct {
 func (c comparison) diff() iter.Seq2[operation, conntrack.Record] {
 	return func(yield func(operation, conntrack.Record) bool) {
 		for r := range c.current.records(c.scope.role) {
+			if c.lacksMark(r) && !yield(setMark, r) {
+				return
+			}
 			if !c.accepts(r) {
 				continue
 			}
@@ -70,6 +74,15 @@ func (c comparison) diff() iter.Seq2[operation, conntrack.Record] {
 
 func (c comparison) accepts(r conntrack.Record) bool {
 	return c.scope.accepts(r) || c.clients.haveOpened(r)
+}
+
+// lacksMark reports whether the port has opened a connection that the target knows without the port's mark, because its
+// server is there. The port gets no replies without it. A mark admits nothing to any other port, so the server may be settled.
+func (c comparison) lacksMark(r conntrack.Record) bool {
+	have, same := c.local[r.Tuple]
+	client, _ := r.Addresses()
+	isClient := c.scope.role == networkZone && c.scope.addresses.Contains(client) && !c.scope.settled.Contains(client)
+	return isClient && same && have.Mark == 0 && r.Mark != 0
 }
 
 func (c comparison) change(r conntrack.Record) (operation, conntrack.Record) {

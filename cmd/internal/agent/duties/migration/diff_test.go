@@ -12,6 +12,7 @@ import (
 func TestWhatATargetWrites(t *testing.T) {
 	const full, synSent, finWait = 2000, 1, 4
 	transfer := with(ftpData, expectedBy(ftpControl))
+	toSettled := established("10.0.0.1:1", "10.0.0.2:80")
 	for name, c := range map[string]struct {
 		previous, sent, local record
 		op                    operation
@@ -34,6 +35,11 @@ func TestWhatATargetWrites(t *testing.T) {
 		"closing":               {sent: with(web, inState(finWait), lasting(9)), local: web, op: update, written: with(web, inState(finWait), lasting(9))},
 		"UDP keeps its timeout": {sent: with(web, udp, lasting(9)), local: with(web, udp, unreplied), op: update, written: with(web, udp)},
 		"status bits stay":      {sent: with(web, udp, unreplied), local: with(web, udp, lasting(9)), op: update, written: with(web, udp)},
+
+		"without its mark":         {sent: web, local: with(web, unmarked), op: setMark, written: web},
+		"to a settled VM":          {sent: toSettled, local: with(toSettled, unmarked), op: setMark, written: toSettled},
+		"with another mark":        {sent: toSettled, local: with(toSettled, func(r *record) { r.Mark++ })},
+		"the mark of a settled VM": {sent: with(toSettled, reversed), local: with(toSettled, reversed, unmarked)},
 
 		"closed":                 {previous: web, local: web, op: remove, written: web},
 		"still open":             {previous: web, sent: web, local: web},

@@ -33,8 +33,7 @@ func endpoint(text string) (e conntrack.Endpoint) {
 func established(from, to string) record {
 	return record{
 		Tuple:  conntrack.Tuple{Source: endpoint(from), Destination: endpoint(to), Protocol: unix.IPPROTO_TCP, IPv6: from[0] == '['},
-		Status: conntrack.Status{State: conntrack.TCPEstablished, Timeout: 1000, Replied: true, Assured: true},
-		Mark:   7,
+		Status: conntrack.Status{State: conntrack.TCPEstablished, Timeout: 1000, Mark: 7, Replied: true, Assured: true},
 	}
 }
 
