@@ -34,9 +34,11 @@ func (t *topology) drawForwards(d dice) {
 	}
 }
 
+func forwardName(i int) string { return fmt.Sprint("forward", i) }
+
 func (w *world) createForwards() {
 	for i, f := range w.topology.forwards {
-		name, vip := fmt.Sprint("forward", i), f.network.address(vipHost+1+i)
+		name, vip := forwardName(i), f.network.address(vipHost+1+i)
 		w.create("loadbalancer", object{"name": name, "networkId": f.network.id, "vip": vip, "members": []any{f.network.member.ip},
 			"rules": []object{{"protocol": "UDP", "portRangeMin": f.udpPort, "portRangeMax": f.udpPort}}})
 		w.create("floating-ip", object{"id": name, "routerName": f.network.router.name, "networkName": outside.id,

@@ -39,7 +39,8 @@ type frame struct {
 	etherType    uint16
 	srcIP, dstIP netip.Addr // for ARP, of sender and target
 	udpPort      uint16
-	ttl          uint8 // 0: 64
+	sourcePort   uint16 // 0: one that no other frame has
+	ttl          uint8  // 0: 64
 	operation    uint16
 	senderMAC    mac
 	isRewritten  bool   // the switch has replaced its source address
@@ -97,7 +98,7 @@ func (f frame) encode(id int) []byte {
 		header = slices.Concat(header, []byte{0, 0, 0, 0, cmp.Or(f.ttl, 64), udp, 0, 0}, f.srcIP.AsSlice(), f.dstIP.AsSlice())
 		binary.BigEndian.PutUint16(header[10:], checksum(header))
 		b = append(b, header...)
-		b = put(put(put(put(b, ownPort(id)), f.udpPort), uint16(8+len(payload))), 0)
+		b = put(put(put(put(b, cmp.Or(f.sourcePort, ownPort(id))), f.udpPort), uint16(8+len(payload))), 0)
 	}
 	return append(b, payload...)
 }

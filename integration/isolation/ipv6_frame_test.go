@@ -65,11 +65,10 @@ func (f frame) sender() string {
 
 // message6 has the fields of a frame that only IPv6 uses.
 type message6 struct {
-	icmpType   uint8  // 0: UDP
-	sourcePort uint16 // 0: one that no other frame has
-	target     netip.Addr
-	linkAddrs  []mac // an option for each
-	wrapping   wrapping
+	icmpType  uint8 // 0: UDP
+	target    netip.Addr
+	linkAddrs []mac // an option for each
+	wrapping  wrapping
 }
 
 func (m message6) isNeighbourDiscovery() bool {

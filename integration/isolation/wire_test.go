@@ -27,6 +27,7 @@ type wire struct {
 
 	arrivals  [][]arrival       // by frame id
 	errors    map[int][]arrival // of the ICMP errors that quote a frame
+	lastCopy  map[int][]byte    // of each frame, as it has arrived
 	responses map[int][]string  // where DNS responses to a frame have arrived, and what they say
 }
 
@@ -57,6 +58,7 @@ func reception(vm string, src mac, ip netip.Addr) string {
 func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
 	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
 	w.responses = map[int][]string{}
+	w.lastCopy = map[int][]byte{}
 	err := ns.Do(func() error {
 		interfaces, err := net.Interfaces()
 		if err != nil {
@@ -198,6 +200,7 @@ func (w *wire) handle(intf string, data []byte) error {
 		looped, w.errors[id] = slices.Contains(w.errors[id], a), append(w.errors[id], a)
 	} else {
 		looped, w.arrivals[id] = slices.Contains(w.arrivals[id], a), append(w.arrivals[id], a)
+		w.lastCopy[id] = slices.Clone(data)
 	}
 	for _, uplinks := range w.hubs {
 		if slices.Contains(uplinks, intf) && !looped {
