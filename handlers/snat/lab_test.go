@@ -69,10 +69,14 @@ func snatD(n int, ip string, zone int) string {
 		a%[1]d table=23,priority=0,ip,actions=drop`, n, ip, zone)
 }
 
+// drops are the rules for internal prefixes, and for VIPs outside of them.
 func drops(n int, prefixes ...string) string {
 	var b strings.Builder
 	for _, p := range prefixes {
 		fmt.Fprintf(&b, "\na%d table=31,priority=40900,ip,dl_dst=fa:00:00:00:00:0a,nw_dst=%s,actions=drop", n, p)
+		if strings.Contains(p, "/") {
+			fmt.Fprintf(&b, "\na%d table=24,priority=100,ip,dl_dst=fa:00:00:00:00:0a,nw_src=%s,actions=load:0x1->NXM_NX_REG7[]", n, p)
+		}
 	}
 	return b.String()
 }

@@ -19,6 +19,13 @@ import (
 //
 // Entries without a label pass. They are of hosts behind a static route, or of rules that wrote none.
 
+// noHolder is the label of an internal address that no port has. A deleted VM sends from one until its worker has the
+// new rules, and must not leave its entries without a label.
+const noHolder = 1
+
+// priorityAllowed and the length of a prefix give the priority of an allowed one in flow.TableGwSenderLabel.
+const priorityAllowed = flow.PriorityGeneral + 1
+
 // Translate returns the actions that give a VM's packet the SNAT address, and commit its connection.
 func Translate(site handlers.Site) []flow.Action {
 	return []flow.Action{loadLabel, gateway{Site: site}.translate()}
@@ -43,11 +50,28 @@ func (g gateway) checkLabels() {
 	g.ip.In(flow.TableGwCheckLabel, 0).Drop()
 }
 
+// labelFreeAddresses writes the rules for the senders in a router's networks that labelConnections does not cover.
+func (g gateway) labelFreeAddresses(internal []netip.Prefix) {
+	for _, prefix := range internal {
+		g.toRouter.In(flow.TableGwSenderLabel, flow.PriorityGeneral).From(prefix).Do(reg.SNATLabel.Is(noHolder).Load())
+	}
+}
+
 // labelConnections writes a gateway's rules for the addresses of a port.
-func labelConnections(db state.View, gateway rule.Draft, router model.MAC, p *model.Port) {
+func (x exit) labelConnections(db state.View, gateway rule.Draft, p *model.Port) {
+	// A response for a virtual address whose holder is unknown must pass, because it makes the router look for that.
+	for _, allowed := range handlers.AllowedPrefixes(p) {
+		if !allowed.Overlaps(x.prefix) {
+			continue
+		}
+		if allowed.Bits() < x.prefix.Bits() {
+			allowed = x.prefix
+		}
+		gateway.In(flow.TableGwSenderLabel, priorityAllowed+uint16(allowed.Bits())).ToMAC(x.mac).From(allowed).Do(reg.SNATLabel.Is(0).Load())
+	}
 	write := func(ip netip.Addr, holder uint32) {
-		label := reg.SNATLabel.Is(max(holder^handlers.AddressBits(ip), 1))
-		gateway.In(flow.TableGwSenderLabel, flow.PrioritySpecific).ToMAC(router).FromIP(ip).Do(label.Load())
+		label := reg.SNATLabel.Is(max(holder^handlers.AddressBits(ip), noHolder+1))
+		gateway.In(flow.TableGwSenderLabel, flow.PrioritySpecific).ToMAC(x.mac).FromIP(ip).Do(label.Load())
 		gateway.In(flow.TableGwCheckLabel, flow.PrioritySpecific).IP().If(label).Do(admit)
 	}
 	if ip := handlers.OwnAddress(db, p); ip.IsValid() {

@@ -164,6 +164,7 @@ func TestS10WhatLacksAnAddressOrDoesNotExistIsNoFault(t *testing.T) {
 	l.Put(handlertest.Port(0x15, "net1", "", "c1"))
 	l.Edit("r1", func(r *model.Router) { r.Internal = []string{"flat1", "later", "net1"} })
 	l.Want("the rest is there", "snat/r1", r1Rules(1)+portRules(1)+`
+		a1 table=24,priority=125,ip,dl_dst=fa:00:00:00:00:0a,nw_src=10.10.0.0/24,actions=load:0->NXM_NX_REG7[]
 		waits for network later`)
 }
 

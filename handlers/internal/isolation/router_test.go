@@ -232,6 +232,22 @@ var translation = []scenario{
 		samePorts := x.delivers(x.tcp("red/client", "192.0.2.9"), external, leader) // the gateway cannot tell whether SNAT has kept the port
 		x.delivers(x.response(external, samePorts), "red/client")
 	}},
+	{name: "the last packet of a deleted VM", only: "IPv4", run: func(x *exchange) {
+		f := x.tcp("red/vlan1", "192.0.2.9").asUDP()
+		stream := x.response(external, x.delivers(f, external, lan))
+		former := x.port("red/vlan1")
+		remove := func(c *cluster) {
+			c.Delete(model.KindPort, former.Key())
+			c.Delete(model.KindPort, c.port("red/vlan-appliance").Key()) // it is allowed the address
+		}
+		x.change(remove)
+		x.delivers(f.tagged(101).enteringBy(x.interfaces[lan]), external) // its worker still has the old rules
+		x.change(func(c *cluster) {
+			remove(c)
+			c.plug(c.newPort("red/vlan1", former.NetworkID, former.MAC, "w2"))
+		})
+		x.stops("the former VM's stream", stream.enteringBy(x.interfaces[external]))
+	}},
 	{name: "forwarded ports", only: "IPv4", run: func(x *exchange) {
 		in, out := x.tcp(external, "172.16.0.10"), x.tcp("red/client", "192.0.2.10").ports(8080, 443)
 		x.delivers(in, "red/server")
