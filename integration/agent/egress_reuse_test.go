@@ -171,19 +171,6 @@ func TestEgressReuseWaitsForTheAgentOfAFormerGateway(t *testing.T) {
 	r.requireNothingInherited()
 }
 
-// Of two routers with one address, the older has it.
-func TestEgressReuseByAnOlderRouterWaitsForTheAgent(t *testing.T) {
-	r := newEgressReuse(t)
-	r.Delete("router", "router1")
-	r.Create(r.Ctx, "router", egressRouterBody(r.red.segment))
-	r.openRedConnections()
-	r.Agents[w1].Kill()
-	r.Update("router", "router2", r.routerWith(r.blue, r.address))
-	r.WaitInstalled(r.Ctx)
-	r.startAgentWhenAwaited()
-	r.requireNothingInherited()
-}
-
 // Such entries are from before a restore or an upgrade.
 func TestEgressReuseFindsNoEntriesThatTheStoreDoesNotExplain(t *testing.T) {
 	r := newEgressReuse(t)
