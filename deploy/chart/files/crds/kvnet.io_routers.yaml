@@ -118,12 +118,15 @@ spec:
                         - message: must be a prefix without host bits, such as 10.10.0.0/24
                             or 2001:db8::/64; write one address with /32 or /128
                           rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
-                        - message: is a default route, but a peering leads only to
-                            the peer's own networks
-                          rule: '!self.endsWith(''/0'')'
                       maxItems: 256
                       minItems: 1
                       type: array
+                      x-kubernetes-validations:
+                      - message: one of them is a default route, but a peering leads
+                          only to the peer's own networks
+                        optionalOldSelf: true
+                        rule: '!self.exists(p, p.endsWith(''/0'')) || oldSelf.hasValue()
+                          && self == oldSelf.value()'
                     key:
                       description: 8 to 64 characters that both Routers must have,
                         so that the next owner of a name does not inherit the peering.
