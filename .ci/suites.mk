@@ -88,7 +88,7 @@ browser: root deps build
 QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeEgressWaits SwitchRestartsWithItsRules TunnelsSendFrom \
 	UplinkOnTheKernelsDatapath NoTunnelPacket AZoneAtItsLimit ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
 	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster \
-	PlainNetworks/keepalived Peering$$/^a_member
+	PlainNetworks/keepalived Peering$$/^a_member NextHolders OnlyTheOwnerSees Router$$/^no_host_outside EgressReuseAfter
 
 .PHONY: test-shipped-quick
 test-shipped-quick: shipped
@@ -96,10 +96,11 @@ test-shipped-quick: shipped
 	@$(TEST) shipped '$(addprefix ./integration/,agent tenants isolation)' -short $(call select,$(QUICK_SHIPPED)) $(TESTFLAGS)
 	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_SHIPPED)))
 
-# These tests cover most of the Kubernetes code in under five minutes.
+# These tests cover most of the Kubernetes code in a few minutes.
 QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
 	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
-	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild TwoTeamsPeerAndEitherEndsIt
+	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild TwoTeamsPeerAndEitherEndsIt ATeamsMistake ATeamCannotTake \
+	AFullNetworkGrows TheKindFloatingIp RenderingTheChartAgain OnlyTheNamespaceDefault ServersComeAndGo
 # With -short, these run on the oldest Kubernetes that the chart admits, and on the newest.
 QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten
 
@@ -120,7 +121,8 @@ long-%: ALONE := -p 1 -parallel 1
 
 # The long cases that skip on the userspace datapath. test-long fails for one that is missing here.
 LONG_SHIPPED := WorkloadSurvives Migrated Encryption GuestsOutlast ANamespaceWithManyZones ARouterOnTheNodeEgressWaits \
-	AgentsFragment APhysicalTrunk CheckFindsANarrow PlainNetworks NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway:
+	AgentsFragment APhysicalTrunk CheckFindsANarrow PlainNetworks NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway: \
+	EgressReuse
 
 # The clock is virtual, so other parts can run meanwhile. It must be preemptive for kube-apiserver, which spins while it starts.
 needs-of-long-shipped: shipped kubernetes releases bin/cni-plugins/bridge
@@ -133,7 +135,7 @@ long-shipped-cases:
 
 long-shipped-apiserver:
 	@CLOCK=preemptive $(TEST) shipped ./integration/kubernetes -apiserver \
-		$(call select,AQuietHour TheTasksOfTheManualWork/^pods$$ PodsReachWhatVMsReach/^seed_1$$) $(LONG)
+		$(call select,AQuietHour ATeamsMistake ATeamCannotTake TheTasksOfTheManualWork/^pods$$ PodsReachWhatVMsReach/^seed_1$$) $(LONG)
 
 long-race: RACE := 1
 long-race: PARALLEL := -p 2 -parallel 2
@@ -167,7 +169,7 @@ long-deadlines: long-deps
 	@PHASE=alone GO='$(GO)' RACE=1 .ci/test all ./... -short $(LONG)
 
 long-faults: TESTED_RELEASES := last
-long-faults: root deps releases
+long-faults: root deps releases kubernetes
 	@.ci/deps strace
 	@$(TEST) all './integration/faults ./integration/linear' $(LONG)
 
@@ -201,7 +203,7 @@ release-kubelets: kubelets last-release package image-sources
 
 # The chart's objects and their upgrade, the CRDs, the admission policies, and a server and an agent with their service accounts.
 RELEASE_APISERVER := EachKubernetes EachBlankField TheAnnotationIsWritten TheLastReleasedChart TheExamplesAreHad TheKindsOfTeams$$ \
-	TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted AgentEnrols
+	TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted AgentEnrols RenderingTheChartAgain AStoredRouterWith
 
 # The API server is the one that matches client-go.
 release-kubernetes: root kubernetes
