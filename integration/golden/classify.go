@@ -58,6 +58,8 @@ func owner(device model.DPID, r ovs.Flow, known addresses) handler {
 		return handlerOther
 	case 34, 36, 37, 250: // unknown connections (rows S-20 to S-22)
 		return handlerOther
+	case 71: // recovery probes (row S-22)
+		return handlerOther
 	case 58, 64, 65, 67: // routing on workers (row R-9)
 		return handlerOther
 	}
@@ -95,6 +97,8 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		40450, 40590, 40600, // unknown connections
 		40700, 40800, // floating IPs of VMs
 		43000, 40950, 40499: // networks
+		return handlerOther
+	case 42000, 42001, 42002: // internal sources from outside (row S-27)
 		return handlerOther
 	case 40701, 40702, 40801, 40802, 40803: // ICMP errors and fragments of floating IPs (row F-9)
 		return handlerOther

@@ -109,7 +109,7 @@ var workersOwner = regexp.MustCompile(`^lb/[^/]+/(former-)?workers(/|$)`)
 
 // expectNoHiddenRule checks that SNAT and balancers have no rule that the comparison takes for one of the
 // worker pipeline. Only the ARP responders for VIPs of tunnel networks belong there (row L-2), and the
-// rules that workers have for load balancers (row R-9). The tables for remapped ports of SNAT, and for stale UDP
+// rules that workers have for load balancers (row R-9). The tables for labels and remapped ports of SNAT, and for stale UDP
 // flows, are kvnet's own.
 func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
 	flows, _, err := r.server.Flows(ctx, "", "")
@@ -124,10 +124,13 @@ func (r *replay) expectNoHiddenRule(ctx context.Context, step int) {
 		}
 		responder := m[1] == fmt.Sprint(flow.TableServices) && strings.Contains(f.Rule, "arp_op=1")
 		onWorkers := workersOwner.MatchString(f.Owner)
-		portCheck := m[1] == fmt.Sprint(flow.TableGwSNATPort) || m[1] == fmt.Sprint(flow.TableGwOtherPort)
-		flowCheck := slices.ContainsFunc([]uint8{flow.TableGwResponse, flow.TableFlowService, flow.TableFlowPort, flow.TableFlowMember},
-			func(table uint8) bool { return m[1] == fmt.Sprint(table) })
-		if name == snat.Name && !portCheck || name != snat.Name && !responder && !onWorkers && !flowCheck {
+		isIn := func(tables ...uint8) bool {
+			return slices.ContainsFunc(tables, func(table uint8) bool { return m[1] == fmt.Sprint(table) })
+		}
+		portCheck := isIn(flow.TableGwSNATPort, flow.TableGwOtherPort)
+		labelCheck := isIn(flow.TableGwReadLabel, flow.TableGwCheckLabel, flow.TableGwSenderLabel)
+		flowCheck := isIn(flow.TableGwResponse, flow.TableFlowService, flow.TableFlowPort, flow.TableFlowMember)
+		if name == snat.Name && !portCheck && !labelCheck || name != snat.Name && !responder && !onWorkers && !flowCheck {
 			r.t.Errorf("step %d: %s has a rule that is not compared: %s", step, f.Owner, f.Rule)
 		}
 	}

@@ -60,6 +60,7 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 		r = w.fromIntegration(r)
 	case r.Table == 31 && r.Priority == 40500 && strings.Contains(r.Actions, "nat)"): // Snat-D, row S-f
 		r = from(r, intToExternal)
+		r.Actions = strings.Replace(r.Actions, "table=32", "table=22", 1) // row S-26
 		if _, tagged := r.Field("dl_vlan"); !tagged {
 			r.Match = append(r.Match, "vlan_tci=0x0000/0x1fff")
 		}
@@ -69,7 +70,7 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 			external, _ := router["external"].(map[string]any)
 			r.Actions = strings.Replace(r.Actions, ":1025-65535)", ")", 1)                                     // row S-15
 			r.Actions = strings.Replace(r.Actions, ")),", ")),set_field:"+text(external, "ip")+"->ip_src,", 1) // row S-25
-			return w.viaNextHop(r, router, w.tag(text(external, "network")))
+			return w.viaNextHop(withLabel(r), router, w.tag(text(external, "network")))
 		}
 	case r.Table == 32 && r.Priority == 40500:
 		ip, _ := r.Field("nw_dst")
@@ -79,6 +80,12 @@ func (w *wanted) rewriteRule(r ovs.Flow) ([]ovs.Flow, error) {
 		}
 	}
 	return []ovs.Flow{r}, nil
+}
+
+// withLabel is row S-26: Snat-U commits a connection with the label of its sender.
+func withLabel(r ovs.Flow) ovs.Flow {
+	r.Actions = "resubmit(,24)," + strings.Replace(r.Actions, ")),", "),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31])),", 1)
+	return r
 }
 
 // viaNextHop is row S-24: Snat-U names its router and goes on to the choice of a next hop. A rule of the router
