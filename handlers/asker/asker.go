@@ -95,6 +95,7 @@ func (a *Asker) HandlePacket(p desired.Packet) {
 	if vm := p.Address(model.IPv4); !vm.IsUnspecified() && s.far.Addr().Is4() {
 		s.origin = netip.AddrPortFrom(vm, binary.BigEndian.Uint16(p.Register[10:])) // the low half of flow.FieldReg10
 	}
+	s.member = p.Address(model.FamilyOf(s.far.Addr()))
 	select {
 	case a.queue <- packet{p.Switch, s}:
 	default:

@@ -28,6 +28,8 @@ type segment struct {
 	quoted   bool   // in an ICMP error
 	// origin is the VM's end of a connection that SNAT has translated, if the rules report it.
 	origin netip.AddrPort
+	// member has sent a segment for the gateway address of its network.
+	member netip.Addr
 }
 
 // ours reports whether a segment is an inquiry that has come back.

@@ -165,7 +165,7 @@ A table=25,priority=301,ct_state=-rel-rpl-inv+trk+snat,icmp,reg0=0x1,dl_src=R,nw
 A table=25,priority=301,ct_state=-rel-rpl-inv+trk+snat,udp,reg0=0x1,dl_src=R,nw_frag=no,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:06:08:80:01:00:00->eth_dst,load:0x10->NXM_NX_REG4[],goto_table:250
 A table=10,priority=41500,ip,dl_dst=R,nw_src=10.10.0.0/24,nw_dst=10.10.0.1,actions=ct(table=30,zone=32769,nat)
 A table=33,priority=41500,tcp,reg1=GROUP,tcp_flags=+syn-ack,actions=ct(commit,zone=16385),resubmit(,31)
-A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,actions=set_field:`+routerMAC+`->eth_src,set_field:VIP->ip_src,goto_table:250
+A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,actions=move:NXM_OF_IP_SRC[]->NXM_NX_REG11[],set_field:`+routerMAC+`->eth_src,set_field:VIP->ip_src,goto_table:250
 A table=250,priority=41700,ip,dl_src=R,nw_dst=10.10.0.1,actions=meter:1795162113,CONTROLLER:128
 A table=250,priority=41500,ip,reg1=0x1,dl_src=R,actions=meter:1795162113,CONTROLLER:128
 A table=250,priority=41500,ip,reg1=GROUP,dl_src=R,actions=meter:1795162113,group:ASK
