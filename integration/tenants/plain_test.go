@@ -198,6 +198,7 @@ func (l plainLab) reuse() {
 	l.Settle()
 	networks := []*testsite.Network{l.network, blue.network, green}
 	vms := []hosts{{l.far}, {blue.a, blue.far}, ordinary}
+	free := 100 + l.Next()
 	for round, senders := range vms {
 		var crossings []crossing
 		for _, stranger := range slices.Concat(slices.Concat(vms[:round], vms[round+1:])...) {
@@ -206,7 +207,9 @@ func (l plainLab) reuse() {
 			}
 		}
 		l.expectNoLeak("three networks pass on their segments", crossings, func() {
-			for i, n := range networks {
+			// No network can take a segment that is in use, so the first one steps aside.
+			l.rewriteNetwork(networks[0], object{"segmentId": strconv.Itoa(free)})
+			for i, n := range slices.Backward(networks) {
 				l.rewriteNetwork(n, object{"segmentId": strconv.Itoa(networks[(i+round+1)%len(networks)].Segment)})
 			}
 		}, func() {
