@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -115,9 +116,17 @@ func TestAdoptionLosesNoPacket(t *testing.T) {
 		t.Errorf("the balancer lost packets: %s", r)
 	}
 	w.expectAdopted(kept, done)
+	labels := map[string]int{} // by datapath id
+	for _, b := range w.Controlled {
+		for _, f := range w.flows(b.Node, b.Bridge) {
+			if slices.Contains(labelTables, uint8(f.Table)) {
+				labels[b.DPID.String()]++
+			}
+		}
+	}
 	for line := range strings.Lines(done) {
-		if f := strings.Fields(line); len(f) == 6 && (f[3] != "1" || f[5] != "0") {
-			t.Errorf("more is removed than what was left behind, or something is added: %s", line)
+		if f := strings.Fields(line); len(f) == 6 && (f[3] != "1" || f[5] != strconv.Itoa(labels[f[0]])) {
+			t.Errorf("more is removed than what was left behind, or more is added than SNAT's labels: %s", line)
 		}
 	}
 	if t.Failed() {
@@ -156,16 +165,24 @@ var (
 	snatZone = regexp.MustCompile(`,?zone=\d{1,4}\b`) // those of balancers have five digits
 	meterRef = regexp.MustCompile(`meter:\d+,`)
 	groupRef = regexp.MustCompile(`group:(\d+)`)
+
+	labelTables = []uint8{flow.TableGwReadLabel, flow.TableGwCheckLabel, flow.TableGwSenderLabel}
+	skipLabel   = strings.NewReplacer(fmt.Sprintf("table=%d,", flow.TableGwReadLabel), fmt.Sprintf("table=%d,", flow.TableGwDrop))
 )
 
 // becomeONOS has all switches hold rules as ONOS would: the same ones with ONOS's cookies, SNAT in
-// conntrack zone 0, other groups and no meters, and some that it has left behind.
+// conntrack zone 0 and without labels, other groups and no meters, and some that it has left behind.
 // It returns the number of rules by bridge that are somebody else's.
 func (w *world) becomeONOS() map[string]int {
 	w.t.Helper()
 	kept := map[string]int{}
 	for _, b := range w.Controlled {
 		node := w.Node(b.Node)
+		for _, table := range labelTables {
+			if _, err := node.Ofctl(w.ctx, nil, "del-flows", b.Bridge, fmt.Sprint("table=", table)); err != nil {
+				w.t.Fatal(err)
+			}
+		}
 		rules := w.flows(b.Node, b.Bridge)
 		groups, err := node.Groups(w.ctx, b.Bridge)
 		if err != nil {
@@ -187,7 +204,7 @@ func (w *world) becomeONOS() map[string]int {
 		w.load(node, "add-groups", b.Bridge, text)
 		text = ""
 		for i, f := range rules {
-			f.Actions = meterRef.ReplaceAllString(snatZone.ReplaceAllString(f.Actions, ""), "")
+			f.Actions = meterRef.ReplaceAllString(snatZone.ReplaceAllString(skipLabel.Replace(f.Actions), ""), "")
 			f.Actions = groupRef.ReplaceAllStringFunc(f.Actions, func(g string) string { return "group:" + ids[strings.TrimPrefix(g, "group:")] })
 			text += fmt.Sprintf("cookie=0x%x,%s\n", uint64(onosApplication)<<48|uint64(0x9e3779b9*uint32(i+1)), f)
 		}
