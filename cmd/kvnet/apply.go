@@ -42,9 +42,9 @@ With -A, that is every object but nodes.`,
 // planFlags adds the flags that apply and diff share. The result copies them into a session.
 func (c *sessionCommand) planFlags() func(*cli.Session) error {
 	prune := c.Flags().Bool("prune", false, "also delete the objects that the files lack; needs -n or -A")
-	c.Flags().StringVarP(&c.namespace, "namespace", "n", "", "with --prune: delete only in this namespace")
+	c.Flags().StringVarP(&c.namespace, "namespace", "n", "", "with --prune: delete only in this namespace, and write to no other")
 	c.Flags().BoolVarP(&c.allNamespaces, "all-namespaces", "A", false, "with --prune: delete in all namespaces and in none")
-	force := c.Flags().Bool("force", false, "let the files move objects from one tenant to another")
+	force := c.Flags().Bool("force", false, "let the files move objects between tenants, or write to another namespace than -n")
 	return func(s *cli.Session) error {
 		s.Prune, s.Force = *prune, *force
 		switch {

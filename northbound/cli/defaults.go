@@ -22,6 +22,7 @@ type references interface {
 	router(name string) (*api.Router, error)
 	portsOf(vm string, networks []string) ([]*api.Port, error)
 	referenceHint(k *Kind, name string) string
+	checkKept(k *Kind, key string) error
 }
 
 // clearAuto turns "auto" into an absent field, which keeps its stored value or has one allocated or derived.
@@ -153,6 +154,9 @@ func fillRouter(r, _ *api.Router, refs references) error {
 func poolNetwork(refs references, path, id string) (*api.Network, error) {
 	n, err := refs.network(id)
 	if n == nil && err == nil {
+		if err := refs.checkKept(networks, id); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
 		err = fmt.Errorf("%s: there is no network %q to take an address from%s", path, model.Shown(id), refs.referenceHint(networks, id))
 	}
 	if n != nil && n.IsPlain() {
@@ -196,6 +200,9 @@ func fillFloatingIP(f, _ *api.FloatingIP, refs references) error {
 		return err
 	}
 	if f.NetworkName = externalOf(*cmp.Or(r, &api.Router{})).Network; f.NetworkName == nil {
+		if err := refs.checkKept(routers, text(f.RouterName)); err != nil {
+			return fmt.Errorf("routerName: %w", err)
+		}
 		return fmt.Errorf("routerName: there is no router %q with an external network, so networkName has no default%s",
 			model.Shown(text(f.RouterName)), refs.referenceHint(routers, text(f.RouterName)))
 	}

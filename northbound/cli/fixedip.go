@@ -31,6 +31,9 @@ func resolveFixedIP(f, stored *api.FloatingIP, refs references) (pending string,
 		return "", err
 	}
 	if r == nil {
+		if err := refs.checkKept(routers, text(f.RouterName)); err != nil {
+			return "", fmt.Errorf("routerName: %w", err)
+		}
 		return "", fmt.Errorf("fixedIp is auto, but there is no router %q to find VM %q behind%s", name, vm, refs.referenceHint(routers, text(f.RouterName)))
 	}
 	all, err := refs.portsOf(text(f.VMName), r.Internal)

@@ -33,7 +33,7 @@ type Session struct {
 	DryRun         DryRun
 	// Prune makes apply and diff include the deletion of the objects in Namespace, or else of all, that the files lack.
 	Prune bool
-	// Force lets a file move an object from one tenant to another.
+	// Force lets a file move an object from one tenant to another, or write to another namespace than Namespace.
 	Force bool
 	// Terminal shows the progress of long commands. It may be nil.
 	Terminal io.Writer

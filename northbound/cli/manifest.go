@@ -24,6 +24,8 @@ type Manifest struct {
 	defined map[definition]object
 	files   []string // the absolute paths of those that were read
 	skipped []string // subdirectories
+	// empty and unread are the files of directories that have no document, and those that have no manifest's name.
+	empty, unread []string
 }
 
 // Warn prints a warning for each subdirectory that was not read.
@@ -120,11 +122,15 @@ func (m *Manifest) readPath(path string, stdin io.Reader, kind *Kind) error {
 			continue
 		}
 		if !isManifest(e.Name()) {
+			m.unread = append(m.unread, name)
 			continue
 		}
-		if err := m.readFile(name, kind); err == nil {
+		switch err := m.readFile(name, kind); {
+		case err == nil:
 			found = true
-		} else if !errors.Is(err, errNoObjects) {
+		case errors.Is(err, errNoObjects):
+			m.empty = append(m.empty, name)
+		default:
 			return err
 		}
 	}

@@ -89,6 +89,7 @@ type planner struct {
 	stored *catalog
 	// namespace is set if stored has all objects of that one.
 	namespace string
+	prunable  []objectID
 	byVM      map[string][]*api.Port // nil until a floating IP needs it
 }
 
@@ -138,12 +139,11 @@ func (s Session) plan(ctx context.Context, m Manifest) (_ []change, err error) {
 		return nil, err
 	}
 	p := s.planner(ctx)
-	var prunable []objectID
 	if s.Prune {
-		if err := m.checkComplete(); err != nil {
+		if err := m.checkComplete(s.Namespace); err != nil {
 			return nil, nothingChanged(err)
 		}
-		if prunable, err = s.loadPrunable(ctx, p); err != nil {
+		if err := s.loadPrunable(ctx, p); err != nil {
 			return nil, err
 		}
 	}
@@ -162,6 +162,9 @@ func (s Session) plan(ctx context.Context, m Manifest) (_ []change, err error) {
 	if changes, err = p.plan(changes, floating); err != nil {
 		return nil, err
 	}
+	if err := p.checkScope(changes); err != nil {
+		return nil, err
+	}
 	if !s.Force {
 		if err := p.checkTenants(changes); err != nil {
 			return nil, err
@@ -176,7 +179,7 @@ func (s Session) plan(ctx context.Context, m Manifest) (_ []change, err error) {
 		return nil, err
 	}
 	if s.Prune {
-		return p.withDeletions(inWriteOrder(changes), prunable)
+		return p.withDeletions(inWriteOrder(changes))
 	}
 	return inWriteOrder(changes), nil
 }

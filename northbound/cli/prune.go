@@ -1,21 +1,38 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
+	"kvnet/internal/quote"
+	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // checkComplete refuses to prune by files that may be only a part of what the user has meant.
-func (m Manifest) checkComplete() error {
+func (m Manifest) checkComplete(namespace string) error {
+	if len(m.empty) > 0 {
+		return inFile(m.empty[0], errors.New("it is empty, so --prune would delete the objects that it had; if that is meant, delete the file"))
+	}
+	for _, file := range m.unread {
+		if err := m.checkName(file); err != nil {
+			return err
+		}
+	}
 	if len(m.objects) == 0 {
-		return errors.New("the files have no objects, so --prune would delete all; if that is meant, use kvnet delete all --all")
+		scope := "-A"
+		if namespace != "" {
+			scope = "-n " + quote.Operand(namespace)
+		}
+		return fmt.Errorf("the files have no objects, so --prune would delete all; if that is meant, use kvnet delete all --all %s", scope)
 	}
 	for _, dir := range m.skipped {
 		err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
@@ -26,6 +43,8 @@ func (m Manifest) checkComplete() error {
 				return fs.SkipDir
 			case !e.IsDir() && isManifest(e.Name()) && !slices.Contains(m.files, absolute(dir, name)):
 				return fmt.Errorf("subdirectory %s is not read, so --prune would delete the objects of its file %s; give it its own -f", printable(dir), printable(name))
+			case !e.IsDir() && !isManifest(e.Name()):
+				return m.checkName(filepath.Join(dir, name))
 			}
 			return nil
 		})
@@ -36,15 +55,60 @@ func (m Manifest) checkComplete() error {
 	return nil
 }
 
-// loadPrunable reads the objects that the session's namespace selects. It returns those that do not come from Kubernetes,
-// and takes them out of the plan, so that only those of the files count.
-func (s Session) loadPrunable(ctx context.Context, p *planner) (ids []objectID, err error) {
+// leftoverExtensions are what editors and merges add to the name of a file for their copy of it.
+var leftoverExtensions = []string{".bak", ".orig", ".rej", ".save", ".swp", ".tmp"}
+
+// checkName refuses a file that was not read only because of its last extension, such as ports.yaml.txt.
+func (m Manifest) checkName(file string) error {
+	extension := filepath.Ext(file)
+	original := strings.TrimSuffix(file, extension)
+	if !isManifest(filepath.Base(original)) || slices.Contains(m.files, absolute(file)) {
+		return nil
+	}
+	isLeftover := slices.Contains(leftoverExtensions, strings.ToLower(extension)) || strings.HasSuffix(extension, "~")
+	if isLeftover && slices.Contains(m.files, absolute(original)) {
+		return nil
+	}
+	return inFile(file, fmt.Errorf("it is not read because its name ends in %s, so --prune would delete its objects; rename or remove it", printable(extension)))
+}
+
+// checkKept returns an error if an object exists, and --prune would delete it.
+func (p *planner) checkKept(k *Kind, key string) error {
+	if p.objects[k][key] != nil || !slices.Contains(p.prunable, objectID{k, key}) {
+		return nil
+	}
+	return fmt.Errorf("%s is not in the files, so --prune would delete it; add it to them", objectID{k, key})
+}
+
+// checkScope refuses to prune a namespace of which the files have no object, as after a typo.
+func (p *planner) checkScope(changes []change) error {
+	if p.namespace == "" {
+		return nil
+	}
+	others := map[string]bool{}
+	for _, c := range changes {
+		if namespace := p.objectNamespace(c.after); namespace == p.namespace {
+			return nil
+		} else if namespace != "" {
+			others[printable(model.Shown(namespace))] = true
+		}
+	}
+	found := "their objects have no namespace"
+	if len(others) > 0 {
+		found = "they have objects in " + firstNames(slices.Sorted(maps.Keys(others)))
+	}
+	return cmp.Or(p.err, nothingChanged(fmt.Errorf("the files have no object in namespace %s, so --prune would delete all that it has; %s", printable(p.namespace), found)))
+}
+
+// loadPrunable reads the objects that the session's namespace selects. Those that do not come from Kubernetes are
+// prunable. It takes them out of the plan, so that only those of the files count.
+func (s Session) loadPrunable(ctx context.Context, p *planner) error {
 	list, err := s.Client.Objects(ctx, s.Namespace)
 	if err == nil {
 		err = p.stored.load(list)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the objects to prune: %w", err)
+		return fmt.Errorf("list the objects to prune: %w", err)
 	}
 	p.namespace = s.Namespace
 	for _, k := range WritableKinds() {
@@ -52,20 +116,15 @@ func (s Session) loadPrunable(ctx context.Context, p *planner) (ids []objectID, 
 	}
 	for _, o := range list {
 		if k := kindNamed(o.Kind); k != nil && !o.FromKubernetes {
-			ids = append(ids, objectID{k, o.Key})
+			p.prunable = append(p.prunable, objectID{k, o.Key})
 			p.set(k, o.Key, nil)
 		}
 	}
-	return ids, nil
+	return nil
 }
 
 // withDeletions adds the deletions of those prunable objects that no change is about.
-func (p *planner) withDeletions(changes []change, prunable []objectID) ([]change, error) {
-	inNamespace := func(c change) bool { return defaults.NamespaceOf(p, modelOf(c.after)) == p.namespace }
-	if p.namespace != "" && !slices.ContainsFunc(changes, inNamespace) {
-		return nil, nothingChanged(fmt.Errorf("the files have no object in namespace %s, so --prune would delete all that it has; "+
-			"if that is meant, use kvnet delete all --all", printable(p.namespace)))
-	}
+func (p *planner) withDeletions(changes []change) ([]change, error) {
 	listed := map[objectID]bool{}
 	users := map[string][]objectID{} // the floating IPs that leave a router
 	for _, c := range changes {
@@ -74,7 +133,7 @@ func (p *planner) withDeletions(changes []change, prunable []objectID) ([]change
 			users[text(f.RouterName)] = append(users[text(f.RouterName)], c.objectID)
 		}
 	}
-	prunable = slices.DeleteFunc(prunable, func(id objectID) bool { return listed[id] })
+	prunable := slices.DeleteFunc(slices.Clone(p.prunable), func(id objectID) bool { return listed[id] })
 	slices.SortStableFunc(prunable, func(a, b objectID) int { return slices.Index(Kinds, b.kind) - slices.Index(Kinds, a.kind) })
 	// What holds an address goes first, so that a full pool has room. What others refer to goes last, after its replacement.
 	var first, last []change

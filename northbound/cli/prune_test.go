@@ -83,8 +83,10 @@ func TestPruneDeletesNothingIfTheServerWouldRefuseAWrite(t *testing.T) {
 func TestFilesThatWereNotReadDeleteNothing(t *testing.T) {
 	t.Parallel()
 	l := startRedAndBlue(t)
-	l.expectRefusal(pruning("red", l.apply("networks: []")), "the files have no objects")
-	l.expectRefusal(pruning("red", l.apply(tenantFile("blue", 2))), "no object in namespace red")
+	l.expectRefusal(pruning("red", l.apply("networks: []")), "kvnet delete all --all -n red;")
+	l.expectRefusal(pruning("red", l.apply(tenantFile("blue", 2))), "no object in namespace red, so --prune would delete all that it has; they have objects in blue;")
+	l.expectRefusal(pruning("rde", l.apply(tenantFile("red", 3))), "they have objects in red;")
+	l.expectRefusal(pruning("red", l.apply(outside)), "their objects have no namespace")
 
 	dir := t.TempDir()
 	most, rest, _ := strings.Cut(tenantFile("red", 1), "floating-ips:")
@@ -101,6 +103,63 @@ func TestFilesThatWereNotReadDeleteNothing(t *testing.T) {
 	}
 	l.expectRefusal(apply(dir), "ips/web.yaml; give it its own -f")
 	l.expect(apply(dir, filepath.Join(dir, "public/ips")), `^(\S+ unchanged\n)+$`)
+
+	for name, refusal := range map[string]string{
+		"ports.yaml":            "ports.yaml: it is empty",
+		"ports.yaml.txt":        "ports.yaml.txt: it is not read",
+		"ports.JSON.bak":        "ports.JSON.bak: it is not read",
+		"red.yaml.txt":          "red.yaml.txt: it is not read",
+		"public/ports.yaml.txt": "ports.yaml.txt: it is not read",
+		"red.yaml.orig":         "",
+		"red.yaml.~1~":          "",
+		"red.yaml~":             "",
+		".ports.yaml.swp":       "",
+		"notes.txt":             "",
+	} {
+		file := filepath.Join(dir, name)
+		l.check(os.WriteFile(file, nil, 0o600))
+		if cmd := apply(dir, filepath.Join(dir, "public/ips")); refusal != "" {
+			l.expectRefusal(cmd, refusal)
+		} else {
+			l.expect(cmd, `^(\S+ unchanged\n)+$`)
+		}
+		l.check(os.Remove(file))
+	}
+}
+
+func TestPruneWritesToNoOtherNamespace(t *testing.T) {
+	t.Parallel()
+	l := startRedAndBlue(t)
+	green := func(more string) command {
+		return pruning("green", l.apply(tenantFile("green", 3)+"---\n"+more))
+	}
+	const changedGroup = "security-groups: [{name: red/all, rules: [{direction: egress}]}]"
+	for _, missed := range []string{
+		changedGroup,
+		"networks: [{name: red/app, cidr: 10.0.0.0/16}]",
+		"networks: [{name: red/new, cidr: 10.1.0.0/24}]",
+		"routers: [{name: red/edge, internal: [red/app], external: out}]",
+		`ports: [{vmName: new, macAddress: "02:00:00:00:03:09", networkId: red/app}]`,
+		"loadbalancers: [{name: new, networkId: red/app}]",
+		"floating-ips: [{vmName: db, routerName: red/edge, fixedIp: auto}]",
+	} {
+		l.expectRefusal(green(missed), `it belongs to namespace "red", but -n selects "green"`)
+	}
+	l.expect(green(tenantFile("red", 1)), "security-group/red/all unchanged")
+	l.expect(green("networks: [{name: shared, cidr: 10.2.0.0/24}]"), "network/shared created")
+	l.expect(green("networks: [{name: shared, cidr: 10.2.0.0/24, mtu: 1300}]"), "network/shared configured")
+	l.output("networks: [{name: kvnet.io/lan, cidr: 10.3.0.0/24}]")
+	l.expect(green(`ports: [{vmName: new, macAddress: "02:00:00:00:03:09", networkId: kvnet.io/lan}]`), "03:09 created")
+	l.expect(forced(green(changedGroup)), "security-group/red/all configured")
+}
+
+func TestPruneSaysThatItWouldDeleteWhatTheFilesNeed(t *testing.T) {
+	t.Parallel()
+	l := startRedAndBlue(t)
+	l.expectRefusal(pruning("", l.apply(tenantFile("red", 1))), `external: network "out" is not in the files, so --prune would delete it`)
+	for _, fields := range []string{"fixedIp: 10.0.0.11", "fixedIp: auto, networkName: out"} {
+		l.expectRefusal(pruning("red", l.apply("floating-ips: [{vmName: web, routerName: red/edge, "+fields+"}]")), `router "red/edge" is not in the files`)
+	}
 }
 
 // shown returns all objects as REST shows them.

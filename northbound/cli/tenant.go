@@ -47,14 +47,45 @@ func (x *catalog) tenantOfNetwork(id string) (tenant, error) {
 	return tenant{}, err
 }
 
-// checkTenants refuses the changes if one takes a stored object from its tenant. All of them must be planned.
+// checkTenants refuses the changes if one takes a stored object from its tenant, or is outside of the command's namespace.
+// All of them must be planned.
 func (p *planner) checkTenants(changes []change) error {
 	for _, c := range changes {
 		if err := p.checkTenant(c); err != nil {
 			return c.invalid(err)
 		}
+		if err := p.checkNamespace(c); err != nil {
+			return c.invalid(err)
+		}
+	}
+	return cmp.Or(p.stored.err, p.err)
+}
+
+// checkNamespace refuses a write to an object that is, or will be, in another namespace than the command's.
+func (p *planner) checkNamespace(c change) error {
+	if p.namespace == "" || c.result == unchanged {
+		return nil
+	}
+	for _, namespace := range []string{p.stored.objectNamespace(c.before), p.objectNamespace(c.after)} {
+		// The ports of all tenants may be in a provider network.
+		shared := namespace == "" || namespace == model.ProviderScope && c.kind == ports
+		if !shared && namespace != p.namespace {
+			return fmt.Errorf("it belongs to %s, but -n selects %q; correct the file, or write it anyway with --force",
+				tenant{namespace: namespace}, model.Shown(p.namespace))
+		}
 	}
 	return nil
+}
+
+// objectNamespace returns the namespace of an object, which may be nil. The caller checks x.err afterwards.
+func (x *catalog) objectNamespace(o any) string {
+	switch o := o.(type) {
+	case nil:
+		return ""
+	case *api.Port:
+		return portNamespace(*o)
+	}
+	return defaults.NamespaceOf(x, modelOf(o))
 }
 
 func (p *planner) checkTenant(c change) error {
