@@ -8,7 +8,9 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -51,6 +53,28 @@ func (s *site) waitFindingOn(on *server.Server, text string) {
 		_, body, err := on.Do(s.Ctx, http.MethodGet, "/kvnet/v1/check", nil)
 		return errors.Join(err, testsite.Contains(string(body), text))
 	})
+}
+
+// expectCopy checks what a copy responds while its original runs.
+func (s *site) expectCopy(restored *server.Server) {
+	s.T.Helper()
+	const connected = `node w\d is connected to ssl:192\.0\.2\.\d+`
+	for _, c := range []struct {
+		command string
+		fails   bool
+		want    string
+	}{
+		{"trace --from 10.0.0.1 --to 10.0.0.2", true, isCopy},
+		{"wait nodes --all --timeout 0", true, isCopy},
+		{"adopt", false, "seems to be running: " + connected},
+		{"adopt --yes", true, "still runs: " + connected},
+	} {
+		out, err := s.Client(restored, strings.Fields(c.command)...).CombinedOutput()
+		s.T.Logf("kvnet %s:\n%s", c.command, out)
+		if (err != nil) != c.fails || !regexp.MustCompile(c.want).Match(out) {
+			s.T.Errorf("kvnet %s ends with %v; want failure %t, and %q", c.command, err, c.fails, c.want)
+		}
+	}
 }
 
 // use sends the test's later requests to another server.
@@ -98,7 +122,9 @@ func TestACopyLeavesTheSwitchesToTheRunningCluster(t *testing.T) {
 			backup := s.SaveBackup()
 			newer := s.addTenant(2)
 
-			s.waitFindingOn(c.restore(s, backup), isCopy)
+			restored := c.restore(s, backup)
+			s.waitFindingOn(restored, isCopy)
+			s.expectCopy(restored)
 			s.addTenant(3) // the original still writes bridges and rules
 			s.NoError(probe.Ping(s.Within(timeout), newer.vm1.NS, vm2IP))
 		})

@@ -33,6 +33,11 @@ type AdoptRefusal string
 
 func (r AdoptRefusal) Error() string { return string(r) }
 
+// AdoptConflict says why the switches must not be adopted now.
+type AdoptConflict string
+
+func (c AdoptConflict) Error() string { return string(c) }
+
 func (s *Server) adoptRoutes() []route {
 	if s.adopter == nil {
 		return nil
@@ -104,6 +109,9 @@ func (s *Server) adopt(c *gin.Context) error {
 	var refusal AdoptRefusal
 	if errors.As(err, &refusal) {
 		return badRequest("cookie: %s", refusal.Error())
+	}
+	if conflict, ok := errors.AsType[AdoptConflict](err); ok {
+		return refuse(http.StatusConflict, "nothing is adopted: %s", conflict.Error())
 	}
 	if err != nil {
 		return refuse(http.StatusServiceUnavailable, "nothing is adopted: %s", err.Error())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"kvnet/cmd/internal/traffic"
@@ -33,6 +34,9 @@ func (d diagnoser) leader() (*leading, error) {
 	case l == nil:
 		return nil, d.s.node.NotLeading()
 	case !l.engine.Planned():
+		if problem := l.original.problem(); problem != nil {
+			return nil, fmt.Errorf("%s; %s", problem.Found, problem.Cure)
+		}
 		return nil, errPlanning
 	default:
 		return l, nil

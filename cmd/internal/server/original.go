@@ -28,6 +28,8 @@ const (
 	roundTimeout = 10 * time.Second
 	roundRest    = 2 * time.Second
 	roundReaders = 64
+	// recheckTimeout is enough for a verdict if the nodes update their status at the default interval.
+	recheckTimeout = 30 * time.Second
 )
 
 const (
@@ -126,6 +128,31 @@ func (c *originalCheck) check(ctx context.Context, history *connectionHistory, u
 		c.s.node.Renew() // ends the writes to Kubernetes
 	}
 	return true, nil
+}
+
+// originalConnection reads the nodes again, and returns a connection to a server of the original, or nil.
+// A node's status may be outdated. With confirm, it waits for that to show, for at most recheckTimeout.
+func (s *server) originalConnection(ctx context.Context, confirm bool) (*formerController, error) {
+	cluster, err := s.node.Store().FirstClusterID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var history connectionHistory
+	deadline := time.Now().Add(recheckTimeout)
+	for {
+		began := time.Now()
+		connected := slices.DeleteFunc(s.readControllers(ctx, cluster).controllers, func(c formerController) bool { return !c.connected })
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		verdict, evidence := history.evaluate(connected, began)
+		if verdict == store.OriginalGone {
+			return nil, nil
+		}
+		if verdict == store.OriginalRunning || !confirm || time.Now().After(deadline) || !pause.For(ctx, originalInterval) {
+			return &evidence, nil
+		}
+	}
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -24,12 +24,17 @@ const adoptSwitchesTimeout = 25 * time.Second
 // adoptSwitches takes over switches that another kvnet controls, or has controlled: this
 // server becomes their MASTER, under a generation that is newer than all that they know.
 func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequest) (out rest.AdoptReport, err error) {
-	ctx, cancel := context.WithTimeout(ctx, adoptSwitchesTimeout)
-	defer cancel()
 	restored := a.s.original() != store.OriginalGone
 	if restored && r.Switch != 0 {
 		return out, rest.AdoptRefusal("a restored store takes all switches or none; leave out --switch")
 	}
+	if restored {
+		if out.Warnings, err = a.checkOriginal(ctx, r.DryRun); err != nil {
+			return out, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, adoptSwitchesTimeout)
+	defer cancel()
 	var found []*openflow.Session
 	for _, x := range a.s.of.Sessions() {
 		if x.Foreign() != "" && (r.Switch == 0 || r.Switch == x.DPID()) {
@@ -37,7 +42,7 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		}
 	}
 	hosts, warnings := a.s.lockedHosts(ctx, r.Switch, restored)
-	out.Warnings = slices.Concat(warnings, a.s.missingNodes(), a.s.unreadHosts())
+	out.Warnings = slices.Concat(out.Warnings, warnings, a.s.missingNodes(), a.s.unreadHosts())
 	for _, h := range hosts {
 		out.Hosts = append(out.Hosts, h.node.Hostname)
 	}
@@ -60,6 +65,20 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		out.Switches = append(out.Switches, adoptView(v))
 	}
 	return out, nil
+}
+
+// checkOriginal refuses to take the switches from the running cluster that made the backup. A dry run gets a warning.
+func (a adopter) checkOriginal(ctx context.Context, dryRun bool) (warnings []string, err error) {
+	connection, err := a.s.originalConnection(ctx, !dryRun)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("check whether the cluster that made the backup still runs: %w", err)
+	case connection == nil:
+		return nil, nil
+	case dryRun:
+		return []string{fmt.Sprintf("the cluster that made the backup seems to be running: %s; --yes is refused until all its servers have stopped", connection)}, nil
+	}
+	return nil, rest.AdoptConflict(fmt.Sprintf("the cluster that made the backup still runs: %s; stop all its servers first", connection))
 }
 
 // missingNodes warns of hosts that would lose their rules, because their nodes have not been created again.
