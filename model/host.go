@@ -11,6 +11,8 @@ type Host struct {
 	// not, Reason says why.
 	Managed bool
 	Reason  string `rules:"-"`
+	// Misconfiguration has the parts of Reason if the fault is in the servers' settings. Otherwise it is zero.
+	Misconfiguration Misconfiguration `rules:"-"`
 	// Unsupported says that kvnet cannot serve the host: it is another controller's, or has no datapath.
 	Unsupported bool `rules:"-"`
 	// LockedOut says that the host belongs to another cluster, or to a newer leader of this one.
@@ -33,6 +35,11 @@ type Host struct {
 	// what can't be as it is wanted. OtherFaults are about all else.
 	Faults, OtherFaults []string
 }
+
+// Misconfiguration says why the servers' settings leave a host without controllers, and how to correct them.
+type Misconfiguration struct{ Cause, Remedy string }
+
+func (m Misconfiguration) Error() string { return m.Cause + ": " + m.Remedy }
 
 // Kind implements Object.
 func (*Host) Kind() Kind { return KindHost }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -45,6 +46,11 @@ func restartWithTheDefaultListener(t *testing.T, first func() (string, error)) {
 
 	restart()
 	s.waitReason(w1, "--plaintext=true or --openflow-listen")
+	for _, f := range s.waitFindings("the node has no agent", len(s.Nodes())) {
+		if !strings.HasPrefix(f.Found, "the node has no agent") || f.Cure != "start an agent, or start the servers with --plaintext=true or --openflow-listen" {
+			t.Errorf("kvnet check has %+v", f)
+		}
+	}
 	if _, err := s.Node(w1).NS.Dial(s.Ctx, "tcp", net.JoinHostPort(s.Server.Host, "6653")); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("connecting from another host: %v, want a refusal", err)
 	}

@@ -62,8 +62,12 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 			c.onSwitch(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name))
 	}
 	if len(b.Controllers) == 0 {
-		c.add(problem, "controller", subject, "the bridge has no controller", c.onSwitch(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name)).
-			establishes(faultNoController.on(host))
+		f := c.add(problem, "controller", subject, "the bridge has no controller", c.onSwitch(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name))
+		if h := c.DB.Host(host); h != nil && h.Misconfiguration.Cause != "" {
+			f.causedBy(faultControl.on(host))
+		} else {
+			f.establishes(faultNoController.on(host))
+		}
 	}
 	for _, x := range b.Controllers {
 		severity := problem

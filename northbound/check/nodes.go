@@ -53,6 +53,10 @@ func (c *checker) disconnected(n *model.Node, host *model.Host, uncontrolled []m
 		return
 	}
 	found := "no OpenFlow response from " + some(sortedSet(names))
+	if m := host.Misconfiguration; m.Cause != "" {
+		c.outage(n.Hostname, c.addFor(problem, "node", model.RefOf(n), m.Cause+": "+found, m.Remedy))
+		return
+	}
 	remedy := c.onSwitch(n.Hostname, "ovs-appctl version; if that fails, start Open vSwitch; else let the host reach the controllers that ovs-vsctl show lists")
 	if c.hasSwitchPod(n.Hostname) {
 		remedy = "check the kvnet-switch pod of " + n.Hostname + " and its log (docs/tasks/diagnose.md#read-the-logs); if it runs, let the host reach the servers' OpenFlow port"
@@ -105,6 +109,8 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 	switch unmanaged := "kvnet does not manage its bridges: " + host.Reason; {
 	case host.LockedOut:
 		report(problem, unmanaged, `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/reference/cluster.md`).withEvidence(host.Reason)
+	case host.Misconfiguration.Cause != "":
+		report(warning, "kvnet does not manage its bridges: "+host.Misconfiguration.Cause, host.Misconfiguration.Remedy).establishes(faultOVSDB.on(name))
 	case host.Reason != "":
 		report(warning, unmanaged, c.reachOVSDB(n)).withEvidence(host.Reason).establishes(faultOVSDB.on(name))
 	}

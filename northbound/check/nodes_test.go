@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/vswitch"
 )
 
 // checkerWithUnreadNode returns the checker of a worker whose interfaces were never read, with a port on it and one that may be anywhere.
@@ -56,5 +57,15 @@ func TestAnUnreadNodeGetsNoAdviceToTurnOnWhatIsOn(t *testing.T) {
 	expect(t, found, "warning binding: only by MAC | VM vm1, VM vm2", "warning learning: has not read its interfaces")
 	if strings.Contains(fmt.Sprint(found), "manage-bridges") {
 		t.Errorf("found %+v", found)
+	}
+}
+
+func TestAMisconfiguredServerIsNotBlamedOnTheHost(t *testing.T) {
+	m := model.Misconfiguration{Cause: "the node has no agent", Remedy: "start an agent"}
+	c := checkerWithUnreadNode(t, model.Host{Reason: m.Error(), Misconfiguration: m}, model.Policy{})
+	c.nodes()
+	c.bridge("w1", vswitch.BridgeSettings{Name: model.BridgeIntegration, Secure: true})
+	if found := c.rootCauses(); len(found) != 1 || !strings.HasPrefix(found[0].Found, m.Cause) || found[0].Cure != m.Remedy {
+		t.Errorf("the findings are %+v", found)
 	}
 }

@@ -29,6 +29,8 @@ type host struct {
 	// the Keeper; empty: that isn't so.
 	problems  []string
 	unmanaged string
+	// misconfiguration is set if it is the reason in unmanaged.
+	misconfiguration model.Misconfiguration
 
 	turn     *turn // nil: it does not wait to be read
 	keeper   *vswitch.Keeper

@@ -3,6 +3,7 @@ package hosts
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -317,7 +318,7 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 		h.start(ctx)
 	}
 	delete(m.orphans, h)
-	h.problems, h.unmanaged = nil, ""
+	h.problems, h.unmanaged, h.misconfiguration = nil, "", model.Misconfiguration{}
 	if h.report.Database == "" {
 		return // nothing is wanted of a host before it is known which one it is
 	}
@@ -334,6 +335,7 @@ func (m *Manager) look(ctx context.Context, snap state.Snapshot, a netip.Addr) {
 	}
 	controllers, err := m.c.Controllers.Controllers(a)
 	if err != nil {
+		h.misconfiguration, _ = errors.AsType[model.Misconfiguration](err)
 		h.unmanaged = err.Error()
 		return
 	}

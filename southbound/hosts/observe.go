@@ -31,7 +31,7 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 	o.Host.InitRequest = h.request
 	o.Host.Reason = r.Reason
 	if o.Host.Reason == "" {
-		o.Host.Reason = h.unmanaged
+		o.Host.Reason, o.Host.Misconfiguration = h.unmanaged, h.misconfiguration
 	}
 	o.Host.Managed = r.Connected && o.Host.Reason == ""
 	o.Host.Unsupported, o.Host.Datapath, o.Host.Agent = r.Connected && r.Unsupported, r.Datapath, r.Agent

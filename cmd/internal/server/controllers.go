@@ -14,6 +14,7 @@ import (
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/store"
 	"kvnet/internal/hostport"
+	"kvnet/model"
 )
 
 // controllers are the addresses by which switches reach the servers of the cluster:
@@ -57,10 +58,14 @@ func newControllers(listen net.Addr, c *Config) *controllers {
 // The reasons why the bridges of a host get no controllers.
 var (
 	errServersUnknown = errors.New("the addresses of the servers are not known yet")
-	errNeedsPlaintext = errors.New("the node has no agent, and OpenFlow without TLS listens only on loopback: " +
-		"start an agent, or start the servers with --plaintext=true or --openflow-listen")
-	errOnlyLoopback = errors.New("the node cannot reach the servers at a loopback address: " +
-		"check their --openflow-listen, --agent-openflow-listen and --openflow-advertise")
+	errNeedsPlaintext = model.Misconfiguration{
+		Cause:  "the node has no agent, and OpenFlow without TLS listens only on loopback",
+		Remedy: "start an agent, or start the servers with --plaintext=true or --openflow-listen",
+	}
+	errOnlyLoopback = model.Misconfiguration{
+		Cause:  "the node cannot reach the servers at a loopback address",
+		Remedy: "check their --openflow-listen, --agent-openflow-listen and --openflow-advertise",
+	}
 )
 
 // Controllers implements hosts.Controllers.
