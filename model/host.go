@@ -11,6 +11,8 @@ type Host struct {
 	// not, Reason says why.
 	Managed bool
 	Reason  string `rules:"-"`
+	// Reachable says that the database responds, even if the host is not Managed.
+	Reachable bool `rules:"-"`
 	// Misconfiguration has the parts of Reason if the fault is in the servers' settings. Otherwise it is zero.
 	Misconfiguration Misconfiguration `rules:"-"`
 	// Unsupported says that kvnet cannot serve the host: it is another controller's, or has no datapath.

@@ -64,7 +64,7 @@ func (c *checker) disconnected(n *model.Node, host *model.Host, uncontrolled []m
 	switch {
 	case host.LockedOut, len(host.Faults) > 0: // their findings add the reason
 		remedy = c.inspectHost(n.Hostname)
-	case host.Reason != "":
+	case host.Reason != "" && !host.Reachable:
 		found = "the host or its Open vSwitch is down or unreachable: " + found
 		remedy = fmt.Sprintf("ping %s, its managementIp; then %s", n.ManagementIP, remedy)
 	case !decide.AnyConnected(c.DB, n, true):

@@ -69,3 +69,12 @@ func TestAMisconfiguredServerIsNotBlamedOnTheHost(t *testing.T) {
 		t.Errorf("the findings are %+v", found)
 	}
 }
+
+func TestADeadSwitchIsNotTakenForADeadHost(t *testing.T) {
+	host := model.Host{Reason: "ovs-vswitchd has not applied the OVSDB configuration", Reachable: true}
+	c := checkerWithUnreadNode(t, host, model.Policy{})
+	c.nodes()
+	if found := c.rootCauses(); len(found) != 1 || !strings.HasPrefix(found[0].Found, "ovs-vswitchd is down") || strings.Contains(found[0].Cure, "ping") {
+		t.Errorf("the findings are %+v", found)
+	}
+}

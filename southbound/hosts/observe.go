@@ -33,6 +33,7 @@ func (m *Manager) observation(name string) (o state.Observation, known bool) {
 	if o.Host.Reason == "" {
 		o.Host.Reason, o.Host.Misconfiguration = h.unmanaged, h.misconfiguration
 	}
+	o.Host.Reachable = r.Connected
 	o.Host.Managed = r.Connected && o.Host.Reason == ""
 	o.Host.Unsupported, o.Host.Datapath, o.Host.Agent = r.Connected && r.Unsupported, r.Datapath, r.Agent
 	o.Host.SharedUplink, o.Host.MACs = r.SharedUplink, r.MACs
