@@ -160,7 +160,7 @@ var Checks = Table{
 	},
 	{
 		Name: "RuleWithoutPeer", Severity: Advisory, Field: "rules[0].cluster",
-		Summary:         "A rule's only peer is turned off, so it admits every address. The stored rule does not show that.",
+		Summary:         "A rule's only peer is empty or turned off. From REST or a file, it admits every address, and the stored rule does not show why. From Kubernetes, it admits nobody, and gets InvalidValue instead.",
 		Example:         "security-group/web {rules: [{direction: ingress, cluster: false}]}",
 		NotInKubernetes: "such a rule is left out, which InvalidValue says",
 	},
