@@ -128,8 +128,8 @@ spec:
                 type: array
               cidr:
                 description: The network's IPv4 prefix, of 8 to 30 bits. Only a plain
-                  Network has none. It can change only to a wider prefix with the
-                  same first address.
+                  Network has none. It can change only to a prefix that contains status.cidr,
+                  and has the same first address.
                 maxLength: 18
                 type: string
                 x-kubernetes-validations:
@@ -139,8 +139,8 @@ spec:
                 - message: must have 8 to 30 bits
                   rule: '!isCIDR(self) || cidr(self).prefixLength() >= 8 && cidr(self).prefixLength()
                     <= 30'
-                - message: can change only to a wider prefix with the same first address
-                  rule: self == oldSelf || isCIDR(self) && cidr(self).containsCIDR(oldSelf)
+                - message: must keep its first address
+                  rule: self == oldSelf || isCIDR(self) && cidr(self).containsIP(cidr(oldSelf).ip())
                     && cidr(oldSelf).containsIP(cidr(self).ip())
               cidr6:
                 description: 'Adds IPv6: the network''s /64. A change renumbers its
@@ -541,6 +541,10 @@ spec:
               observedGeneration: -1
             description: What kvnet has chosen, and whether the network works.
             properties:
+              cidr:
+                description: The IPv4 prefix that is in effect.
+                maxLength: 18
+                type: string
               cidr6:
                 description: The IPv6 prefix.
                 maxLength: 49
@@ -673,6 +677,12 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-validations:
+        - fieldPath: .spec.cidr
+          message: must contain the prefix that is in effect, which is status.cidr
+          rule: '!has(self.spec.cidr) || !has(oldSelf.spec.cidr) || !isCIDR(self.spec.cidr)
+            || cidr(self.spec.cidr).prefixLength() <= cidr(oldSelf.spec.cidr).prefixLength()
+            || has(oldSelf.status) && has(oldSelf.status.cidr) && cidr(self.spec.cidr).containsCIDR(oldSelf.status.cidr)'
     served: true
     storage: true
     subresources:

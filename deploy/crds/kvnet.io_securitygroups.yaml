@@ -396,6 +396,12 @@ spec:
                   kvnet has seen the object.
                 format: int64
                 type: integer
+              specWithBlanks:
+                description: The spec as JSON, with the blank keys of rules that kubectl
+                  apply has dropped. Those rules still admit nobody if the output
+                  of kubectl get is applied.
+                maxLength: 262144
+                type: string
             type: object
         required:
         - spec

@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -175,4 +176,67 @@ func TestBlankFieldsThatWorkedUnderAReleaseKeepWorking(t *testing.T) {
 			t.Errorf("%s worked. It works after the upgrade: %t, and when it is written anew: %t", name, after[name], after[again])
 		}
 	}
+}
+
+// sshGroup is a form of a security group whose only rule is for port 22.
+type sshGroup struct{ resource, id, manifest, peerKey string }
+
+var sshGroups = []sshGroup{
+	{"ksg", "default/ssh", aGroup.manifest("ssh", "ingress: [{protocol: TCP, port: 22, %s}]"), "cidr"},
+	{"securitygroups.kubevirt.io", "g", `{apiVersion: kubevirt.io/v1, kind: SecurityGroup, metadata: {name: ssh}, spec: {id: g, name: g,
+		rules: [{id: a, securityGroupId: g, direction: ingress, protocol: TCP, portRangeMin: 22, %s}]}}`, "remoteIpPrefix"},
+	{"securitygrouprules.kubevirt.io", "h", `{apiVersion: kubevirt.io/v1, kind: SecurityGroupRule, metadata: {name: ssh},
+		spec: {id: b, securityGroupId: h, direction: ingress, protocol: TCP, portRangeMin: 22, %s}}`, "remoteIpPrefix"},
+}
+
+func (g sshGroup) withPeer(value string) string { return fmt.Sprintf(g.manifest, g.peerKey+": "+value) }
+
+func TestABlankRuleStaysClosedWhenItsExportIsApplied(t *testing.T) {
+	onEachKubernetes(t, func(t *testing.T) {
+		w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
+		w.kubectlWith("create", "{apiVersion: kubevirt.io/v1, kind: SecurityGroup, metadata: {name: empty}, spec: {id: h, name: h}}")
+		for _, g := range sshGroups {
+			get := "kubectl get " + g.resource + " ssh "
+			expectClosed := func() {
+				t.Helper()
+				// New conditions show that kvnet has read this version.
+				w.sh("kubectl patch " + g.resource + " ssh --subresource status --type merge -p 'status: {conditions: null}'")
+				w.prints(get+"-o jsonpath='{.status.conditions}'", "admits nobody")
+				w.until(networking+"/security-group/"+url.PathEscape(g.id), `!"portRangeMin"`, `"id"`)
+			}
+			w.kubectlWith("apply", g.withPeer(""))
+			expectClosed()
+			for _, write := range []string{"apply", "apply", "replace", "replace --force"} {
+				w.sh(get + "-o yaml | kubectl " + write + " -f -")
+				expectClosed()
+			}
+			w.sh(get + "-o json | jq 'del(.status)' | kubectl apply -f -")
+			w.until(networking+"/security-group/"+url.PathEscape(g.id), `"portRangeMin":22`)
+			w.expectWidened(g)
+		}
+	})
+}
+
+// expectWidened waits for the event about the peer of the present object.
+func (w *world) expectWidened(g sshGroup) {
+	w.t.Helper()
+	w.prints("kubectl get events --field-selector reason=Widened,involvedObject.uid=$(kubectl get "+g.resource+" ssh -o jsonpath={.metadata.uid})", g.peerKey+", so it may")
+}
+
+func TestARuleThatLosesItsPeerToAMergePatchGetsAnEvent(t *testing.T) {
+	onEachKubernetes(t, func(t *testing.T) {
+		w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
+		chart := t.TempDir()
+		w.sh(fmt.Sprintf("mkdir %s/templates; echo '{apiVersion: v2, name: blank, version: 1.0.0}' >%[1]s/Chart.yaml", chart))
+		helm := fmt.Sprintf("cat >%s/templates/all.yaml; helm upgrade --install --server-side=false ssh %[1]s", chart)
+		for _, g := range sshGroups {
+			for _, edit := range []string{helm, "kubectl patch " + g.resource + " ssh --type merge --patch-file /dev/stdin"} {
+				w.refuses(helm, g.withPeer("10.0.0.0/8"), "")
+				w.prints("kubectl get "+g.resource+" ssh -o jsonpath='seen={.status.observedGeneration}'", "seen=1")
+				w.refuses(edit, "---\n"+g.withPeer(""), "")
+				w.expectWidened(g)
+				w.sh("helm uninstall ssh")
+			}
+		}
+	})
 }

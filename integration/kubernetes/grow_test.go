@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvnet/integration/server"
 	"kvnet/model"
 )
 
@@ -31,4 +32,33 @@ func TestAFullNetworkGrowsAndEndsNoConnection(t *testing.T) {
 	for _, to := range []*peerTeam{blue, l.red} {
 		expectDelivery(t, waiting.NS(), to.addresses[model.IPv4], to.arrivals)
 	}
+}
+
+func TestAGrowthCanBeCorrectedUntilItTakesEffect(t *testing.T) {
+	onEachKubernetes(t, func(t *testing.T) {
+		w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, true)
+		w.kubectlWith("create", anyNetwork.manifest("app", "cidr: 10.10.0.0/29"), anyNetwork.manifest("db", "cidr: 10.10.1.0/24"),
+			aRouter.manifest("edge", "networks: [app, db]"))
+		w.until(networking+"/router", "/app", "/db")
+		change := func(cidr, refusal, state string) {
+			t.Helper()
+			w.refuses("kubectl patch knet app --type merge -p 'spec: {cidr: "+cidr+"}'", "", refusal)
+			w.prints("kubectl get knet app -o jsonpath='{.status.conditions[0].reason} {.status.cidr}'", state)
+		}
+		change("10.10.0.0/23", "", "Conflict 10.10.0.0/29")
+		change("10.10.0.0/30", notNarrower, "Conflict 10.10.0.0/29")
+		change("10.10.0.8/29", sameFirstAddress, "Conflict 10.10.0.0/29")
+		change("10.10.0.0/29", "", "Ready 10.10.0.0/29")
+		change("10.10.0.0/23", "", "Conflict 10.10.0.0/29")
+		change("10.10.0.0/24", "", "Ready 10.10.0.0/24")
+		change("10.10.0.0/25", notNarrower, "Ready 10.10.0.0/24")
+
+		// A status that lags behind lets a narrower prefix through.
+		w.must(w.kvnet.Stop())
+		w.sh("kubectl patch knet app --subresource status --type merge -p 'status: {cidr: 10.10.0.0/29}'")
+		change("10.10.0.0/25", "", "Ready 10.10.0.0/29")
+		w.must(w.kvnet.Start(w.ctx))
+		change("10.10.0.0/25", "", "Invalid 10.10.0.0/24")
+		change("10.10.0.0/24", "", "Ready 10.10.0.0/24")
+	})
 }

@@ -210,7 +210,10 @@ func TestEachKubernetesTakesTheChartAndGivesTheSameVerdicts(t *testing.T) {
 	})
 }
 
-const onlyWider = "can change only to a wider prefix with the same first address"
+const (
+	sameFirstAddress = "must keep its first address"
+	notNarrower      = "must contain the prefix that is in effect, which is status.cidr"
+)
 
 // checkVerdicts also fails for a message of the CRDs that no case gets.
 func (w *world) checkVerdicts() {
@@ -228,7 +231,7 @@ func (w *world) checkVerdicts() {
 	}
 	messages := w.sh(`kubectl get crd -o json | jq -r '.items[].spec | select(.group == "kvnet.io") | .. | objects | select(.rule).message' | sort -u`)
 	for message := range strings.SplitSeq(messages, "\n") {
-		if !strings.Contains(out, message) && message != "is immutable" && message != onlyWider {
+		if !strings.Contains(out, message) && message != "is immutable" && message != sameFirstAddress && message != notNarrower {
 			w.t.Errorf("no case is refused with %q", message)
 		}
 	}
@@ -237,11 +240,12 @@ func (w *world) checkVerdicts() {
 func (w *world) checkImmutableFields() {
 	w.kubectlWith("create", anyNetwork.manifest("lab", "plain: true"))
 	for _, c := range []struct{ object, change, refusal string }{
-		{"knet app", "cidr: 10.11.0.0/24", onlyWider},
-		{"knet app", "cidr: 10.10.0.0/25", onlyWider},
-		{"knet app", "cidr: 10.0.0.0/8", onlyWider},
+		{"knet app", "cidr: 10.11.0.0/24", sameFirstAddress},
+		{"knet app", "cidr: 10.10.0.0/25", notNarrower},
+		{"knet app", "cidr: 10.0.0.0/8", sameFirstAddress},
 		{"knet app", "cidr: 10.10.0.0/23", ""},
-		{"kpnet outside", "cidr: 203.0.112.0/23", onlyWider},
+		{"kpnet outside", "cidr: 203.0.112.0/23", sameFirstAddress},
+		{"kpnet outside", "cidr: 203.0.113.0/25, pool: null", notNarrower},
 		{"knet app", "gateway: 10.10.0.9", "is immutable"},
 		{"knet app", "mtu: 1400, dnsServers: [9.9.9.9]", ""},
 		{"knet app", "plain: true, cidr: null, dnsServers: null", "is immutable"},

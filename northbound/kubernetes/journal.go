@@ -65,19 +65,20 @@ const reasonWidened = "Widened"
 
 // reportWidening writes an event if an edit has removed a restriction. Either version may be nil.
 func (j *journal) reportWidening(old, next *source.Object) {
-	before := source.TeamObject(old)
-	after := source.TeamObject(next)
-	if before == nil || after == nil || before.UID != after.UID || after.Err != nil {
+	if old == nil || next == nil || old.UID != next.UID || next.Err != nil {
 		return
 	}
-	var lost []string
+	lost := source.LostFromRules(old, next)
+	before := source.TeamObject(old)
+	after := source.TeamObject(next)
 	var blank *source.BlankError
 	switch {
+	case before == nil || after == nil || after.Err != nil:
 	case before.Generation != after.Generation:
-		lost = team.LostRestrictions(before.Spec, after.Spec)
+		lost = append(lost, team.LostRestrictions(before.Spec, after.Spec)...)
 	case errors.As(before.Err, &blank):
 		// Only kubectl's annotation had the key, so an export of the invalid object lacks it too.
-		lost = []string{blank.Path}
+		lost = append(lost, blank.Path)
 	}
 	if len(lost) > 0 {
 		text := "an edit has removed " + source.JoinFirst(lost) + ", so it may apply more widely or allow more: if that is not meant, look for a blank value in its template"

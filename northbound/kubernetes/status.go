@@ -33,6 +33,7 @@ const (
 func statusOf(db state.Snapshot, o *source.Object, warnings warning.List, refusal string, waits []*model.Problem) (next source.Status, ok bool) {
 	next = o.Status
 	next.ObservedGeneration = o.Generation
+	next.SpecWithBlanks = o.SpecWithBlanks
 	next.Conditions = slices.Clone(o.Status.Conditions)
 	c := metav1.Condition{Type: source.ConditionReady, Status: metav1.ConditionFalse, Reason: reasonNotAsWanted, Message: refusal, ObservedGeneration: o.Generation}
 	if refusal == "" {
@@ -144,6 +145,9 @@ func statusPatch(o *source.Object, in statusInput) (patch any, ready *metav1.Con
 	fields := map[string]any{"conditions": s.Conditions, "observedGeneration": s.ObservedGeneration}
 	if o.Kind == source.Routers {
 		fields["gateway"], fields["peerMAC"] = s.Gateway, s.PeerMAC
+	}
+	if s.SpecWithBlanks != o.Status.SpecWithBlanks {
+		fields["specWithBlanks"] = s.SpecWithBlanks
 	}
 	return fields, ready
 }

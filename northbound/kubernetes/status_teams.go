@@ -54,6 +54,10 @@ func teamStatus(o *source.Object, in statusInput) (any, *metav1.Condition) {
 		s.VMStopped = new(true)
 		next = s
 	}
+	if s, ok := next.(team.SecurityGroupStatus); ok && o.SpecWithBlanks != "" {
+		s.SpecWithBlanks = &o.SpecWithBlanks
+		next = s
+	}
 	if s, ok := next.(team.FirewallPolicyStatus); ok {
 		policy.CommonStatus = s.CommonStatus
 		next = policy

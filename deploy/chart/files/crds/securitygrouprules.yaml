@@ -160,6 +160,9 @@ spec:
                   description: The generation that the status describes. It is -1 until kvnet has seen the object.
                   format: int64
                   type: integer
+                specWithBlanks:
+                  description: The spec as JSON, with the blank keys of rules that kubectl apply has dropped. Those rules still admit nobody if the output of kubectl get is applied.
+                  type: string
               type: object
           required:
             - spec

@@ -41,6 +41,7 @@ var ErrAdmitsNobody = errors.New("the rule admits nobody")
 // Some in a selector or in a FirewallPolicy make the object invalid instead. A security rule that would admit more is left out.
 func (o *Object) checkBlankValues(raw []byte, lastApplied string) warning.List {
 	blanks := findBlanks(o.Kind, raw, lastApplied)
+	o.rules, o.SpecWithBlanks = blanks.allRules, blanks.specWithBlanks
 	if blanks.invalid == "" || o.Spec == nil {
 		return append(o.leaveOut(blanks.rules), blanks.found...)
 	}
@@ -87,11 +88,27 @@ func (o *Object) leaveOut(rules []blankRule) (found warning.List) {
 }
 
 func findBlanks(k *Kind, raw []byte, lastApplied string) blankFinder {
-	var live, applied struct{ Spec any }
+	var live struct{ Spec any }
+	var applied struct {
+		Spec   any
+		Status struct{ SpecWithBlanks string }
+	}
 	_ = json.Unmarshal(raw, &live)                    // the kind's reader reports that
 	_ = json.Unmarshal([]byte(lastApplied), &applied) // not every client writes it
 	b := blankFinder{isPolicy: k == FirewallPolicies, hasRules: k.Makes == model.KindSecurityGroup || k == TeamKinds[team.KindSecurityGroup]}
+
+	// If the manifest is the output of kubectl get, only its status has the blank keys. This walk copies them into live.
+	var exported any
+	if json.Unmarshal([]byte(applied.Status.SpecWithBlanks), &exported) == nil {
+		first := b
+		first.walk("", live.Spec, exported, k == SecurityGroupRules)
+		b.restored = first.restored
+	}
 	b.walk("", live.Spec, applied.Spec, k == SecurityGroupRules)
+	if b.restored {
+		text, _ := json.Marshal(live.Spec) // it came from JSON
+		b.specWithBlanks = string(text)
+	}
 	return b
 }
 
@@ -101,6 +118,10 @@ type blankFinder struct {
 	found    warning.List
 	rules    []blankRule
 	invalid  string // the path of the first key that makes the object invalid
+	allRules []writtenRule
+	// restored says that walk has put a blank key back into a live rule. specWithBlanks is then the result.
+	restored       bool
+	specWithBlanks string
 }
 
 // invalidates reports whether a blank key of the object at path does more than count as absent.
@@ -164,6 +185,9 @@ func valuesOf(rule any) string {
 }
 
 func (b *blankFinder) walkObject(path string, live, written map[string]any, isRule bool) {
+	if isRule {
+		b.allRules = append(b.allRules, writtenRule{path, live})
+	}
 	all := maps.Clone(live)
 	for key, value := range written {
 		if value == nil && live[key] == nil {
@@ -175,6 +199,9 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 		switch {
 		case isRule && widensRule(all, key):
 			b.rules = append(b.rules, blankRule{path, blankRuleError(at, all[key])})
+			if _, isLive := live[key]; !isLive {
+				live[key], b.restored = nil, true
+			}
 		case isRule && slices.Contains(peerKeys, key): // the rule has another peer
 		case all[key] != nil:
 			b.walk(at, live[key], written[key], false)
@@ -188,7 +215,7 @@ func (b *blankFinder) walkObject(path string, live, written map[string]any, isRu
 
 // widensRule reports whether a key of a security rule is blank or turned off, and the rule would admit more without it.
 func widensRule(rule map[string]any, key string) bool {
-	namesPeer := func(key string) bool { return filled(rule[key]) && rule[key] != false }
+	namesPeer := func(key string) bool { return isSet(rule[key]) }
 	switch {
 	case slices.Contains(peerKeys, key):
 		return !slices.ContainsFunc(peerKeys, namesPeer)
@@ -199,6 +226,8 @@ func widensRule(rule map[string]any, key string) bool {
 	}
 	return key == "port" || key == "protocol"
 }
+
+func isSet(value any) bool { return filled(value) && value != false }
 
 func blankRuleError(path string, value any) error {
 	state := "has no value"

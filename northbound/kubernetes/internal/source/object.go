@@ -49,6 +49,10 @@ type Object struct {
 	Plugin Plugin
 	// Consent is that of a VirtualRouter. One that is being deleted has none.
 	Consent team.Consent
+	// rules are those of a security group, or the one of a SecurityGroupRule.
+	rules []writtenRule
+	// SpecWithBlanks is the spec as JSON, if a rule admits nobody for a blank key that kubectl has dropped. It goes into the status.
+	SpecWithBlanks string
 	// ranges is set for a Node.
 	ranges *nodeRanges
 	// Spec and RawStatus are set for the kinds of teams.
@@ -206,4 +210,6 @@ type Status struct {
 	// Gateway and PeerMAC are what the leader has decided for a router.
 	Gateway string `json:"gateway"`
 	PeerMAC string `json:"peerMAC"`
+	// SpecWithBlanks is Object.SpecWithBlanks.
+	SpecWithBlanks string `json:"specWithBlanks"`
 }

@@ -1,6 +1,7 @@
 package team
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -20,6 +21,15 @@ func ExhaustionWarning(db state.View, o *Object) (out warning.List) {
 		out.Add(diagnosis.PoolExhausted, "no address of %s to %s is free: delete what is unused, or widen %s", n.IPPool.Start, n.IPPool.End, diagnosis.FieldToWiden(n))
 	}
 	return out
+}
+
+// checkNotNarrowed refuses a prefix that is narrower than that of the stored version, which may be nil.
+// The CRD accepts one while the status lags behind a growth.
+func checkNotNarrowed(o *Object, n, old *model.Network) error {
+	if old == nil || old.Origin.UID != string(o.UID) || n.Prefix() == old.Prefix() || !ipam.Covers(old.Prefix(), n.Prefix()) {
+		return nil
+	}
+	return fmt.Errorf("cidr %s must contain %s, which is in effect", n.Prefix(), old.Prefix())
 }
 
 // growUnlessOverlapping returns the prefix for a Network, whose stored version may be nil. It keeps its narrower one while the

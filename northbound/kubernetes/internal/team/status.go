@@ -62,6 +62,10 @@ type NetworkStatus struct {
 	ConntrackZone uint16 `json:"conntrackZone,omitempty"`
 	// The MTU of VMs.
 	MTU *int32 `json:"mtu"`
+	// The IPv4 prefix that is in effect.
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=18
+	CIDR *netip.Prefix `json:"cidr"`
 	// The gateway address.
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:Format=ipv4
@@ -186,6 +190,9 @@ type FloatingIPStatus struct {
 // SecurityGroupStatus is the status of a SecurityGroup.
 type SecurityGroupStatus struct {
 	CommonStatus `json:",inline"`
+	// The spec as JSON, with the blank keys of rules that kubectl apply has dropped. Those rules still admit nobody if the output of kubectl get is applied.
+	// +kubebuilder:validation:MaxLength=262144
+	SpecWithBlanks *string `json:"specWithBlanks"`
 }
 
 // ServiceStatus is the status of a Service.
@@ -226,6 +233,7 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 			if n.Plain {
 				return s
 			}
+			s.CIDR = new(n.Prefix())
 			s.Gateway = &n.GatewayIP
 			s.Pool = new(Pool(n.IPPool))
 			s.CIDR6, s.GatewayIP6 = orNil(n.CIDR6), orNil(n.Gateway6())
@@ -275,7 +283,7 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 		}
 		return s
 	}
-	return SecurityGroupStatus{common}
+	return SecurityGroupStatus{CommonStatus: common}
 }
 
 func orNil[T comparable](v T) *T {

@@ -118,6 +118,18 @@ func editNetwork(spec node) {
 	spec.require("!has(self.plain) || !self.plain || !("+strings.Join(others, " || ")+")", "plain excludes all fields but mtu and bandwidth")
 }
 
+// refuseNarrowing compares cidr with the prefix in effect, so that a growth which has not taken effect can be corrected.
+// Only a rule at the root sees the status.
+func refuseNarrowing(root node) {
+	root["x-kubernetes-validations"] = []node{{
+		"rule": "!has(self.spec.cidr) || !has(oldSelf.spec.cidr) || !isCIDR(self.spec.cidr) || " +
+			"cidr(self.spec.cidr).prefixLength() <= cidr(oldSelf.spec.cidr).prefixLength() || " +
+			"has(oldSelf.status) && has(oldSelf.status.cidr) && cidr(self.spec.cidr).containsCIDR(oldSelf.status.cidr)",
+		"message":   "must contain the prefix that is in effect, which is status.cidr",
+		"fieldPath": ".spec.cidr",
+	}}
+}
+
 func editSpec(spec node, kind string) {
 	for _, name := range spec.keys() {
 		if field := spec.at("properties", name); field.at("properties", "matchLabels") != nil {
@@ -152,8 +164,11 @@ func editFile(path string) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	for _, version := range crd.at("spec")["versions"].([]any) {
-		spec := node(version.(map[string]any)).at("schema", "openAPIV3Schema", "properties", "spec")
-		editSpec(spec, crd.at("spec", "names")["kind"].(string))
+		root := node(version.(map[string]any)).at("schema", "openAPIV3Schema")
+		editSpec(root.at("properties", "spec"), crd.at("spec", "names")["kind"].(string))
+		if root.at("properties", "spec", "properties", "cidr") != nil {
+			refuseNarrowing(root)
+		}
 	}
 	if text, err = yaml.Marshal(crd); err != nil {
 		return fmt.Errorf("encode %s: %w", path, err)
