@@ -100,7 +100,8 @@ test-shipped-quick: shipped
 QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
 	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
 	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild TwoTeamsPeerAndEitherEndsIt ATeamsMistake ATeamCannotTake \
-	AFullNetworkGrows TheKindFloatingIp RenderingTheChartAgain OnlyTheNamespaceDefault ServersComeAndGo
+	AFullNetworkGrows TheKindFloatingIp RenderingTheChartAgain OnlyTheNamespaceDefault ServersComeAndGo \
+	ABlankRuleStaysClosed ARuleThatLosesItsPeer AGrowthCanBeCorrected
 # With -short, these run on the oldest Kubernetes that the chart admits, and on the newest.
 QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten
 
