@@ -54,7 +54,7 @@ examples:
   objects: [{<<: *group, spec: {vmSelector: {}, egress: null, ingress: []}}]
 - check: PoolExhausted
   says: 'no address of 10.10.0.2 to 10.10.0.2 is free: delete what is unused, or widen cidr'
-  objects: [*vm, {<<: *app, spec: {cidr: 10.10.0.0/30}}]
+  objects: [{<<: *app, spec: {cidr: 10.10.0.0/30}}, *vm, {<<: *app, spec: {cidr: 10.10.0.0/30, mtu: 1400}}]
 - check: UnusableAddress
   says: 'ipAddress 10.10.0.255 is the broadcast address'
   objects:
