@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/unchecked"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -73,7 +74,7 @@ func (w *world) storePortsAndRouters() {
 	}}
 	collector.createPortsAndRouters()
 	w.must(unchecked.Create(w.ctx, w.Server, objects...))
-	w.WaitHealthy(w.ctx)
+	w.must(testbed.WaitComplete(w.ctx, w.Server, w.Nodes()...)) // they report the networks that copy a segment
 }
 
 // waitUntilInForce needs the markers' objects to be the youngest. Then the server has seen all others when markers arrive.

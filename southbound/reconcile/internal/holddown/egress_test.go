@@ -26,7 +26,7 @@ type egressLab struct {
 func newEgressLab(t *testing.T, others ...model.Object) *egressLab {
 	l := &egressLab{t: t, db: state.New()}
 	l.switches = &fleet{db: l.db}
-	l.objects = append(others, &model.Node{Hostname: "w"}, &model.NodeStatus{Hostname: "w", InterfacesKnown: true})
+	l.objects = append([]model.Object{&model.Node{Hostname: "w"}, &model.NodeStatus{Hostname: "w", InterfacesKnown: true}}, others...)
 	_, err := l.store(t.Context(), []*model.HoldDown{{Identifier: egressAddress, Holder: "red/edge", Name: "egress", EgressHosts: []string{"w", "deleted"}}})
 	if err != nil {
 		t.Fatal(err)
