@@ -39,7 +39,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 			manifests += instance
 		}
 	}
-	w.refuses("kubectl apply -f -", manifests+"---\n"+teamManifest("SecurityGroup", "open", "{vmSelector: {}, ingress: [{protocol: TCP, port: 22, cluster: false}]}"), "")
+	w.refuses("kubectl apply -f -", manifests+"---\n"+teamManifest("SecurityGroup", "open", "{vmSelector: {}, ingress: [{protocol: TCP, port: 22}]}"), "")
 	w.awaitPorts(4, "Running")
 	stored := func() (out string) {
 		for _, kind := range []string{"network", "router", "floating-ip", "loadbalancer", "security-group", "port"} {
@@ -60,7 +60,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 	if err = errors.Join(err, w.kvnet.Stop(), w.kvnet.Start(w.ctx)); err != nil {
 		t.Fatal(err)
 	}
-	w.prints("kubectl get events", "takes effect at the VM's next start", "bandwidths is not read", "because another VM lists it too", "RuleWithoutPeer", "IdleIPv6")
+	w.prints("kubectl get events", "takes effect at the VM's next start", "bandwidths is not read", "because another VM lists it too", "IdleIPv6")
 	if after := stored(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
