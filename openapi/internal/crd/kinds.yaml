@@ -155,7 +155,16 @@
             kind: {type: string}
             metadata: {type: object}
             spec: {$ref: KubevirtSecurityGroup}
-            status: *status
+            status: &statusOfRules
+              description: The observed state of the object.
+              type: object
+              default: *unseen
+              properties:
+                observedGeneration: *generation
+                conditions: *conditions
+                specWithBlanks:
+                  type: string
+                  description: The spec as JSON, with the blank keys of rules that kubectl apply has dropped. Those rules still admit nobody if the output of kubectl get is applied.
 
 - apiVersion: apiextensions.k8s.io/v1
   kind: CustomResourceDefinition
@@ -191,4 +200,4 @@
             kind: {type: string}
             metadata: {type: object}
             spec: {$ref: KubevirtSecurityGroupRule}
-            status: *status
+            status: *statusOfRules
