@@ -139,13 +139,19 @@ func (c *externalCluster) cutOffFollower() {
 }
 
 func TestWritesAvoidAnExternalMemberThatIsCutOff(t *testing.T) {
-	t.Parallel()
+	testenv.Alone(t)
 	cluster := newExternalCluster(t, embed.DefaultMaxTxnOps)
 	f := open(t, cluster.config())
 	cluster.cutOffFollower()
 	for i := range 9 { // the client takes the members in turn
+		for range i / 3 { // so that no number of requests per write keeps all writes on one member
+			if _, err := f.Notes(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
 		name := fmt.Sprint("r", i)
-		if f.at(f.Create(ctx(t), router(name))).Router(name) == nil {
+		// This context has no deadline, so the store's own applies. A longer one would let a retry hide the wait.
+		if f.at(f.Create(t.Context(), router(name))).Router(name) == nil {
 			t.Errorf("router %s is missing", name)
 		}
 	}
