@@ -23,6 +23,7 @@ func drawPolicy(t *rapid.T) *model.Policy {
 		SecurityGroups: usually(t, "mode", model.SecurityGroupsOn, model.SecurityGroupsOff, model.SecurityGroupsONOS),
 		Guard:          usually(t, "port security", true, false),
 		NoHelpers:      usually(t, "no helpers", false, true),
+		TunnelFamily:   usually(t, "tunnel family", model.IPv4, model.IPv6),
 		LeaseTimes:     usually(t, "lease times", model.LeaseTimes{Lease: time.Hour, Renew: time.Minute}, model.LeaseTimes{}),
 
 		FloatingIPsByAge: rapid.Bool().Draw(t, "floating IPs by age"),

@@ -62,9 +62,10 @@ type versionedField struct {
 	safeToIgnore bool
 }
 
-// versionedFields returns the fields with the tag since that are set in an object which clients write.
+// versionedFields returns the fields with the tag since that are set in the policy, or in an object which clients write.
 func versionedFields(o Object) (set []versionedField) {
-	if _, ok := o.(interface{ WrittenBy() *Origin }); !ok {
+	_, isPolicy := o.(*Policy)
+	if _, fromClients := o.(interface{ WrittenBy() *Origin }); !fromClients && !isPolicy {
 		return nil
 	}
 	var walk func(v reflect.Value, prefix string)

@@ -19,7 +19,7 @@ const (
 	// lastUnmarkedVersion is the rules version of v0.10.0, which stored all its fields with schemaVersion and must still read them.
 	lastUnmarkedVersion = 23
 	// newestVersion is the highest version that an object can have.
-	newestVersion = 23
+	newestVersion = 24
 )
 
 func versionOf(obj model.Object) int {

@@ -166,7 +166,7 @@ func full() []model.Object {
 			HeldMACs: []model.MAC{mac}, VirtualMACs: []model.VirtualMAC{{IP: ip, MAC: mac}}},
 		&model.NetworkStatus{ID: "n", Life: 9, Zone: 65535, DNS: &model.DNSStatus{Servers: []netip.Addr{ip}}, Advertisement: &model.Advertisement{Entries: []model.AdvertisedEntry{
 			{Kind: model.AdvertisedRoute, Prefix: netip.MustParsePrefix("::/0"), Router: ip6, WithdrawnUntil: time.Unix(1<<31, 0).UTC()}}}},
-		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Guard: true, NoHelpers: true, LeaseTimes: model.LeaseTimes{Lease: time.Hour, Renew: time.Minute},
+		&model.Policy{SecurityGroups: model.SecurityGroupsONOS, Guard: true, NoHelpers: true, TunnelFamily: model.IPv6, LeaseTimes: model.LeaseTimes{Lease: time.Hour, Renew: time.Minute},
 			Encryption:  model.Encryption{EncryptionSettings: model.EncryptionSettings{Enabled: true, Port: 8186}, Step: model.EncryptionReceive, ProbeMTU: 1450},
 			TunnelPorts: model.TunnelPorts{VXLAN: 14789, Geneve: 16081}, TunnelPortsPending: true, NodeEgressUsed: true, FloatingIPsByAge: true},
 		&model.HoldDown{Identifier: "VLAN 7", Holder: "red", Life: 3, Segment: 4, Name: "n",

@@ -55,7 +55,7 @@ func TestNoEarlierServerReadsAnObjectThatItWouldNotEnforce(t *testing.T) {
 	t.Parallel()
 	const v0100 = 23
 	for i, o := range full() {
-		if _, fromClients := o.(interface{ WrittenBy() *model.Origin }); !fromClients {
+		if _, fromClients := o.(interface{ WrittenBy() *model.Origin }); !fromClients && o.Kind() != model.KindPolicy {
 			continue
 		}
 		eachVersionedField(reflect.ValueOf(o), "", func(path string, tag reflect.StructTag, _ reflect.Value) {

@@ -110,6 +110,7 @@ func TestWrongSettingsAreNamed(t *testing.T) {
 		{"databases have a port", []string{"--ovsdb-port", "0"}, "--ovsdb-port"},
 		{"certificates for databases come together", []string{"--ovsdb-tls-cert", "c"}, "must be set together"},
 		{"each type of tunnel has its own UDP port", []string{"--vxlan-port", "6081"}, "--geneve-port"},
+		{"tunnels have one family", []string{"--tunnel-family", "dual"}, `--tunnel-family: "dual" is neither ipv4 nor ipv6`},
 		{"a type of datapath has a name", []string{"--datapath-type", "net dev"}, "--datapath-type"},
 		{"switches know the port", []string{"--openflow-advertise", "a:6653"}, "only the host"},
 		{"the CAs need a key", []string{"--agent-listen", ":8184"}, "--gossip-key-file"},
