@@ -30,6 +30,8 @@ type Site struct {
 	Gateway
 	Patch       string    // the port of Integration to the outside
 	ExternalMAC model.MAC // what it speaks to the outside with
+	// Secondary says that the node is not the router's elected gateway, and translates only floating IPs. See SiteOn.
+	Secondary bool
 
 	externalPrefix netip.Prefix // the IPv4 prefix of External
 
@@ -105,17 +107,22 @@ func siteOf(db state.View, router string) Site {
 	default:
 		s.Gateway = GatewayOf(n)
 		s.Zone, s.noZone = zoneOn(db, n, st)
-		s.Patch, s.ExternalMAC = ExternalPatch(db, n, s.External), ExternalMAC(db, n)
-		switch {
-		case s.Patch != "":
-		case n.ExternalPatchPort() == "":
-			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "gatewayBridgeName", "a gatewayBridgeName on node %s", n.Hostname)
-		default:
-			s.noPatch = waitfor.Field(model.KindNode, n.Hostname, "phyIntfs",
-				"the physical network of network %s in phyIntfs of node %s", s.External, n.Hostname)
-		}
+		s.Patch, s.noPatch = patchOn(db, n, s.External)
+		s.ExternalMAC = ExternalMAC(db, n)
 	}
 	return s
+}
+
+// patchOn is ExternalPatch, and says why there is none.
+func patchOn(db state.View, gateway *model.Node, external string) (patch string, missing *model.Problem) {
+	switch patch = ExternalPatch(db, gateway, external); {
+	case patch != "":
+		return patch, nil
+	case gateway.ExternalPatchPort() == "":
+		return "", waitfor.Field(model.KindNode, gateway.Hostname, "gatewayBridgeName", "a gatewayBridgeName on node %s", gateway.Hostname)
+	}
+	return "", waitfor.Field(model.KindNode, gateway.Hostname, "phyIntfs",
+		"the physical network of network %s in phyIntfs of node %s", external, gateway.Hostname)
 }
 
 // siteInIPv6 is the IPv4 site with IPv6 addresses. The switch learns the MAC of the IPv6 next hop itself. Until then,

@@ -23,7 +23,17 @@ type FloatingIP struct {
 	// Forward only the ports of the load balancer at fixedIp. Floating IPs of one router that all set this may have the same address,
 	// also the router's external one. A port goes to the oldest that wants it. ONOS has no such field.
 	ShareAddress *bool `json:"shareAddress,omitempty" example:"false" read:"exact" onos:"-"`
+	// Which node answers for the address, if the router's external network has distributedFloatingIps. Read-only. ONOS has no such field.
+	Distribution *Distribution `json:"distribution,omitempty" read:"-" readonly:"true" onos:"-"`
 } // @name KubevirtFloatingIp
+
+// Distribution says which node answers for a floating IP.
+type Distribution struct {
+	// The node that answers for the address. It is absent while the address needs the router's gateway, and there is none.
+	Node string `json:"node,omitempty" example:"worker-1"`
+	// Why the router's gateway answers. It is absent if the VM's own node does.
+	Reason string `json:"reason,omitempty" enums:"NoVM,NotTunnelNetwork,OutsideSubnet,RouterBandwidth,LoadBalancerMember,NodeNotGateway,NodeUnfit" example:"NodeNotGateway"`
+} // @name KubevirtDistribution
 
 // Entity implements Body.
 func (*FloatingIP) Entity() string { return "KubevirtFloatingIp" }

@@ -24,6 +24,8 @@ type Node struct {
 	Reason *string `json:"reason,omitempty" read:"-" readonly:"true" example:"ovsdb at 192.0.2.201:6650 refused the connection"`
 	// Whether the gateway is drained. Read-only: use drain and undrain to change it.
 	Drained *bool `json:"drained,omitempty" read:"-" readonly:"true" example:"true"`
+	// The external networks with distributedFloatingIps in which the node answers for the floating IPs of its own VMs. Read-only.
+	FloatingNetworks []string `json:"floatingNetworks,omitempty" read:"-" readonly:"true" example:"outside"`
 	// The address at which the servers reach the node's OVSDB.
 	ManagementIP *string `json:"managementIp" validate:"required,address" example:"192.0.2.201" format:"ip"`
 	// The datapath id of br-int. By default it is derived from the hostname.

@@ -19,6 +19,9 @@ func idleExternalFields(db state.Snapshot, n *model.Network) (out lint.Findings)
 	if n.HasFloatingPool() {
 		fields = append(fields, "floatingPool")
 	}
+	if n.DistributesFloatingIPs() {
+		fields = append(fields, "distributedFloatingIps")
+	}
 	// A tunnel network has warnings of its own, and the CRD of teams refuses the case.
 	if len(fields) == 0 || n.Type.IsTunnel() || n.IsTeams() || exists(db.RoutersByExternal(n.ID)) {
 		return nil

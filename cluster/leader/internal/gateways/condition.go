@@ -112,7 +112,11 @@ func (c condition) addTo(g *decide.Gateways, hostname string) {
 	if c.unreachable != nil {
 		g.Unheard[hostname] = *c.unreachable
 	}
+	c.addCarriers(g.Carriers, hostname)
+}
+
+func (c condition) addCarriers(to map[decide.Uplink]decide.Condition, hostname string) {
 	for network, carrier := range c.carriers {
-		g.Carriers[decide.Uplink{Gateway: hostname, Physical: network}] = carrier
+		to[decide.Uplink{Gateway: hostname, Physical: network}] = carrier
 	}
 }

@@ -108,6 +108,13 @@ func (m *Monitor) For(db state.Snapshot, router string) decide.Gateways {
 	return g
 }
 
+// Carriers returns the conditions of a gateway's uplinks whose delay is over.
+func (m *Monitor) Carriers(db state.Snapshot, hostname string) map[decide.Uplink]decide.Condition {
+	carriers := map[decide.Uplink]decide.Condition{}
+	m.conditions.Get(db, hostname).addCarriers(carriers, hostname)
+	return carriers
+}
+
 // Late reports whether the bridges of a node have had their time to connect to a new leader.
 // A gateway that responds to probes is never late.
 func (m *Monitor) Late(db state.Snapshot, n *model.Node) bool {
