@@ -85,7 +85,7 @@ var (
 		forwardingOff,
 		{"carrier", "eth2 has no carrier", cable("down"), cable("up"), true},
 		{"policy", "firewall drops the packets", "iptables-nft -P FORWARD DROP", "iptables-nft -P FORWARD ACCEPT", true},
-		{"route", "no default route", "ip route del default", "ip route add default via " + lab.PeerIP, false},
+		{"route", "no IPv4 default route", "ip route del default", "ip route add default via " + lab.PeerIP, false},
 		{"next hop", "does not respond to ARP", dropIn("netdev", "ingress device eth2", ""), "nft delete table netdev fault", false},
 		{"prerouting", "firewall drops the packets", dropIn("ip", "prerouting", "ip saddr 169.254.0.0/16"), "nft delete table ip fault", false},
 		{"responses", "drops the responses", dropIn("ip", "forward", "oifname kvnet-egress"), "nft delete table ip fault", false},

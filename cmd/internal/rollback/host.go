@@ -103,7 +103,7 @@ func (h *host) virtualPorts(bridge *ovsdb.Record) map[string]int64 {
 	for _, port := range h.rows(bridge, "ports", tablePort) {
 		for _, i := range h.rows(port, "interfaces", tableInterface) {
 			number := ovsdb.Atom[int64](i, "ofport")
-			if number > 0 && slices.Contains([]string{"patch", "vxlan", "gre", "geneve", "stt"}, ovsdb.Atom[string](i, "type")) {
+			if number > 0 && slices.Contains([]string{"patch", "vxlan", "gre", "ip6gre", "geneve", "stt"}, ovsdb.Atom[string](i, "type")) {
 				out[name(i)] = number
 			}
 		}

@@ -82,8 +82,9 @@ func (p *Prober) checkPath(ctx context.Context, to netip.Addr) (model.EgressFaul
 			return model.EgressFault{Cause: "the host has no route that forwards to " + to.String(), Remedy: "add one, or correct the agent's --egress-probe"}, nil
 		}
 		return model.EgressFault{
-			Cause:  "the host has no default route",
-			Remedy: "add one, or set its interface up; if the site has none, name an address that VMs need in the agent's --egress-probe",
+			Cause: "the host has no IPv4 default route",
+			Remedy: "add one, or set its interface up; if the site has none, name an address that VMs need in the agent's --egress-probe; " +
+				"if it has only IPv6, give the router an external network on the LAN, and routeExternal6",
 		}, nil
 	}
 	link, err := netlink.LinkByIndex(routes[0].LinkIndex)

@@ -12,18 +12,44 @@ import (
 
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/quote"
+	"kvnet/model"
 )
 
 // tool is the program with which an administrator changes a firewall.
 type tool string
 
 const (
-	firewalld      tool = "firewall-cmd"
-	ufw            tool = "ufw"
-	iptables       tool = "iptables"
-	iptablesLegacy tool = "iptables-legacy"
-	nft            tool = "nft"
+	firewalld       tool = "firewall-cmd"
+	ufw             tool = "ufw"
+	iptables        tool = "iptables"
+	iptablesLegacy  tool = "iptables-legacy"
+	ip6tables       tool = "ip6tables"
+	ip6tablesLegacy tool = "ip6tables-legacy"
+	nft             tool = "nft"
 )
+
+// dialect has the names that firewalls use for one address family.
+type dialect struct {
+	tables nftables.TableFamily
+	// nft and firewalld are the family's keywords in those tools.
+	nft, firewalld   string
+	iptables, legacy tool
+	// legacyTables is the file that lists the tables of the legacy tool, whose rules are not visible through netlink.
+	legacyTables string
+	ufwChain     string
+	anywhere     netip.Prefix
+}
+
+var dialects = [...]dialect{
+	model.IPv4: {
+		tables: nftables.TableFamilyIPv4, nft: "ip", firewalld: "ipv4", iptables: iptables, legacy: iptablesLegacy,
+		legacyTables: "/proc/thread-self/net/ip_tables_names", ufwChain: "ufw-user-forward", anywhere: netip.MustParsePrefix("0.0.0.0/0"),
+	},
+	model.IPv6: {
+		tables: nftables.TableFamilyIPv6, nft: "ip6", firewalld: "ipv6", iptables: ip6tables, legacy: ip6tablesLegacy,
+		legacyTables: "/proc/thread-self/net/ip6_tables_names", ufwChain: "ufw6-user-forward", anywhere: netip.MustParsePrefix("::/0"),
+	},
+}
 
 // firewall is one that may deny by default.
 type firewall struct {
@@ -32,11 +58,16 @@ type firewall struct {
 	chain string
 }
 
-// Firewalls are those of one hook.
-type Firewalls []firewall
+// Firewalls are those of one hook, by the address family that they filter.
+type Firewalls [len(model.Families)][]firewall
 
 // Input returns the firewalls that may drop packets for the host itself.
-func Input() Firewalls { return detect(nftables.ChainHookInput) }
+func Input() (found Firewalls) {
+	for _, family := range model.Families {
+		found[family] = detect(nftables.ChainHookInput, family)
+	}
+	return found
+}
 
 // InputCache calls Input at most once a minute, because a ruleset may be large. It is for one goroutine.
 type InputCache struct {
@@ -53,8 +84,9 @@ func (c *InputCache) Get() Firewalls {
 	return c.found
 }
 
-func detect(hook *nftables.ChainHook) (found Firewalls) {
-	chains, _ := chainsAt(hook) // fails on a host without nftables
+func detect(hook *nftables.ChainHook, family model.Family) (found []firewall) {
+	d := dialects[family]
+	chains, _ := chainsAt(hook, family) // fails on a host without nftables
 	for _, c := range chains {
 		switch {
 		case !c.deniesByDefault():
@@ -65,15 +97,14 @@ func detect(hook *nftables.ChainHook) (found Firewalls) {
 		case c.Table.Family == nftables.TableFamilyINet:
 			found = append(found, firewall{nft, "inet " + quote.Shell(c.Table.Name) + " " + quote.Shell(c.Name)})
 		case c.Table.Name == "filter" && c.Name == strings.ToUpper(c.Name):
-			found = append(found, firewall{tool: iptables})
+			found = append(found, firewall{tool: d.iptables})
 		default:
-			found = append(found, firewall{nft, "ip " + quote.Shell(c.Table.Name) + " " + quote.Shell(c.Name)})
+			found = append(found, firewall{nft, d.nft + " " + quote.Shell(c.Table.Name) + " " + quote.Shell(c.Name)})
 		}
 	}
-	// Its rules are not visible through netlink.
-	tables, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names")
+	tables, _ := os.ReadFile(d.legacyTables)
 	if slices.Contains(strings.Fields(string(tables)), "filter") {
-		found = append(found, firewall{tool: iptablesLegacy})
+		found = append(found, firewall{tool: d.legacy})
 	}
 	return found
 }
@@ -82,7 +113,7 @@ func detect(hook *nftables.ChainHook) (found Firewalls) {
 func AllowEgress() string {
 	const bridge = filter.EgressName
 	var commands []string
-	for _, f := range detect(nftables.ChainHookForward) {
+	for _, f := range detect(nftables.ChainHookForward, model.IPv4) {
 		switch f.tool {
 		case firewalld:
 			commands = append(commands, "firewall-cmd --permanent --zone=trusted --add-interface="+bridge, "firewall-cmd --reload")
@@ -106,23 +137,27 @@ const (
 	UDP Protocol = "udp"
 )
 
-// Anywhere is all IPv4 sources.
-var Anywhere = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+// AllowAll returns the commands that open a TCP port of the host for all sources, or "" if no firewall filters its family.
+func (fs Firewalls) AllowAll(to netip.AddrPort) string {
+	return fs.Allow(dialects[model.FamilyOf(to.Addr())].anywhere, TCP, to.Port())
+}
 
-// Allow returns the commands that open ports of the host for an IPv4 prefix.
+// Allow returns the commands that open ports of the host for a prefix, or "" if no firewall filters its family.
 func (fs Firewalls) Allow(from netip.Prefix, protocol Protocol, ports ...uint16) string {
 	var commands []string
-	for _, f := range fs {
+	family := model.FamilyOf(from.Addr())
+	for _, f := range fs[family] {
 		for _, port := range ports {
 			var command string
 			switch f.tool {
 			case firewalld:
-				command = fmt.Sprintf("--permanent --add-rich-rule='rule family=ipv4 source address=%s port port=%d protocol=%s accept'", from, port, protocol)
+				command = fmt.Sprintf("--permanent --add-rich-rule='rule family=%s source address=%s port port=%d protocol=%s accept'",
+					dialects[family].firewalld, from, port, protocol)
 			case ufw:
 				command = fmt.Sprintf("allow proto %s from %s to any port %d", protocol, from, port)
 			case nft:
-				command = fmt.Sprintf("insert rule %s ip saddr %s %s dport %d accept", f.chain, from, protocol, port)
-			case iptables, iptablesLegacy:
+				command = fmt.Sprintf("insert rule %s %s saddr %s %s dport %d accept", f.chain, dialects[family].nft, from, protocol, port)
+			case iptables, iptablesLegacy, ip6tables, ip6tablesLegacy:
 				command = fmt.Sprintf("-I INPUT -s %s -p %s --dport %d -j ACCEPT", from, protocol, port)
 			}
 			commands = append(commands, string(f.tool)+" "+command)

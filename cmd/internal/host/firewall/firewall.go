@@ -13,9 +13,10 @@ import (
 
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"
+	"kvnet/model"
 )
 
-// chain is a base chain of somebody else that filters IPv4.
+// chain is a base chain of somebody else that filters IPv4, IPv6 or both.
 type chain struct {
 	*nftables.Chain
 	rules []ruleset.Rule
@@ -23,8 +24,9 @@ type chain struct {
 	ufw bool
 }
 
-func chainsAt(hook *nftables.ChainHook) (out []chain, err error) {
-	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyINet} {
+// chainsAt returns the chains that see the packets of an address family at a hook.
+func chainsAt(hook *nftables.ChainHook, of model.Family) (out []chain, err error) {
+	for _, family := range []nftables.TableFamily{dialects[of].tables, nftables.TableFamilyINet} {
 		all, err := new(nftables.Conn).ListChainsOfTableFamily(family)
 		if err != nil {
 			return nil, fmt.Errorf("list the nftables chains: %w", err)
@@ -37,7 +39,7 @@ func chainsAt(hook *nftables.ChainHook) (out []chain, err error) {
 			if err != nil {
 				return nil, err
 			}
-			ufw := slices.ContainsFunc(all, func(o *nftables.Chain) bool { return o.Table.Name == c.Table.Name && o.Name == "ufw-user-forward" })
+			ufw := slices.ContainsFunc(all, func(o *nftables.Chain) bool { return o.Table.Name == c.Table.Name && o.Name == dialects[of].ufwChain })
 			out = append(out, chain{c, rules, ufw})
 		}
 	}
@@ -97,7 +99,7 @@ func Close() (bool, error) {
 
 // change edits each forward chain in a transaction of its own, because the owner of a table can lock it.
 func change(edit func(*nftables.Conn, chain) (bool, error)) (changed bool, failed error) {
-	chains, failed := chainsAt(nftables.ChainHookForward)
+	chains, failed := chainsAt(nftables.ChainHookForward, model.IPv4)
 	for _, c := range chains {
 		conn := &nftables.Conn{}
 		edited, err := edit(conn, c)

@@ -28,11 +28,15 @@ var (
 
 	conntrackModules = []module{{"nf_conntrack", "NF_CONNTRACK"}, {"nf_nat", "NF_NAT"}, {"nf_conntrack_netlink", "NF_CT_NETLINK"}}
 	filterModules    = []module{{"nf_tables", "NF_TABLES"}, {"nft_ct", "NFT_CT"}, {"nft_fib_inet", "NFT_FIB_INET"}}
-	// tunnelModules are by the type of the Interface.
+	// tunnelModules are by the name of the Interface.
 	tunnelModules = []struct {
-		kind string
-		module
-	}{{"vxlan", module{"vxlan", "VXLAN"}}, {"geneve", module{"geneve", "GENEVE"}}, {"gre", module{"ip_gre", "NET_IPGRE"}}}
+		kind       string
+		ipv4, ipv6 module
+	}{
+		{"vxlan", module{"vxlan", "VXLAN"}, module{"vxlan", "VXLAN"}},
+		{"geneve", module{"geneve", "GENEVE"}, module{"geneve", "GENEVE"}},
+		{"gre", module{"ip_gre", "NET_IPGRE"}, module{"ip6_gre", "IPV6_GRE"}},
+	}
 )
 
 // Kernel is what is known of the running kernel.
@@ -63,7 +67,7 @@ func ReadKernel(root fs.FS) Kernel {
 	}
 	all := slices.Concat([]module{moduleOVS}, conntrackModules, filterModules)
 	for _, t := range tunnelModules {
-		all = append(all, t.module)
+		all = append(all, t.ipv4, t.ipv6)
 	}
 	for _, m := range all {
 		k.modules[m] = find(m)
@@ -161,8 +165,11 @@ func (h Host) features() (results Results) {
 		k.feature("datapath", Failed, "the bridges cannot forward", moduleOVS),
 		k.feature("conntrack", Failed, "security groups, NAT or conntrack limits do not work", conntrackModules...))
 	for _, t := range tunnelModules {
-		needed := h.Switch.tunnel(t.kind) != nil
-		results = append(results, k.feature(Check(t.kind), failedIf(needed), strings.ToUpper(t.kind)+" networks do not work", t.module))
+		needed, m := h.Switch.tunnel(t.kind) != nil, t.ipv4
+		if h.Settings.DataIP.Is6() {
+			m = t.ipv6
+		}
+		results = append(results, k.feature(Check(t.kind), failedIf(needed), strings.ToUpper(t.kind)+" networks do not work", m))
 	}
 	return results
 }

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"kvnet/cmd/internal/agentapi"
 )
 
 func TestKernelVersion(t *testing.T) {
@@ -58,6 +61,7 @@ func TestAModuleIsMissingOnlyIfAFileSaysSo(t *testing.T) {
 }
 
 func TestOnlyNeededModulesFail(t *testing.T) {
+	ipv6 := Host{Switch: &Switch{}, Settings: agentapi.Settings{DataIP: netip.MustParseAddr("2001:db8::11")}}
 	for name, c := range map[string]struct {
 		host    Host
 		modules string // in modules.dep
@@ -68,6 +72,8 @@ func TestOnlyNeededModulesFail(t *testing.T) {
 		"a new node without module": {Host{Switch: &Switch{}}, "", "warning datapath"},
 		"a new node": {Host{Switch: &Switch{}}, "openvswitch nf_conntrack vxlan",
 			"ok datapath, FAILED conntrack, ok vxlan, warning geneve, warning gre"},
+		"IPv6 with the GRE of IPv4": {ipv6, "openvswitch ip_gre", "ok datapath, FAILED conntrack, warning vxlan, warning geneve, warning gre"},
+		"IPv6 with its own GRE":     {ipv6, "openvswitch ip6_gre", "ok datapath, FAILED conntrack, warning vxlan, warning geneve, ok gre"},
 	} {
 		dep := strings.ReplaceAll(c.modules, " ", ".ko:\n") + ".ko:\n"
 		c.host.Kernel = ReadKernel(fstest.MapFS{"lib/modules/modules.dep": {Data: []byte(dep)}})

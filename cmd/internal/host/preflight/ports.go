@@ -16,7 +16,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"kvnet/cmd/internal/host/firewall"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )
@@ -32,12 +31,12 @@ func (h Host) ovsdbPort() Result {
 	if manager != nil {
 		_, bound = manager.Key("status", "bound_port")
 	}
+	allow := h.Firewalls.AllowAll(address)
 	switch err := tryBind(address); {
 	case manager != nil && h.Switch.ManagerIsNew && !errors.Is(err, unix.EADDRNOTAVAIL):
 		return Result{CheckOVSDBPort, Unknown, fmt.Sprintf("ovsdb-server has yet to report on TCP port %d", port), ""}
-	case errors.Is(err, unix.EADDRINUSE) && bound && len(h.Firewalls) > 0 && address.Addr().Is4() && !ovsdb.Atom[bool](manager, "is_connected"):
-		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("no server connects to TCP port %d, and the host has a firewall", port),
-			h.Firewalls.Allow(firewall.Anywhere, firewall.TCP, port)}
+	case errors.Is(err, unix.EADDRINUSE) && bound && allow != "" && !ovsdb.Atom[bool](manager, "is_connected"):
+		return Result{CheckOVSDBPort, Failed, fmt.Sprintf("no server connects to TCP port %d, and the host has a firewall", port), allow}
 	case errors.Is(err, unix.EADDRINUSE) && bound:
 		return Result{CheckOVSDBPort, OK, fmt.Sprintf("ovsdb-server listens on TCP port %d", port), ""}
 	case errors.Is(err, unix.EADDRINUSE) && h.Switch.Tables != nil:

@@ -57,8 +57,8 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 		address = netip.AddrPortFrom(in.Settings.ManagementIP.Unmap(), d.port)
 		report[externalids.AgentCapturePort] = strconv.Itoa(int(d.port))
 	}
-	if address.Addr().Is4() {
-		report[externalids.AgentAllowCapture] = d.firewalls.Get().Allow(firewall.Anywhere, firewall.TCP, d.port)
+	if address.IsValid() {
+		report[externalids.AgentAllowCapture] = d.firewalls.Get().AllowAll(address)
 	}
 	d.credentials.Store(in.Credentials)
 	d.address.Store(&address)
