@@ -1,4 +1,4 @@
-// Package hostport classifies listen addresses.
+// Package hostport classifies the addresses of listeners and their clients.
 package hostport
 
 import (

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"kvnet/internal/hostport"
 )
 
 // credentialKey stands for a name with a password: a hash under a key that lives
@@ -125,7 +127,7 @@ func (a *Authenticator) check(ctx context.Context, name, password, from string) 
 	if hash == nil {
 		return nil, errUnauthorized
 	}
-	from = sourceOf(from)
+	from = hostport.Client(from)
 	source := a.key(from, "")
 	if !a.guards.mayGuess(source, a.key(from, name), time.Now()) {
 		return nil, ErrThrottled

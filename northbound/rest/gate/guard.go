@@ -2,8 +2,6 @@ package gate
 
 import (
 	"context"
-	"net"
-	"net/netip"
 	"sync"
 	"time"
 
@@ -88,24 +86,4 @@ func (g *guards) enter(ctx context.Context, from credentialKey) (leave func(), e
 		done()
 		return nil, ErrBusy
 	}
-}
-
-// sourceOf is what stands for the client's address: an IPv6 host has the whole
-// /64 to choose addresses from, so that counts as one.
-func sourceOf(remoteAddr string) string {
-	host, _, err := net.SplitHostPort(remoteAddr)
-	if err != nil {
-		host = remoteAddr
-	}
-	a, err := netip.ParseAddr(host)
-	if err != nil {
-		return host
-	}
-	a = a.Unmap().WithZone("")
-	if a.Is6() && !a.IsLoopback() {
-		if p, err := a.Prefix(64); err == nil {
-			return p.String()
-		}
-	}
-	return a.String()
 }

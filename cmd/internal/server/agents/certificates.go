@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/internal/hostport"
 	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -119,13 +119,26 @@ func (s *Service) authenticateJoinToken(token string) (pki.Identity, *statusErro
 	return pki.Identity{Node: name, Created: node.Created}, nil
 }
 
+// limitKey returns the key under which a client's token reviews are limited. Nodes often share an IPv6 /64, so each
+// of their addresses counts by itself, and no neighbour can keep them from enrolling.
+func (s *Service) limitKey(remoteAddr string) string {
+	if client, err := netip.ParseAddrPort(remoteAddr); err == nil && client.Addr().Is6() {
+		for n := range s.c.DB.Snapshot().Nodes() {
+			if client.Addr() == n.ManagementIP || client.Addr() == n.DataIP {
+				return client.Addr().String()
+			}
+		}
+	}
+	return hostport.Client(remoteAddr)
+}
+
 func (s *Service) authenticateServiceAccount(r *http.Request, token string) (pki.Identity, *statusError) {
 	k := s.c.Kubernetes
 	if k == nil {
 		return pki.Identity{}, forbidden(errors.New("the server accepts only join tokens: it has no --agent-service-account"))
 	}
 	// Anyone can send a token, so one client must not use up the server's quota at the API.
-	client, _, _ := net.SplitHostPort(r.RemoteAddr)
+	client := s.limitKey(r.RemoteAddr)
 	if _, busy := s.reviewing.LoadOrStore(client, struct{}{}); busy {
 		return pki.Identity{}, &statusError{http.StatusTooManyRequests, errors.New("another token from this address is being reviewed")}
 	}

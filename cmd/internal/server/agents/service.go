@@ -69,7 +69,7 @@ type Service struct {
 	requests    *prometheus.CounterVec
 	// refusalLog keeps unauthenticated clients from flooding the log.
 	refusalLog *rate.Limiter
-	// reviewing has the client addresses for which a token review is in progress.
+	// reviewing has the keys of the clients for which a token review is in progress.
 	reviewing sync.Map
 	shared    *tracker.Tracker[hashedSettings]
 	nodes     *tracker.Tracker[nodeSettings]

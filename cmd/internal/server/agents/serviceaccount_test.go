@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/model"
+	"kvnet/model/state"
 )
 
 // reviewingClient is a client of an API server that gives every TokenReview the same status.
@@ -49,6 +52,24 @@ func TestOnlyAPodBoundTokenOfTheAgentsAccountEnrolsANode(t *testing.T) {
 		isRefused := refusal != nil && refusal.status == http.StatusForbidden
 		if status == valid && !isEnrolled || status != valid && !isRefused {
 			t.Errorf("%s: node %q, refusal %v", name, id.Node, refusal)
+		}
+	}
+}
+
+func TestOnlyNodesOfAnIPv6PrefixHaveTokensReviewedAtOnce(t *testing.T) {
+	t.Parallel()
+	db := state.New()
+	node := &model.Node{Hostname: "w1", ManagementIP: netip.MustParseAddr("2001:db8::11")}
+	must(t, db.Apply(1, []state.Event{{Kind: node.Kind(), Key: node.Key(), Object: node}}))
+	s := &Service{c: Config{DB: db, Kubernetes: &Kubernetes{Client: reviewingClient(t, "{}")}}}
+	s.reviewing.Store(s.limitKey("[2001:db8::98]:1"), struct{}{})
+	for client, want := range map[string]int{
+		"[2001:db8::99]:1":   http.StatusTooManyRequests,
+		"[2001:db8::11]:1":   http.StatusForbidden,
+		"[2001:db8:1::99]:1": http.StatusForbidden,
+	} {
+		if _, refusal := s.authenticateServiceAccount(&http.Request{RemoteAddr: client}, "token"); refusal == nil || refusal.status != want {
+			t.Errorf("%s: %v, want the status %d", client, refusal, want)
 		}
 	}
 }
