@@ -12,6 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testsite"
+	"kvnet/integration/probe"
 	"kvnet/model"
 )
 
@@ -39,6 +40,18 @@ func TestIPv6Clients(t *testing.T) {
 func dhclient6(s *site, l layoutPair) {
 	red := s.addClientTenant(l, model.ModeDHCPv6)
 	s.expectClientsConnect(red, s.addClients(red, startDhclient))
+}
+
+// guestsWithOnlyIPv6 turns a network's DHCP off, as the manual does.
+func guestsWithOnlyIPv6(s *site, l layoutPair) {
+	red := s.addClientTenant(l, model.ModeDHCPv6)
+	red.First.Body["dhcp"] = false
+	s.Update("network", red.First.ID, red.First.Body)
+	clients := s.addClients(red, startDhclient, startDhclient)
+	if lease, err := probe.Lease(s.Ctx, clients[0].NS, "eth0"); err == nil || !strings.Contains(err.Error(), "no lease") {
+		s.T.Errorf("the guest's IPv4 lease is %v: %v", lease, err)
+	}
+	s.expectClientsConnect(red, clients)
 }
 
 func clientsAndGuest6(s *site, l layoutPair, mode model.IPv6Mode) {

@@ -39,6 +39,7 @@ func TestIPv6(t *testing.T) {
 		layouts []layoutPair
 	}{
 		{"dhclient", dhclient6, short, all},
+		{"guests with only IPv6", guestsWithOnlyIPv6, short, common},
 		{"port security", portSecurity6, short, all},
 		{"security groups", securityGroups6, short, all},
 		{"routing", routing6, short, all},
