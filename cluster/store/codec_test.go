@@ -124,7 +124,7 @@ func full() []model.Object {
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, NoDefaultDNS: true,
 			Plain: true, InheritsDNS: true, DNSDomain: "d", DNSDomainByDefault: true, ExplicitMTU: true, ClusterIngress: true, GrantedMACs: []model.MACRange{{Start: mac, End: mac}},
-			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, Strict: true,
+			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, NoIPv4: true, Strict: true,
 			GrantedAddresses: []netip.Prefix{netip.PrefixFrom(ip, 32)},
 			CIDR6:            netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
 			DistributedFloatingIPs: true, FloatingPool: model.IPPool{Start: ip, End: ip}, RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,

@@ -13,3 +13,10 @@ func TestAStoredNetworkKeepsThatItsMTUIsExplicit(t *testing.T) {
 		t.Errorf("the sample opens as %+v: %v", n, err)
 	}
 }
+
+func TestAStoredNetworkKeepsThatItHasNoIPv4(t *testing.T) {
+	var n model.Network
+	if err := decodeValue(testsample.Read(t, "testdata/format-24-network.json"), &n); err != nil || !n.NoIPv4 {
+		t.Errorf("the sample opens as %+v: %v", n, err)
+	}
+}

@@ -305,9 +305,11 @@ spec:
                 description: |-
                   How VMs get their IPv4 addresses. Defaults to DHCP, from kvnet. With External they have static ones, or get them from the network's own
                   DHCP server, and can take the address of any host there. A VM that has or requests an address from kvnet keeps it, and is held to it.
+                  None is for an external network with only IPv6: cidr then only numbers the Routers, and there is no SNAT and no floating IP.
                 enum:
                 - DHCP
                 - External
+                - None
                 type: string
               ipv6Mode:
                 description: How VMs get their IPv6 addresses. Defaults to DHCPv6.
@@ -480,7 +482,15 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .ipv4Mode
               message: 'is for VMs, and a network with external: true has none'
-              rule: '!has(self.ipv4Mode) || !self.external'
+              rule: '!has(self.ipv4Mode) || self.ipv4Mode == ''None'' || !self.external'
+            - fieldPath: .ipv4Mode
+              message: 'None needs external: true and cidr6'
+              rule: '!has(self.ipv4Mode) || self.ipv4Mode != ''None'' || self.external
+                && has(self.cidr6)'
+            - fieldPath: .ipv4Mode
+              message: None is not for the node egress, which has only IPv4
+              rule: '!has(self.ipv4Mode) || self.ipv4Mode != ''None'' || self.physicalNetwork
+                != ''kvnet-egress'''
             - fieldPath: .clusterIngress
               message: 'is for VMs, and a network with external: true has none'
               rule: '!has(self.clusterIngress) || !self.clusterIngress || !self.external'

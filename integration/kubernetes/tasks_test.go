@@ -57,7 +57,7 @@ var otherTasks = []string{
 	// integration/commands follows these.
 	"first-network", "rest",
 	// Package kubelets follows these.
-	"add-team", "backup#with-the-chart", "backup#without-a-backup", "capture", "diagnose#read-the-logs", "dns",
+	"add-team", "backup#with-the-chart", "backup#without-a-backup", "capture", "diagnose#read-the-logs", "dns", "ipv6-nodes",
 	"security-groups#audit-a-group", "service#with-an-ordinary-service", "upgrading",
 	// integration/agent follows these.
 	"keep-log", "vlan#a-trunk",

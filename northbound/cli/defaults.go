@@ -80,10 +80,10 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	}
 	tunnel := model.NetworkType(*n.Type).IsTunnel()
 	if n.IsPlain() {
-		n.MTU = cmp.Or(n.MTU, new(defaults.TunnelMTU(model.IPv4)-model.VLANTagLength))
+		n.MTU = cmp.Or(n.MTU, new(defaults.Tunnels{}.MTU()-model.VLANTagLength))
 	}
 	if tunnel {
-		n.MTU = cmp.Or(n.MTU, new(defaults.TunnelMTU(model.IPv4)))
+		n.MTU = cmp.Or(n.MTU, new(defaults.Tunnels{}.MTU()))
 	}
 	n.MTU, n.IPPool = cmp.Or(n.MTU, new(int32(defaults.PhysicalMTU))), cmp.Or(n.IPPool, &api.IPPool{})
 	if n.GatewayIP != nil && n.IPPool.Start != nil && n.IPPool.End != nil {

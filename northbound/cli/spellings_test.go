@@ -121,7 +121,6 @@ func TestAnIPv6AddressInAFieldForIPv4IsNeverSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for field, template := range map[string]string{
-		"dataIp":        "{hostname: w, managementIp: 127.0.0.1, dataIp: %s}",
 		"gatewayIp":     changed(networkText, "10.10.0.1\n", "%s\n"),
 		"ipPool":        changed(networkText, "10.10.0.99", "%s"),
 		"hostRoutes":    networkText + "hostRoutes: [{destination: 10.9.0.0/24, nexthop: %s}]",

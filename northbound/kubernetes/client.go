@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net/netip"
+	"net/url"
 	"strings"
 
 	"k8s.io/client-go/rest"
@@ -41,7 +43,9 @@ func clientConfig(kubeconfig string, c *model.APIConfig) (*rest.Config, error) {
 
 // restConfig reads an API configuration as ONOS does: without HTTPS there are no credentials.
 func restConfig(c *model.APIConfig) (*rest.Config, error) {
-	out := &rest.Config{Host: c.Endpoint()}
+	// Endpoint is ONOS's text, which has no brackets around an IPv6 address.
+	server := url.URL{Scheme: strings.ToLower(string(c.Scheme)), Host: netip.AddrPortFrom(c.IPAddress, uint16(c.Port)).String()}
+	out := &rest.Config{Host: server.String()}
 	if c.Scheme != model.SchemeHTTPS {
 		return out, nil
 	}

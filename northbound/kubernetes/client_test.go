@@ -27,6 +27,13 @@ func TestCredentialsOfTheAPIConfigurationGoOverHTTPSOnly(t *testing.T) {
 	}
 }
 
+func TestAnAPIServerIsReachedOverIPv6(t *testing.T) {
+	got, err := clientConfig("", &model.APIConfig{Scheme: model.SchemeHTTPS, IPAddress: netip.MustParseAddr("2001:db8::7"), Port: 6443})
+	if err != nil || got.Host != "https://[2001:db8::7]:6443" {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
 func TestSettingsThatCannotBeUsedSayWhy(t *testing.T) {
 	if _, err := clientConfig("", nil); !errors.Is(err, errNoServer) {
 		t.Errorf("error %v, want %v", err, errNoServer)

@@ -114,3 +114,16 @@ func TestANodeEventSaysWhyAHostIsNotServed(t *testing.T) {
 		t.Errorf("events %+v", got)
 	}
 }
+
+func TestAMoveToIPv6WaitsForOlderServers(t *testing.T) {
+	c := newCluster(t)
+	older := []string{"cp2"}
+	c.inputs.ServersBefore = func(int) []string { return older }
+	c.refused(c.apply(nodeWith(t, "metadata: {name: w1}")))
+	moved := nodeWith(t, "metadata: {name: w1, annotations: {sonaproject.github.io/data-ip: '2001:db8::1'}}")
+	c.refused(c.apply(moved), "moves to IPv6 when these servers are upgraded: cp2")
+	wantEqual(t, "during the upgrade", c.db.Snapshot().Node("w1").DataIP.Is4(), "true")
+	older = nil
+	c.refused(c.apply(moved))
+	wantEqual(t, "afterwards", c.db.Snapshot().Node("w1").DataIP, "2001:db8::1")
+}

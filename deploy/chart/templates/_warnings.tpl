@@ -31,5 +31,21 @@
 {{- if and $switch.enabled $onlyDigest (not $ownTag) (ne $repository .Values.image.repository) }}
 {{- $found = append $found "kvnet's image has a digest and no tag, so the switch's image does not follow from it. Set openvswitch.image.repository and openvswitch.image.tag" }}
 {{- end }}
+{{- $families := dict }}
+{{- range $node := (lookup "v1" "Node" "" "").items }}
+{{- range dig "status" "addresses" list $node }}
+{{- if eq .type "InternalIP" }}
+{{- $_ := set $families (contains ":" .address | ternary "ipv6" "ipv4") true }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $families (not $families.ipv4) }}
+{{- if ne (.Values.tunnelFamily | toString) "ipv6" }}
+{{- $found = append $found "no Node has an IPv4 InternalIP, so there are no tunnels unless annotations name IPv4 addresses. Set tunnelFamily=ipv6" }}
+{{- end }}
+{{- if .Values.nodeEgress }}
+{{- $found = append $found "nodeEgress needs IPv4, and no Node has an IPv4 InternalIP. Connect the routers to a LAN (docs/tasks/ipv6-nodes.md)" }}
+{{- end }}
+{{- end }}
 {{- toJson $found }}
 {{- end }}

@@ -72,6 +72,12 @@
 {{- end }}
 {{- $_ := set $settings "encrypt-tunnels" true }}
 {{- end }}
+{{- if hasKey (.Values.servers.settings | default dict) "tunnel-family" }}
+{{- fail "servers.settings.tunnel-family: set tunnelFamily instead" }}
+{{- end }}
+{{- if eq (.Values.tunnelFamily | toString) "ipv6" }}
+{{- $_ := set $settings "tunnel-family" "ipv6" }}
+{{- end }}
 {{- if .Values.metrics.traffic }}
 {{- $_ := set $settings "metrics-traffic" true }}
 {{- end }}

@@ -61,6 +61,10 @@ var (
 		Name: "NotServed", Severity: lint.Degraded, Field: "ports",
 		Summary: "kvnet does not serve a port, a source range or an address of a Service.",
 	}
+	NeedsRouteExternal6 = &lint.Check{
+		Name: "NeedsRouteExternal6", Severity: lint.Degraded, Field: "routeExternal6",
+		Summary: "A Router's external network has only IPv6, and the Router does not route it.",
+	}
 	NodeOnlyAddress = &lint.Check{
 		Name: "NodeOnlyAddress", Severity: lint.Advisory, Field: "loadBalancerIP",
 		Summary: "Only the Router's node reaches the external address of a Service.",
@@ -123,5 +127,5 @@ var kubernetesChecks = lint.Table{
 	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, PoolExhausted, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
-	MissingInterface, OmittedRoute, PodRangeOverlap,
+	MissingInterface, OmittedRoute, PodRangeOverlap, NeedsRouteExternal6,
 }

@@ -238,9 +238,10 @@ spec:
                 type: string
               mtu:
                 description: The MTU of VMs. It must be 50 less than that between
-                  the nodes. With encrypted tunnels, 1390 avoids fragments where the
-                  nodes have 1500. Defaults to 1450 or to what fits the nodes if that
-                  is less. A plain Network needs 4 less.
+                  the nodes, or 70 with IPv6 tunnels. With encrypted tunnels, 1390
+                  avoids fragments where the nodes have 1500, or 1338 with IPv6. Defaults
+                  to 1450 (1430 with IPv6), or to what fits the nodes if that is less.
+                  A plain Network needs 4 less.
                 format: int32
                 maximum: 9166
                 minimum: 576

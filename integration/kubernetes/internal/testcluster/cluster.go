@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
 	"kvnet/internal/testenv"
+	"kvnet/model"
 )
 
 var (
@@ -27,6 +28,9 @@ var (
 
 // ExternalIP is the address of Cluster.External, in 203.0.113.0/24. Every node's uplink leads there.
 var ExternalIP = netip.MustParseAddr("203.0.113.1")
+
+// ExternalIP6 is its address in a cluster with IPv6.
+var ExternalIP6 = netip.MustParseAddr("2001:db8::1")
 
 // Cluster is a running cluster. Its Shell runs on the hub, as the cluster's administrator.
 type Cluster struct {
@@ -47,6 +51,16 @@ type Cluster struct {
 // With -cluster it uses that cluster instead, and skips the test if its nodes differ.
 func Start(t testing.TB, nodes ...string) *Cluster {
 	t.Helper()
+	return StartWithFamilies(t, []model.Family{model.IPv4}, nodes...)
+}
+
+// StartWithFamilies is Start for a cluster whose hosts, pods and Services have some address families. The first is the primary one.
+func StartWithFamilies(t testing.TB, families []model.Family, nodes ...string) *Cluster {
+	t.Helper()
+	var versions []string
+	for _, f := range families {
+		versions = append(versions, strings.TrimPrefix(f.String(), "IPv"))
+	}
 	c := &Cluster{Dir: *existing, Nodes: nodes}
 	if c.emulated() {
 		allowForEmulation(t)
@@ -60,12 +74,14 @@ func Start(t testing.TB, nodes ...string) *Cluster {
 			t.Fatal(err)
 		}
 	}
-	c.Shell = Shell{root: testenv.Repository(t), dir: c.Dir, prefix: []string{"in"}}
+	c.Shell = Shell{root: testenv.Repository(t), dir: c.Dir, prefix: []string{"in"}, families: strings.Join(versions, " ")}
 	if *existing == "" {
 		c.do(t, append([]string{"up"}, nodes...)...)
 		t.Cleanup(func() { c.do(t, "down") })
 	} else if has := strings.Fields(readFile(t, c.Dir+"/nodes")); !slices.Equal(has, nodes) {
 		t.Skipf("this test needs the nodes %v, and the cluster has %v", nodes, has)
+	} else if has := readFile(t, c.Dir+"/families"); has != c.families {
+		t.Skipf("this test needs the families %s, and the cluster has %s", c.families, has)
 	}
 	if c.emulated() {
 		c.runMachines(t)

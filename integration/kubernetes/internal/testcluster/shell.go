@@ -24,6 +24,8 @@ type Shell struct {
 	root   string   // of the repository
 	dir    string   // RUN of the cluster script
 	prefix []string // arguments of the cluster script that select the place
+	// families is FAMILIES of the cluster script.
+	families string
 }
 
 // Run returns a script's trimmed output, and fails the test if the script fails.
@@ -71,7 +73,7 @@ func (s Shell) script(input string, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, s.root+"/integration/kubernetes/cluster", args...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = s.root, strings.NewReader(input), &stdout, &stderr
-	cmd.Env = append(os.Environ(), "RUN="+s.dir, fmt.Sprint("OWNER=", os.Getpid()))
+	cmd.Env = append(os.Environ(), "RUN="+s.dir, "FAMILIES="+s.families, fmt.Sprint("OWNER=", os.Getpid()))
 	cmd.WaitDelay = time.Minute
 	err := cmd.Run()
 	out := strings.TrimSpace(stdout.String())

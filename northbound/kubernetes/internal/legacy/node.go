@@ -30,6 +30,18 @@ func checkRunVMs(in source.Input, o *source.Object, old, next *model.Node) error
 	return nil
 }
 
+// checkMoveToIPv6 says why a node keeps its IPv4 dataIp: the tunnels could not follow it yet. old is nil for a new node.
+func checkMoveToIPv6(in source.Input, o *source.Object, old, next *model.Node) error {
+	if old == nil || !old.DataIP.Is4() || !next.DataIP.Is6() || in.ServersBefore == nil {
+		return nil
+	}
+	err := model.CheckNewFields(nil, &model.Policy{TunnelFamily: model.IPv6}, in.ServersBefore)
+	if older, ok := errors.AsType[*model.UpgradeError](err); ok {
+		return o.Finding(fmt.Errorf("the node moves to IPv6 when these servers are upgraded: %s", strings.Join(older.Servers, ", ")))
+	}
+	return nil
+}
+
 // refuseWhileVMsRun returns a refusal for a Node if a VM or pod with a port runs on it.
 func refuseWhileVMsRun(in source.Input, hostname, reason string) error {
 	o := in.At(source.Nodes, hostname)

@@ -29,6 +29,8 @@ type Options struct {
 	DefaultLoadBalancer bool
 	// AttachPods has pods watched.
 	AttachPods bool
+	// PreferIPv6 applies Object.PreferIPv6.
+	PreferIPv6 bool
 }
 
 // Informers keep a Cache equal to a cluster.
@@ -129,6 +131,9 @@ func (i *Informers) parse(k *Kind, raw []byte) (_ *Object, err error) {
 	}
 	if i.options.DefaultLoadBalancer {
 		o.ServeByDefault()
+	}
+	if i.options.PreferIPv6 {
+		o.PreferIPv6()
 	}
 	return o, nil
 }

@@ -30,7 +30,18 @@ const rolePrefix = "node-role.kubernetes.io/"
 const criticalAddonsTaint = "CriticalAddonsOnly"
 
 // node is a node whose object is applied again and again.
-type node struct{ *api.Node }
+type node struct {
+	*api.Node
+	// overIPv6 is the node with its IPv6 InternalIP. It is nil if it has none.
+	overIPv6 *api.Node
+}
+
+// PreferIPv6 gives a Node with both families its IPv6 InternalIP.
+func (o *Object) PreferIPv6() {
+	if n, ok := o.Wanted.(node); ok && n.overIPv6 != nil {
+		o.Wanted = node{Node: n.overIPv6}
+	}
+}
 
 // Key implements wanted.
 func (n node) Key() string { return *n.Hostname }
@@ -74,12 +85,19 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 	} else if forControlPlane(m.Labels, o.Spec.Taints) {
 		return nil, nil
 	}
+	var ipv4, ipv6, last *string // of several, ONOS takes the last
 	for _, a := range o.Status.Addresses {
-		// Of several, ONOS takes the last. Tunnels need IPv4, so a dual-stack node keeps that.
-		if a.Type == "InternalIP" && (n.ManagementIP == nil || isIPv4(a.Address) || !isIPv4(*n.ManagementIP)) {
-			n.ManagementIP = new(a.Address)
+		if a.Type != "InternalIP" {
+			continue
+		}
+		last = &a.Address
+		if ip, _ := netip.ParseAddr(a.Address); ip.Is4() { // an invalid one is reported if there is no other
+			ipv4 = last
+		} else if ip.Is6() {
+			ipv6 = last
 		}
 	}
+	n.ManagementIP = cmp.Or(ipv4, ipv6, last)
 	if n.ManagementIP == nil {
 		return nil, errors.New("status.addresses has no InternalIP")
 	}
@@ -100,7 +118,12 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 	if n.Model().Validate(&faults); len(faults) > 0 {
 		return nil, faults.Err()
 	}
-	return node{n}, nil
+	if ipv6 == nil {
+		return node{Node: n}, nil
+	}
+	overIPv6 := *n
+	overIPv6.ManagementIP, overIPv6.DataIP = ipv6, cmp.Or(dataIP, ipv6)
+	return node{n, &overIPv6}, nil
 }
 
 // tunnelConfig is the value of tunnelAnnotation.
@@ -126,11 +149,6 @@ func dataIPOf(annotations map[string]string) (*string, error) {
 		return nil, fmt.Errorf("annotation %s: %q is not the IP address of a host", name, model.Shown(ip))
 	}
 	return &ip, nil
-}
-
-func isIPv4(text string) bool {
-	a, err := netip.ParseAddr(text)
-	return err == nil && a.Is4()
 }
 
 // GatewayConfig is the value of gatewayAnnotation.

@@ -1,6 +1,7 @@
 package source_test
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -96,14 +97,30 @@ func TestANodeThatCannotBeHadIsRefusedWithFieldAndReason(t *testing.T) {
 	}
 }
 
-func TestADualStackNodeIsReachedOverIPv4(t *testing.T) {
-	for list, want := range map[string]string{"192.0.2.1 2001:db8::1": "192.0.2.1", "2001:db8::1 192.0.2.1": "192.0.2.1", "2001:db8::1": "2001:db8::1"} {
-		text := "kind: Node\nmetadata: {name: w}\nstatus:\n  addresses:"
-		for address := range strings.FieldsSeq(list) {
-			text += fmt.Sprintf("\n  - {type: InternalIP, address: %q}", address)
-		}
-		if n := one(t, text).Wanted.Apply(nil).(*model.Node); n.ManagementIP.String() != want || n.DataIP != n.ManagementIP {
-			t.Errorf("%s: %+v, want %s", list, n, want)
+func TestANodeHasTheInternalIPOfThePreferredFamily(t *testing.T) {
+	const ipv4, ipv6, annotated = "192.0.2.1", "2001:db8::1", "198.51.100.1"
+	for _, c := range []struct {
+		addresses         []string
+		byDefault, asIPv6 string
+	}{
+		{[]string{ipv4}, ipv4, ipv4},
+		{[]string{ipv6}, ipv6, ipv6},
+		{[]string{ipv4, ipv6}, ipv4, ipv6},
+		{[]string{ipv6, ipv4}, ipv4, ipv6},
+		{[]string{"2001:db8::9", ipv6, ipv4, "nonsense"}, ipv4, ipv6},
+	} {
+		for annotations, dataIP := range map[string]string{"{}": "", "{sonaproject.github.io/data-ip: " + annotated + "}": annotated} {
+			text := "kind: Node\nmetadata: {name: w, annotations: " + annotations + "}\nstatus:\n  addresses:"
+			for _, address := range c.addresses {
+				text += fmt.Sprintf("\n  - {type: InternalIP, address: %q}", address)
+			}
+			o := one(t, text)
+			for _, want := range []string{c.byDefault, c.asIPv6} {
+				if n := o.Wanted.Apply(nil).(*model.Node); n.ManagementIP.String() != want || n.DataIP.String() != cmp.Or(dataIP, want) {
+					t.Errorf("%s, %s: %+v, want %s", c.addresses, annotations, n, want)
+				}
+				o.PreferIPv6()
+			}
 		}
 	}
 }

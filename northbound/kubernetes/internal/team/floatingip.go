@@ -115,6 +115,17 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 			next.NetworkName = t.networkWithoutTarget(o)
 		}
 	}
+	if t.DB.Network(next.NetworkName).LacksIPv4() {
+		if o.Kind != KindFloatingIP {
+			return
+		}
+		r.Problems = []*model.Problem{problem(model.CodeInvalid,
+			"ProviderNetwork %s has ipv4Mode None, so it has no floating IPs: with routeExternal6, VMs are reached at their own IPv6 addresses", nameOf(next.NetworkName))}
+		if mayKeep { // so that a mistaken edit of the ProviderNetwork loses no address
+			r.store(Detached(old))
+		}
+		return
+	}
 	if t.DB.Network(next.NetworkName).IsNodeEgress() {
 		if ref, _ := RefOf(Key{model.KindFloatingIP, id}); ref.Kind == KindFloatingIP {
 			r.Problems = []*model.Problem{problem(model.CodeNotAllowed,

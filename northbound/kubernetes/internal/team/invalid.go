@@ -146,7 +146,8 @@ func (t Translator) standIn(o *Object) *Object {
 	if lb, written := stored[*model.LoadBalancer](t.DB, o.ID()), specOf[*ServiceSpec](o); written != nil && lb != nil {
 		spec := *written
 		address := stored[*model.FloatingIP](t.DB, defaults.ServiceAddressID(o.ID()))
-		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil && (written.Internal || !written.wantsOnlyIPv6() || !lb.VIP6.IsValid()), cmp.Or(address, &model.FloatingIP{}).ShareKey
+		onlyIPv6 := written.wantsOnlyIPv6() && lb.VIP6.IsValid() || t.leavesOnlyByIPv6(o.Namespace, lb.NetworkID)
+		spec.Network, spec.Internal, spec.ShareKey = nameOf(lb.NetworkID), address == nil && (written.Internal || !onlyIPv6), cmp.Or(address, &model.FloatingIP{}).ShareKey
 		spec.HealthCheck, spec.PreserveClientAddress = new(lb.HealthCheck != nil), lb.PreserveClientAddress
 		spec.frozen = written.mayBeInternal && address != nil || written.Network != "" && written.Network != spec.Network
 		out.Spec = &spec
@@ -182,7 +183,7 @@ func (t Translator) withoutRevoked(o *Object) *model.Network {
 // isStricterThan reports whether the spec of an invalid ProviderNetwork may forbid something that the stored one, which may
 // be nil, allows. Its selector may be wider too, and was not meant for those terms.
 func (s *ProviderNetworkSpec) isStricterThan(n *model.Network) bool {
-	return n != nil && (n.ExternalIPv4 && s.IPv4Mode != IPv4External ||
+	return n != nil && (n.ExternalIPv4 && s.IPv4Mode != IPv4External || !n.NoIPv4 && s.IPv4Mode == IPv4None ||
 		!slices.Equal(s.BlockedPrefixes, n.BlockedPrefixes) || !slices.Equal(s.AllowedPrefixes, n.AllowedPrefixes))
 }
 

@@ -124,6 +124,12 @@ func (s *ServiceSpec) wantsOnlyIPv6() bool {
 // servesIPv6 reports whether a Service gets an IPv6 VIP in its network, which is nil while it has none, and decides
 // whether it does without a floating IP.
 func (t Translator) servesIPv6(r *Result, o *Object, spec *ServiceSpec, n *model.Network) bool {
+	r.IPv6Only = n != nil && !r.Internal && t.leavesOnlyByIPv6(o.Namespace, n.ID)
+	if r.IPv6Only && (!spec.wantsIPv6() || !n.CIDR6.IsValid()) {
+		r.fail(model.CodeInvalid, "the Service has no external address: the Router's ProviderNetwork has ipv4Mode None, "+
+			"so Network %s needs cidr6, and the Service ipFamilyPolicy: PreferDualStack", n.ID)
+		return false
+	}
 	if !spec.wantsIPv6() {
 		return false
 	}
@@ -134,14 +140,19 @@ func (t Translator) servesIPv6(r *Result, o *Object, spec *ServiceSpec, n *model
 		return false
 	}
 	// One that has a floating IP keeps it, because it may have clients.
-	r.IPv6Only = spec.wantsOnlyIPv6() && !r.Internal && t.DB.Get(model.KindFloatingIP, defaults.ServiceAddressID(o.ID())) == nil
+	r.IPv6Only = r.IPv6Only || spec.wantsOnlyIPv6() && !r.Internal && t.DB.Get(model.KindFloatingIP, defaults.ServiceAddressID(o.ID())) == nil
 	if r.IPv6Only && (spec.LoadBalancerIP != "" || spec.ShareKey != "") {
 		r.Warnings.Add(diagnosis.IdleField, "loadBalancerIP and annotation %s have no effect: an IPv6-only Service has no floating IP", shareAnnotation)
 	}
-	if n != nil && spec.needsIPv6() && !r.Internal && !routed6(t.DB, n.ID) {
+	if n != nil && (spec.needsIPv6() || r.IPv6Only) && !r.Internal && !routed6(t.DB, n.ID) {
 		r.Warnings.Add(diagnosis.NotServed, "the Service has no external IPv6 address: no Router with routeExternal6 routes %s of Network %s", n.CIDR6, n.ID)
 	}
 	return true
+}
+
+// leavesOnlyByIPv6 reports whether the external network of a network's router has no IPv4.
+func (t Translator) leavesOnlyByIPv6(namespace, network string) bool {
+	return t.DB.Network(externalOf(t.routerOf(namespace, network, ""))).LacksIPv4()
 }
 
 // routed6 reports whether a router routes the IPv6 prefix of a network to its external network.

@@ -51,7 +51,7 @@ func (t Translator) translatePlain(r *Result, o *Object, spec *NetworkSpec, old 
 	n := model.PlainNetwork(o.ID(), cmp.Or(spec.MTU, t.networkDefaults(o).defaultMTU()))
 	n.ExplicitMTU = spec.MTU != 0
 	if n.MTU == 0 {
-		n.MTU = defaults.FittingPlainMTU(t.DB)
+		n.MTU = defaults.FittingPlainMTU(t.DB, t.Tunnels)
 	}
 	if old != nil {
 		n.SegmentID = old.SegmentID

@@ -305,6 +305,12 @@ examples:
 - check: NotServed
   says: 'port 9 is not served'
   objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, ports: [{name: a, port: 80}, {name: b, port: 9, protocol: SCTP}]}}]
+- check: NeedsRouteExternal6
+  says: 'has ipv4Mode None, so set routeExternal6'
+  objects:
+  - {<<: *provider, metadata: {name: ipv6-only}, spec: {physicalNetwork: external, vlan: 66, cidr: 198.18.66.0/24, cidr6: '2001:db8:66::/64', ipv4Mode: None, namespaceSelector: {}, external: true}}
+  - *app
+  - {<<: *router, spec: {networks: [app], external: ipv6-only}}
 - check: NodeOnlyAddress
   says: 'nobody outside can reach'
   objects:
