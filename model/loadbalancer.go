@@ -29,7 +29,7 @@ type LoadBalancer struct {
 	// PreserveClientAddress shows members the addresses of clients in their own network, instead of the gateway address.
 	PreserveClientAddress bool `json:"preserveClientAddress,omitempty" since:"16"`
 	// Instances has the members that must pass the health check before they get connections, each with a name for
-	// this run of its VM. Another name makes the member wait again. Only Services have it.
+	// this run of its VM. Another name makes the member wait again. A member also stops waiting once it is DOWN.
 	Instances map[netip.Addr]string `json:"instances,omitempty"`
 	// CheckedByDefault says that the load balancer's Service needs no annotation to get a health check.
 	CheckedByDefault bool `json:"checkedByDefault,omitempty" rules:"-"`

@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
@@ -125,8 +127,11 @@ func (h *HealthCheck) convert() *model.HealthCheck {
 }
 
 // Apply implements Object. Of equal rules one is stored.
-func (l *LoadBalancer) Apply(model.Object) model.Object {
+func (l *LoadBalancer) Apply(stored model.Object) model.Object {
 	out := l.convert()
+	if old, ok := stored.(*model.LoadBalancer); ok && old != nil {
+		out.Instances = waitingMembers(out, old)
+	}
 	written := out.Rules
 	out.Rules = nil
 	seen := map[string]bool{}
@@ -141,6 +146,31 @@ func (l *LoadBalancer) Apply(model.Object) model.Object {
 		}
 	}
 	return out
+}
+
+// waitingMembers returns the Instances of a load balancer that replaces old. Added members wait for their first health
+// check, unless no other member stays to serve meanwhile.
+func waitingMembers(next, old *model.LoadBalancer) map[netip.Addr]string {
+	const added = "added" // a body does not tell the runs of a VM apart
+	wasMember := func(ip netip.Addr) bool {
+		_, found := slices.BinarySearchFunc(old.Members, ip, netip.Addr.Compare)
+		return found
+	}
+	if next.HealthCheck == nil || next.NetworkID != old.NetworkID || !slices.ContainsFunc(next.Members, wasMember) {
+		return nil
+	}
+	instances := map[netip.Addr]string{}
+	for _, ip := range next.Members {
+		if !wasMember(ip) {
+			instances[ip] = added
+		} else if name := old.Instances[ip]; name != "" {
+			instances[ip] = name
+		}
+	}
+	if len(instances) == 0 {
+		return nil // as it is read back
+	}
+	return instances
 }
 
 // LoadBalancerOf returns a load balancer as clients see it, without the states of its members.

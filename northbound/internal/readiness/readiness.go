@@ -185,8 +185,11 @@ func idleMembers(db state.Snapshot, b *model.LoadBalancer) []*model.Problem {
 	out := diagnosis.DownMembers(db, b)
 	for _, ip := range b.Members {
 		if db.LoadBalancerStatus(b.Name).HealthOf(ip).State != model.MemberDown && loadbalancer.AwaitsCheck(db.View, b.Name, ip) {
-			out = append(out, &model.Problem{Code: model.CodeWaiting, Object: model.RefOf(b), Part: ip.String(),
-				Message: fmt.Sprintf("its first successful health check, on TCP port %d", *b.Checks().Port)})
+			message := "its first successful health check"
+			if b.HealthCheck.Type != model.CheckPing {
+				message += fmt.Sprintf(", on TCP port %d", *b.Checks().Port)
+			}
+			out = append(out, &model.Problem{Code: model.CodeWaiting, Object: model.RefOf(b), Part: ip.String(), Message: message})
 		}
 	}
 	return out
