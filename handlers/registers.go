@@ -46,6 +46,7 @@ const (
 	// release, has none. Neither has a remapped one, once the leader has looked it up.
 	MarkUnchecked = 1 // its SYN has been translated
 	MarkPortKept  = 2 // it has the VM's port, so its end is not reported
+	MarkReported  = 3 // it is a remapped UDP flow that the leader has looked up
 )
 
 // Load is the action that writes a register.

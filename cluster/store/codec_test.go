@@ -155,7 +155,7 @@ func full() []model.Object {
 		&model.RouterStatus{Name: "r", Life: 1 << 62, Gateway: "g", FailedGateway: "f", GatewayWrite: 2, PeerIP: ip, PeerMAC: mac, PeerWrite: 3, Zone: 65535, CombinedZone: 7, Moves: 4,
 			EgressHosts: []string{"g"},
 			Routed:      []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
-			OtherPorts:  []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8}}},
+			OtherPorts:  []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8, UDP: true}}},
 		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, RankedByAge: true, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true}}},
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
 			Encryption: model.NodeEncryption{Step: model.EncryptionSend, PublicKey: "k"},

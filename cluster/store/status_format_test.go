@@ -27,3 +27,11 @@ func TestTheStoredWorkaroundsOfANodeOpenWhole(t *testing.T) {
 	}
 	testsample.RequireAllFields(t, got.Workarounds)
 }
+
+func TestAStoredUDPPortOpensWhole(t *testing.T) {
+	var got model.RouterStatus
+	if err := decodeValue(testsample.Read(t, "testdata/format-1-remapped-udp.json"), &got); err != nil {
+		t.Fatal(err)
+	}
+	testsample.RequireAllFields(t, got.OtherPorts...)
+}

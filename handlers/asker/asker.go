@@ -1,6 +1,7 @@
 package asker
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -92,8 +94,11 @@ func (a *Asker) HandlePacket(p desired.Packet) {
 	if err != nil {
 		return // anybody outside may send anything
 	}
-	if vm := p.Address(model.IPv4); !vm.IsUnspecified() && s.far.Addr().Is4() {
-		s.origin = netip.AddrPortFrom(vm, binary.BigEndian.Uint16(p.Register[10:])) // the low half of flow.FieldReg10
+	port := binary.BigEndian.Uint16(p.Register[10:]) // the low half of flow.FieldReg10
+	if s.router == loadbalancer.UnknownRequest {
+		s.to = netip.AddrPortFrom(s.to.Addr(), cmp.Or(port, s.to.Port()))
+	} else if vm := p.Address(model.IPv4); !vm.IsUnspecified() && s.far.Addr().Is4() {
+		s.origin = netip.AddrPortFrom(vm, port)
 	}
 	s.member = p.Address(model.FamilyOf(s.far.Addr()))
 	select {

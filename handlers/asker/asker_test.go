@@ -243,7 +243,7 @@ func TestResetIsTakenByItsClient(t *testing.T) {
 		segment
 		seq, ack uint32
 	}{{first, 0, 101}, {later, 50, 0}} {
-		frame, err := c.reset()
+		frame, err := c.refusal()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -327,7 +327,7 @@ func TestOnlyOpenRemappedConnectionsAreStored(t *testing.T) {
 	duringIn(t, l, func(g *gateway) {
 		short, kept, slow := otherPort5000(vms[0], 40001), otherPort5000(vms[1], 5000), otherPort5000(vms[2], 40003)
 		slowLookup := g.reportSYN(slow)
-		time.Sleep(lookupTimeout + time.Second)
+		time.Sleep(pendingTimeout + time.Second)
 		lookup := g.reportSYN(short)
 		g.tells(short, true)
 		g.returnLookup(short, lookup)
@@ -342,16 +342,16 @@ func TestOnlyOpenRemappedConnectionsAreStored(t *testing.T) {
 }
 
 func TestPortLookupsAreBoundedAndExpire(t *testing.T) {
-	var lookups portLookups
+	var lookups pending[connection, struct{}]
 	now, first, other := time.Unix(1e9, 0), connection{router: "r1"}, connection{router: "r2"}
-	for port := range maxLookups {
-		lookups.add(connection{router: "r1", port: uint16(port)}, now)
+	for port := range maxPending {
+		lookups.add(connection{router: "r1", port: uint16(port)}, struct{}{}, now)
 	}
-	if lookups.add(other, now) {
-		t.Errorf("more than %d lookups begin at once", maxLookups)
+	if lookups.add(other, struct{}{}, now) {
+		t.Errorf("more than %d lookups begin at once", maxPending)
 	}
 	for range 2 {
-		if now = now.Add(lookupTimeout + 1); !lookups.add(other, now) {
+		if now = now.Add(pendingTimeout + 1); !lookups.add(other, struct{}{}, now) {
 			t.Error("there is no room after the timeout")
 		}
 	}

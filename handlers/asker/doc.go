@@ -10,4 +10,5 @@
 // If two VMs have the same source port to the same port of a server, SNAT gives one of the
 // connections another port. The gateway says so when such a connection begins and ends. The asker looks up
 // the VM's port and has both stored: they tell whom to ask, and the next gateway's rules need them.
+// The same goes for UDP flows, which have no end.
 package asker

@@ -17,8 +17,17 @@ import (
 
 const (
 	storeEvery     = time.Second // at most, for each router
-	portsOfARouter = 4096        // that are kept
+	portsOfARouter = 4096        // of TCP, that are kept
+	udpOfARouter   = 1024        // besides. Each has a rule, and no end removes it.
 )
+
+// mostPorts returns how many entries of a protocol are kept for a router.
+func mostPorts(udp bool) int {
+	if udp {
+		return udpOfARouter
+	}
+	return portsOfARouter
+}
 
 // news is the beginning or the end of a connection with another port than its VM's.
 type news struct {
@@ -27,9 +36,12 @@ type news struct {
 }
 
 // ends are the ends of a connection as a VM sees them.
-type ends struct{ vm, far netip.AddrPort }
+type ends struct {
+	vm, far netip.AddrPort
+	udp     bool
+}
 
-func endsOf(o model.OtherPort) ends { return ends{o.VM, o.Far} }
+func endsOf(o model.OtherPort) ends { return ends{o.VM, o.Far, o.UDP} }
 
 // ports collects what gateways say of connections with another port than their VM's, and stores
 // it.
@@ -55,7 +67,7 @@ func (x *ports) note(db state.View, r *model.Router, p packet) {
 	o.Moves = st.Moves
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.news[r.Name]) < portsOfARouter {
+	if len(x.news[r.Name]) < mostPorts(o.UDP) { // so UDP leaves room for TCP
 		x.news[r.Name] = append(x.news[r.Name], news{o, p.ends})
 	}
 }
@@ -101,25 +113,38 @@ func (x *ports) flush(ctx context.Context) {
 	}
 }
 
-// after is what is known after some news. Of too many connections the oldest are forgotten.
+// after is what is known after some news. Of too many connections of a protocol the oldest are forgotten.
 func after(old []model.OtherPort, list []news) []model.OtherPort {
-	last := map[ends]int{}
-	for i, n := range list {
-		last[endsOf(n.OtherPort)] = i
+	all := make([]news, 0, len(old)+len(list))
+	for _, o := range old {
+		all = append(all, news{OtherPort: o})
 	}
-	next := slices.DeleteFunc(slices.Clone(old), func(o model.OtherPort) bool { _, again := last[endsOf(o)]; return again })
-	for i, n := range list {
-		if !n.ended && last[endsOf(n.OtherPort)] == i {
+	var next []model.OtherPort
+	seen, taken, count := map[ends]bool{}, map[publicEnds]bool{}, map[bool]int{}
+	for _, n := range slices.Backward(append(all, list...)) {
+		public := publicEnds{n.Port, n.Far, n.UDP}
+		outdated := n.ended || seen[endsOf(n.OtherPort)] || n.UDP && taken[public]
+		if !outdated && count[n.UDP] < mostPorts(n.UDP) {
 			next = append(next, n.OtherPort)
+			count[n.UDP]++
 		}
+		seen[endsOf(n.OtherPort)], taken[public] = true, true
 	}
-	return next[max(0, len(next)-portsOfARouter):]
+	slices.Reverse(next)
+	return next
 }
 
-// otherPort finds a connection of a router whose port SNAT has chosen.
+// publicEnds are the ends of a connection as the far side sees them.
+type publicEnds struct {
+	port uint16
+	far  netip.AddrPort
+	udp  bool
+}
+
+// otherPort finds a TCP connection of a router whose port SNAT has chosen.
 func otherPort(db state.View, r *model.Router, is func(model.OtherPort) bool) (model.OtherPort, bool) {
 	if st := db.RouterStatus(r.Name); st != nil {
-		if i := slices.IndexFunc(st.OtherPorts, is); i >= 0 {
+		if i := slices.IndexFunc(st.OtherPorts, func(o model.OtherPort) bool { return !o.UDP && is(o) }); i >= 0 {
 			return st.OtherPorts[i], true
 		}
 	}
@@ -132,7 +157,7 @@ func remappedFrom(db state.View, r *model.Router, port uint16, far netip.AddrPor
 	vms := map[netip.Addr]bool{}
 	if st := db.RouterStatus(r.Name); st != nil {
 		for _, o := range st.OtherPorts {
-			if o.VM.Port() == port && o.Far == far {
+			if !o.UDP && o.VM.Port() == port && o.Far == far {
 				vms[o.VM.Addr()] = true
 			}
 		}

@@ -53,3 +53,24 @@ func TestAPortIsKnownUntilItIsStored(t *testing.T) {
 		t.Errorf("%v wait to be stored, want only the last", left)
 	}
 }
+
+func TestUDPEntriesDisplaceOnlyEachOther(t *testing.T) {
+	flow := func(vmPort, port int) news {
+		vm := netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(vmPort))
+		return news{OtherPort: model.OtherPort{VM: vm, Port: uint16(port), UDP: true}}
+	}
+	tcp := flow(1, 40001).OtherPort
+	tcp.UDP = false
+	got := after([]model.OtherPort{tcp}, []news{flow(1, 40001), flow(2, 40002), flow(3, 40001)})
+	if want := []model.OtherPort{tcp, flow(2, 40002).OtherPort, flow(3, 40001).OtherPort}; !slices.Equal(got, want) {
+		t.Errorf("after a new flow has got the port of an old one: %v, want %v", got, want)
+	}
+
+	var many []news
+	for i := range 2 * portsOfARouter {
+		many = append(many, flow(i, 50000+i))
+	}
+	if got = after(got, many); len(got) != 1+udpOfARouter || got[0] != tcp || got[udpOfARouter] != many[len(many)-1].OtherPort {
+		t.Errorf("%d entries from %v to %v, want that of TCP and the latest %d", len(got), got[0], got[len(got)-1], udpOfARouter)
+	}
+}

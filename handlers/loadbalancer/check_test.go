@@ -2,6 +2,7 @@ package loadbalancer_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"kvnet/handlers/internal/handlertest"
@@ -38,10 +39,11 @@ func TestMembersThatAreDownGetNoNewConnections(t *testing.T) {
 	choosing("all are up", "10.10.0.11", "10.10.0.12")
 	checked(l, tcp, "10.10.0.11")
 	choosing("one is down", "10.10.0.12")
-	l.Has("its clients get a reset", "priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250")
+	keepsConnections := strings.TrimSpace(flowMember(1, "10.10.0.11", groupID))
+	l.HasNot("its clients get a reset", keepsConnections)
 	checked(l, tcp, "10.10.0.11", "10.10.0.12")
 	choosing("all are down", "10.10.0.11", "10.10.0.12")
-	l.HasNot("all are down", "priority=41502")
+	l.Has("all are down", keepsConnections)
 	checked(l, tcp, "10.10.0.11")
 	l.Delete(model.KindPort, vmB)
 	choosing("the only one that is up can't be reached", "10.10.0.11")

@@ -62,6 +62,7 @@ func (w worker) choosing(db state.View, d rule.Draft, c choice) {
 	c.downstream(toVIP.In(flow.TableBalance, flow.PriorityLB).Tracked(flow.CTNew).Mark(0), served)
 	c.slots(d)
 	w.clientChecks(d, served)
+	w.connectionChecks(d, served)
 	w.refused(d)
 	d.In(flow.TableArrival, priorityReply).FromMAC(w.mac).FromIP(w.vip).Goto(flow.TableBalanceReply)
 }
@@ -71,20 +72,9 @@ func (w worker) toMember(d rule.Draft, ip netip.Addr) rule.Draft {
 	return d.If(memberID(ip)).ToMAC(w.mac).ToIP(w.vip)
 }
 
-// availability writes the rules of a client's worker that only a present member has. They remember its clients,
-// or refuse them if it is DOWN or its VM is gone.
+// availability writes the rule of a client's worker that only a present member has. It remembers the member's clients.
 func (w worker) availability(db state.View, d rule.Draft, ip netip.Addr) {
-	switch {
-	case !w.balanced, AwaitsCheck(db, w.name, ip):
-	case w.leavesOut(db, ip), portOf(db, w.network, ip) == nil:
-		known := w.toMember(d, ip).In(flow.TableBalanceForward, flow.PriorityException).Flags(0, flow.TCPRst)
-		served, _ := w.atVIP(db)
-		for _, x := range served {
-			if x.protocol == flow.ProtoTCP {
-				w.refuse(known.ToPorts(x.ports))
-			}
-		}
-	case w.affinity != 0 && w.reaches(db, ip):
+	if w.balanced && w.affinity != 0 && w.uses(db, ip) {
 		d.In(flow.TableGwMember, flow.PriorityLB).If(w.id()).If(memberID(ip)).After(w.remember(ip)...).Goto(flow.TableBalanceCommit)
 	}
 }

@@ -3,6 +3,7 @@ package loadbalancer_test
 import (
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -78,9 +79,9 @@ func bucket(ip string) string {
 	return fmt.Sprintf("bucket=weight:1,actions=load:%#x->NXM_NX_REG2[],resubmit(,52)", number(ip))
 }
 
-// lbN is the way to a member for new connections.
+// lbN is the way to a member for new connections, and the check that lets it keep them.
 func lbN(n int, ip string, group uint32) string {
-	return fmt.Sprintf("\na%d table=52,priority=41500,ip,reg1=%#x,reg2=%#x,actions=ct(commit,table=32,zone=16385,nat(dst=%s))", n, group, number(ip), ip)
+	return flowMember(n, ip, group) + fmt.Sprintf("\na%d table=52,priority=41500,ip,reg1=%#x,reg2=%#x,actions=ct(commit,table=32,zone=16385,nat(dst=%s))", n, group, number(ip), ip)
 }
 
 // lbD is what leads from an address to the groups.
@@ -95,6 +96,7 @@ func lbD(n int, address string, group uint32, matches ...string) string {
 		switch protocol {
 		case "tcp":
 			rules += rule + fmt.Sprintf(",tcp_flags=+syn-ack,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + rule + fmt.Sprintf(",tcp_flags=-syn-rst,actions=load:%#x->NXM_NX_REG1[],goto_table:250", group)
+			rules += connectionService(n, address, group, port)
 		case "icmp":
 			rules += rule + fmt.Sprintf(",icmp_type=8,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + flowService(n, address, group, "")
 		default:
@@ -140,6 +142,16 @@ func flowService(n int, address string, group uint32, port string) string {
 		fmt.Sprintf("\na%d table=27,priority=200,%s,reg1=%#x,reg3=%s%s,actions=load:0->NXM_NX_REG3[],goto_table:28", n, protocol, group, id, target)
 }
 
+// connectionService passes the known connections to a TCP port, or to a mask of ports, on to the check of their member.
+func connectionService(n int, address string, group uint32, port string) string {
+	mask := uint64(0xffff)
+	if _, text, ok := strings.Cut(port, "/"); ok {
+		mask, _ = strconv.ParseUint(text, 0, 16)
+	}
+	return fmt.Sprintf("\na%d table=26,priority=%d,%s,ct_nw_dst=%s,ct_nw_proto=6,ct_tp_dst=%s,ip,%s,actions=load:%#x->NXM_NX_REG1[],goto_table:28",
+		n, 200+bits.OnesCount64(mask), request, address, port, ofRouter, group)
+}
+
 // flowMember lets a member keep its flows.
 func flowMember(n int, ip string, group uint32) string {
 	return fmt.Sprintf("\na%d table=28,priority=200,ip,reg1=%#x,nw_dst=%s,actions=load:0->NXM_NX_REG1[],goto_table:32", n, group, ip)
@@ -168,9 +180,12 @@ A table=33,priority=41500,tcp,reg1=GROUP,tcp_flags=+syn-ack,actions=ct(commit,zo
 A table=33,priority=41700,tcp,reg1=GROUP,nw_dst=10.10.0.1,tcp_flags=-syn-rst,actions=move:NXM_OF_IP_SRC[]->NXM_NX_REG11[],set_field:`+routerMAC+`->eth_src,set_field:VIP->ip_src,goto_table:250
 A table=250,priority=41700,ip,dl_src=R,nw_dst=10.10.0.1,actions=meter:1795162113,CONTROLLER:128
 A table=250,priority=41500,ip,reg1=0x1,dl_src=R,actions=meter:1795162113,CONTROLLER:128
-A table=250,priority=41500,ip,reg1=GROUP,dl_src=R,actions=meter:1795162113,group:ASK
-A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=10.10.0.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP))
-A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=192.168.10.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP))`,
+A table=250,priority=41500,ip,reg1=GROUP,dl_src=R,actions=meter:1795162113,clone(set_field:fe:6e:00:00:00:02->eth_src,set_field:fa:00:00:00:00:0a->eth_dst,CONTROLLER:128),group:ASK
+A table=250,priority=41500,ip,dl_src=fe:6e:00:00:00:01,dl_dst=R,actions=meter:1795162113,CONTROLLER:128
+A table=26,priority=200,ct_state=-rel+rpl-inv+trk+dnat,ct_mark=GROUP,tcp,dl_src=R,actions=load:GROUP->NXM_NX_REG1[],goto_table:28
+A table=28,priority=100,tcp,reg1=GROUP,dl_src=R,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250
+A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=10.10.0.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))
+A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=192.168.10.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))`,
 		"GROUP", fmt.Sprintf("%#x", group)), "VIP", vip)
 	rules = strings.ReplaceAll(rules, "ASK", fmt.Sprint(model.AskingGroup(group)))
 	return strings.ReplaceAll(strings.ReplaceAll(rules, "\nA ", fmt.Sprintf("\na%d ", n)), "=R,", "="+routerMAC+",")
@@ -193,6 +208,9 @@ func vipT(segment uint32, vip string, workers ...string) (rules string) {
 	return rules
 }
 
+// askClient ends a rule for the segments of a member that several frontends lead to.
+const askClient = "tcp_flags=-syn-rst,actions=set_field:fe:6e:00:00:00:01->eth_src,goto_table:250"
+
 // lbU is the way back from a member.
 func lbU(n int, mac, ip string, group uint32, ports ...string) string {
 	rules := fmt.Sprintf("\na%d table=30,priority=41500,ip,dl_src=%s,dl_dst=%s,nw_src=%s,actions=ct(table=25,zone=16385,nat)", n, mac, routerMAC, ip)
@@ -200,6 +218,7 @@ func lbU(n int, mac, ip string, group uint32, ports ...string) string {
 		rules += fmt.Sprintf("\na%d table=31,priority=41400,ct_state=+new+trk,tcp,reg1=0,dl_src=%s,dl_dst=%s,nw_src=%s,tp_src=%s,actions=", n, mac, routerMAC, ip, port)
 		if group == 0 {
 			rules += "drop"
+			rules += fmt.Sprintf("\na%d table=31,priority=41401,ct_state=+new+trk,tcp,reg1=0,dl_src=%s,dl_dst=%s,nw_src=%s,tp_src=%s,%s", n, mac, routerMAC, ip, port, askClient)
 		} else {
 			rules += fmt.Sprintf("load:%#x->NXM_NX_REG1[],goto_table:33", group)
 		}
@@ -226,7 +245,7 @@ A table=31,priority=41600,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,` + from
 A table=31,priority=41601,tcp,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_dst=FIP,tcp_flags=+rst,` + fromRouter + `ct(table=33,zone=1,nat)
 A table=31,priority=41700,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)
 A table=31,priority=41701,ct_state=+trk,ip,vlan_tci=0x0000/0x1fff,dl_dst=R,nw_src=FIP,nw_dst=172.16.0.100,` + fromRouter + `set_field:fe:00:00:00:00:02->eth_dst,load:0->NXM_NX_REG1[],ct(table=22,zone=1,nat)
-A table=33,priority=41400,tcp,reg1=GROUP,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=FIP))
+A table=33,priority=41400,tcp,reg1=GROUP,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=FIP),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))
 A table=33,priority=41600,ip,dl_src=R,nw_dst=FIP,actions=drop
 A table=33,priority=41601,ct_state=+trk+snat,ip,dl_src=R,nw_dst=FIP,actions=ct(table=26,zone=16385,nat)`
 	rules = strings.NewReplacer("FIP", ip, "\nA ", fmt.Sprintf("\na%d ", n), "=R,", "="+routerMAC+",", "GROUP", fmt.Sprintf("%#x", group)).Replace(rules)

@@ -46,7 +46,7 @@ func TestL2TheVIPIsAnsweredInItsNetwork(t *testing.T) {
 func TestL3OtherProtocolsGiveNoRulesAndAReason(t *testing.T) {
 	l := newLab(t)
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, other("SCTP"), other("icmp"), other("")), groupID)
-	l.Want("only ICMP is served", "lb/lb1", groups(1, groupID, "10.10.0.11")+lbD(1, vip, groupID, "icmp")+flowMember(1, "10.10.0.11", groupID)+
+	l.Want("only ICMP is served", "lb/lb1", groups(1, groupID, "10.10.0.11")+lbD(1, vip, groupID, "icmp")+
 		ways(1, vip, groupID)+vipT(1000, vip, "w1", "w2")+
 		lbU(1, vmA, "10.10.0.11", groupID)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID)+`
 		waits for protocol TCP, UDP or ICMP in a rule of load balancer lb1 instead of "SCTP"
@@ -108,7 +108,7 @@ func TestL6TheGroupKeepsItsID(t *testing.T) {
 func TestL20AFormerMemberIsStillHeard(t *testing.T) {
 	l := newLab(t)
 	l.Put(balancer("lb1", "net1", vip, []string{"10.10.0.12"}, tcp(80, 80)))
-	l.Want("removed", "lb/lb1/former/10.10.0.11", strings.Replace(memberA(1), lbN(1, "10.10.0.11", groupID), "", 1))
+	l.Want("removed", "lb/lb1/former/10.10.0.11", strings.Replace(memberA(1), lbN(1, "10.10.0.11", groupID), flowMember(1, "10.10.0.11", groupID), 1))
 	l.Has("it gets no new connections", "type=select,"+bucket("10.10.0.12"))
 	l.Has("it is asked for old ones", "type=all,bucket=actions=set_field:10.10.0.11->ip_dst,resubmit(,32),bucket=actions=set_field:10.10.0.12->ip_dst,resubmit(,32)")
 	l.Delete(model.KindPort, vmA)
@@ -132,7 +132,6 @@ func TestL9MembersFollowTheirPorts(t *testing.T) {
 	l.Delete(model.KindPort, vmA)
 	l.Want("deleted", "lb/lb1", groups(1, groupID, "10.10.0.12")+lbD(1, vip, groupID, "tcp 80")+
 		ways(1, vip, groupID)+vipT(1000, vip, "w2")+memberB(1)+
-		"\na1 table=32,priority=41502,ct_state=+trk+dnat,tcp,dl_src="+routerMAC+",nw_dst=10.10.0.11,tp_dst=80,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250"+
 		"\nwaits for a port with address 10.10.0.11 in network net1")
 	l.Put(handlertest.Port(0x11, "net1", "10.10.0.11", "c1"))
 	l.Want("created", "lb/lb1", lb1Rules(1))
@@ -235,7 +234,7 @@ func TestBalancersOfOneRouterMayShareAVIP(t *testing.T) {
 	put(l, balancer("lb2", "net1", vip, []string{"10.10.0.11"}, udp(53, 53)), groupID+1)
 	l.Want("each has its group", "lb/lb2", groups(1, groupID+1, "10.10.0.11")+lbD(1, vip, groupID+1, "udp 53")+
 		ways(1, vip, groupID+1)+vipT(1000, vip, "w1", "w2")+lbU(1, vmA, "10.10.0.11", groupID+1)+lbT(1, vmA, "10.10.0.11", "0x3e8", "10.0.0.1", "vxlan")+lbN(1, "10.10.0.11", groupID+1)+
-		lbF(1, fip, fipHex, groupID+1, "udp 53")+flowMember(1, "10.10.0.11", groupID+1))
+		lbF(1, fip, fipHex, groupID+1, "udp 53"))
 }
 
 // A client of a balancer without members needn't wait: kvnet resets its connection.
@@ -258,14 +257,14 @@ func TestTargetPortIsTranslatedBothWays(t *testing.T) {
 	put(l, balancer("lb1", "net1", vip, []string{"10.10.0.11"}, shop, tcp(443, 443)), groupID)
 	l.Has("a new connection", "table=52,priority=41600,tcp,reg1=0x6b000001,reg2=0xa0a000b,tp_dst=80,actions=ct(commit,table=32,zone=16385,nat(dst=10.10.0.11:8080))")
 	l.Has("to another port", "table=52,priority=41500,ip,reg1=0x6b000001,reg2=0xa0a000b,actions=ct(commit,table=32,zone=16385,nat(dst=10.10.0.11))")
-	l.Has("the client of an unknown one speaks", "tp_dst=80,tcp_flags=-syn-rst,actions=load:0x6b000001->NXM_NX_REG1[],set_field:8080->tcp_dst,goto_table:250")
+	l.Has("the client of an unknown one speaks", "tp_dst=80,tcp_flags=-syn-rst,actions=load:0x6b000001->NXM_NX_REG1[],load:0x50->NXM_NX_REG10[],set_field:8080->tcp_dst,goto_table:250")
 	l.Has("its member speaks", "nw_src=10.10.0.11,tp_src=8080,actions=load:0x6b000001->NXM_NX_REG1[],goto_table:33")
 	l.HasNot("it has no other port", "nw_src=10.10.0.11,tp_src=80,")
 	for where, rule := range map[string]string{
-		"inside":                "priority=41501,tcp,reg1=0x6b000001,nw_dst=192.168.10.0/24,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=10.10.0.200:80))",
+		"inside":                "priority=41501,tcp,reg1=0x6b000001,nw_dst=192.168.10.0/24,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=10.10.0.200:80),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",
 		"in its own network":    "priority=41701,tcp,reg1=0x6b000001,nw_dst=10.10.0.1,tp_src=8080,tcp_flags=-syn-rst,actions=move:NXM_OF_IP_SRC[]->NXM_NX_REG11[],set_field:" + routerMAC + "->eth_src,set_field:10.10.0.200->ip_src,set_field:80->tcp_src,goto_table:250",
-		"outside":               "priority=41401,tcp,reg1=0x6b000001,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150:80))",
-		"outside, another port": "priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150))",
+		"outside":               "priority=41401,tcp,reg1=0x6b000001,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150:80),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",
+		"outside, another port": "priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",
 	} {
 		l.Has("to a client "+where, "table=33,"+rule)
 	}
@@ -295,17 +294,18 @@ func TestSlotsChooseWhereNobodyCanBeAsked(t *testing.T) {
 }
 
 // Both floating IPs of a VIP serve, because conntrack knows which of them a client has asked. Only a
-// connection that nobody knows any more is taken for one of the first.
+// connection that nobody knows any more needs its client to say which it has used.
 func TestL23TwoFloatingIPsOfAVIPWork(t *testing.T) {
 	l := newLab(t)
 	first, second := fip1Rules(1), lbF(1, "172.16.0.151", "ac100097", groupID, "tcp 80")
 	guess := func(ip string) string {
-		return "\na1 table=33,priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=" + ip + "))"
+		return "\na1 table=33,priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=" + ip + "),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))"
 	}
+	const ask = "\na1 table=33,priority=41400,tcp,reg1=0x6b000001," + askClient
 	l.Put(floatingIP("f2", "r1", "172.16.0.151", vip))
 	l.Want("alone", "lb/lb1/fip", second)
 	fip1(l)
-	l.Want("both", "lb/lb1/fip", first+strings.Replace(second, guess("172.16.0.151"), "", 1))
+	l.Want("both", "lb/lb1/fip", strings.NewReplacer(guess(fip), ask, guess("172.16.0.151"), ask).Replace(first+second))
 	l.Delete(model.KindFloatingIP, "f1")
 	l.Want("alone again", "lb/lb1/fip", second)
 }

@@ -2,6 +2,7 @@ package loadbalancer_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"kvnet/model"
@@ -19,7 +20,6 @@ func TestANewMemberWaitsForItsFirstSuccess(t *testing.T) {
 		st.Health = health
 		l.Put(&st)
 		l.Has(when, bucket(old.String()))
-		l.HasNot(when+": no connection is reset", "priority=41502")
 		if want {
 			l.Has(when, bucket(fresh.String()))
 		} else {
@@ -27,8 +27,10 @@ func TestANewMemberWaitsForItsFirstSuccess(t *testing.T) {
 		}
 	}
 	used("before the status has it", false)
+	l.Has("it keeps the connections of an earlier time as a member", strings.TrimSpace(flowMember(1, fresh.String(), groupID)))
 	used("its former instance has passed", false, model.MemberHealth{IP: fresh, State: model.MemberUp, Instance: "a", Passed: true})
-	used("all are DOWN", false, model.MemberHealth{IP: old, State: model.MemberDown}, model.MemberHealth{IP: fresh, State: model.MemberDown, Instance: "b"})
+	used("all are DOWN", true, model.MemberHealth{IP: old, State: model.MemberDown}, model.MemberHealth{IP: fresh, State: model.MemberDown, Instance: "b"})
+	used("only it is DOWN", false, model.MemberHealth{IP: fresh, State: model.MemberDown, Instance: "b"})
 	used("the other is DOWN", false, model.MemberHealth{IP: old, State: model.MemberDown})
 	used("it has passed", true, model.MemberHealth{IP: fresh, State: model.MemberUp, Instance: "b", Passed: true})
 	used("a new leader cannot check it yet", true, model.MemberHealth{IP: fresh, State: model.MemberUnknown, Instance: "b", Passed: true})

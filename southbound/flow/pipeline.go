@@ -49,7 +49,6 @@ const (
 	PriorityLBReset            uint16 = 41601 // likewise
 	PriorityLBInside           uint16 = 41600 // likewise
 	PriorityLBCheck            uint16 = 41550 // kvnet's own: row L-h of docs/develop/deviations.md
-	PriorityLBGone             uint16 = 41502 // kvnet's own: row L-27 of docs/develop/deviations.md
 	PriorityLBError            uint16 = 41501 // kvnet's own: row L-11 of docs/develop/deviations.md
 	PriorityLB                 uint16 = 41500 // PRIORITY_LB_RULE
 	PriorityLBResumed          uint16 = 41400 // kvnet's own: row L-20 of docs/develop/deviations.md

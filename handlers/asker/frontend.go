@@ -1,0 +1,98 @@
+package asker
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"kvnet/handlers"
+	"kvnet/handlers/internal/act"
+	"kvnet/handlers/loadbalancer"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/southbound/flow"
+	frames "kvnet/southbound/packet"
+)
+
+// Several frontends of load balancers may lead to one port of a member. If that member continues a connection that the
+// gateway does not know, its client gets a keepalive from each frontend. It acknowledges one, and so names the entry
+// to commit. Its resets of the others reach no member.
+
+// clientEnd names a connection of a router by its client.
+type clientEnd struct {
+	router  string
+	address netip.AddrPort
+}
+
+// frontendSearch is a member's segment whose client has been probed.
+type frontendSearch struct {
+	response  segment
+	frontends []netip.AddrPort
+}
+
+// takeBalanced handles the segments of a load balancer's unknown connections, from either end.
+func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.Time) {
+	if p.router == loadbalancer.UnknownRequest {
+		w.restoreBalanced(db, r, p)
+		return
+	}
+	site := handlers.SiteOf(db, r.Name)
+	if site.Integration != p.sw || site.Zone == 0 {
+		return // the router has moved
+	}
+	frontends := loadbalancer.Frontends(db, r, p.to.Addr(), p.far)
+	response := p.segment
+	p.router, p.member = site.MAC, p.far.Addr()
+	if network := networkOfGateway(db, r, p.to.Addr()); network != "" {
+		// The client's answer restores its translation to the gateway address. The member's next segment then names it.
+		for _, p.far = range frontends {
+			w.askClients(db, r, network, p, now)
+		}
+		return
+	}
+	if !w.router(r.Name).limit.AllowN(now, len(frontends)) || !w.limit.AllowN(now, len(frontends)) ||
+		!w.searches.add(clientEnd{r.Name, p.to}, frontendSearch{response, frontends}, now) {
+		w.count(dropped)
+		return
+	}
+	for _, p.far = range frontends {
+		w.send(p, site, segment.keepaliveOfMember, asResponse(site))
+	}
+}
+
+// restoreBalanced commits the connection of a client's segment, if a member has sent one that belongs to it.
+func (w *work) restoreBalanced(db state.View, r *model.Router, p packet) {
+	k := clientEnd{r.Name, p.far}
+	search, ok := w.searches.get(k)
+	if !ok || !slices.Contains(search.frontends, p.to) || !p.continues(search.response) {
+		return
+	}
+	site := handlers.SiteOf(db, r.Name)
+	if site.Integration != p.sw {
+		return
+	}
+	w.searches.remove(k)
+	w.count(found)
+	zone, _ := model.ZonesOfBalancers(site.Zone)
+	member := search.response.far
+	w.send(p, site, segment.keepalive, []flow.Action{flow.CT{Commit: true, Zone: zone, NAT: act.DNAT(member.Addr(), member.Port())}})
+}
+
+// continues reports whether s has the sequence numbers of the connection in which the other end has sent a segment. A
+// client may use one port for several frontends.
+func (s segment) continues(other segment) bool {
+	const window = 1 << 26 // more than a host has in flight
+	near := func(a, b uint32) bool { return a-b+window < 2*window }
+	return near(s.ack, other.seq) && near(s.seq, other.ack)
+}
+
+// keepaliveOfMember is a keepalive that enters the router like a member's response.
+func (s segment) keepaliveOfMember() ([]byte, error) {
+	return s.keepaliveOn(frames.Ethernet{Dst: s.router, VLAN: s.tag})
+}
+
+// asResponse returns the actions that route a frame like a member's response. Conntrack knows which address the client has asked.
+func asResponse(site handlers.Site) []flow.Action {
+	zone, _ := model.ZonesOfBalancers(site.Zone)
+	return []flow.Action{act.Translate(zone, flow.TableGwEntry)}
+}

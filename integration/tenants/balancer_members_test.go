@@ -1,0 +1,77 @@
+package tenants
+
+import (
+	"errors"
+	"net/netip"
+	"testing"
+
+	"kvnet/integration/harness"
+	"kvnet/integration/internal/testsite"
+	"kvnet/integration/ovs"
+)
+
+func TestBalancerMembers(t *testing.T) {
+	t.Parallel()
+	s := newRouterSite(t)
+	l := layoutPair{vxlan, geneveBrInt}
+	for _, family := range []string{"IPv4", "IPv6"} {
+		if family == "IPv6" {
+			s.overIPv6()
+		}
+		s.run(family, !s.IPv6, func(s *site) {
+			s.run("a new one waits for its first check", true, func(s *site) { newMemberWaits(s, s.newBalancer("red", l)) })
+			s.run("a migration resets nothing", true, func(s *site) { formerMemberMigrates(s, s.newBalancer("red", l)) })
+			s.run("a restart of a switch resets nothing", true, func(s *site) { membersSwitchRestarts(s, s.newBalancer("red", l)) })
+		})
+	}
+}
+
+// newMemberWaits adds a member whose checked port stays closed, as if it were booting or served only other ports.
+func newMemberWaits(s *site, b *balancer) {
+	const checkedPort, connections = 8080, 24
+	client, old, booting := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w1, 21), s.addMember(b, w2, 22)
+	harness.ServeTCP(s.T, old.NS, netip.AddrPortFrom(old.Addr, checkedPort))
+	b.body["healthCheck"] = object{"type": "TCP", "port": checkedPort, "interval": 1, "timeout": 1, "unhealthyAfter": 100}
+	s.setMembers(b, old)
+	s.setMembers(b, old, booting)
+	s.writeBalancer(b, object{"description": "a later write does not end the wait"})
+	for range connections {
+		s.memberOf(s.hold(client, 0, b.at(testsite.TCPPort)), old)
+	}
+
+	s.writeBalancer(b, object{"healthCheck": refusalCheck(checkedPort), "members": []netip.Addr{booting.Addr}})
+	s.awaitMemberState(b, "DOWN")
+	s.Settle()
+	s.memberOf(s.hold(client, 0, b.at(testsite.TCPPort)), booting)
+}
+
+// clientsOnEachPath returns clients that the workers and the gateway balance.
+func (s *site) clientsOnEachPath(b *balancer) hosts {
+	return hosts{s.AddVM("client", b.clients, w1, 11), s.AddVM("insider", b.members, w1, 12)}
+}
+
+func formerMemberMigrates(s *site, b *balancer) {
+	clients, member := s.clientsOnEachPath(b), s.addMobile(b.members, w2, 21)
+	b.withWorkloadRule()
+	s.setMembers(b, member.host)
+	s.expectSurvival(clients, b.at(balancedWorkloadPort), member.host, func() {
+		s.setMembers(b)
+		s.migrate(member, otherWorker(member))
+		s.setMembers(b, member.host)
+	})
+}
+
+func membersSwitchRestarts(s *site, b *balancer) {
+	if !ovs.InKernel() {
+		s.T.Skip("the userspace datapath loses its connections at a restart")
+	}
+	clients, member := s.clientsOnEachPath(b), s.addMember(b, w2, 21)
+	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)})
+	b.withWorkloadRule()
+	s.setMembers(b, member)
+	s.expectSurvival(clients, b.at(balancedWorkloadPort), member, func() {
+		s.NoError(errors.Join(s.Node(w2).KillSwitch(), s.Node(w2).StartSwitch(s.Ctx)))
+		s.WaitNode(s.Ctx, w2, "COMPLETE", "")
+		s.Settle()
+	})
+}
