@@ -87,9 +87,11 @@ func drawNode(t *rapid.T, hostname string) *model.Node {
 	if strings.HasPrefix(hostname, "gw") {
 		kind = model.NodeGateway
 	}
+	host := byte(1 + slices.Index(hostnames, hostname))
+	ipv4, ipv6 := netip.AddrFrom4([4]byte{10, 1, 0, host}), netip.AddrFrom16([16]byte{0xfd, 1, 15: host})
 	n := &model.Node{
 		Hostname: hostname, Type: usually(t, "type", kind, model.NodeTypes...),
-		DataIP:            usually(t, "data", netip.AddrFrom4([4]byte{10, 1, 0, byte(1 + slices.Index(hostnames, hostname))}), addresses...),
+		DataIP:            usually(t, "data", pick(t, "own address", []netip.Addr{ipv4, ipv4, ipv4, ipv6}), addresses...),
 		ManagementIP:      pick(t, "management", addresses),
 		IntegrationBridge: usually(t, "br-int", bridges[hostname][0], devices...),
 		TunnelBridge:      usually(t, "br-tun", bridges[hostname][1], devices...),

@@ -146,13 +146,21 @@ var combined = &model.Node{Hostname: "w1", Type: model.NodeWorker, EnableGateway
 
 var physicalNetworks = []string{"ext", "other", "lan"}
 
+func underlayAddress(f model.Family, host byte) netip.Addr {
+	if f == model.IPv6 {
+		return netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 0, 0xf1, 15: host})
+	}
+	return netip.AddrFrom4([4]byte{192, 0, 2, host})
+}
+
 func (w *world) node() {
 	n := pick(w, nodes...)
 	ext := pick(w, "ext", "other")
 	o := n.node()
 	if w.rnd.IntN(5) > 0 {
-		o.DataIP = netip.AddrFrom4([4]byte{192, 0, 2, byte(20 + w.rnd.IntN(3))})
+		o.DataIP = underlayAddress(pick(w, w.family, w.family, w.family, 1-w.family), byte(20+w.rnd.IntN(3)))
 	}
+	o.ManagementIP = underlayAddress(pick(w, model.Families[:]...), 1)
 	if o.EnableGateway = n.name == combined.Hostname && w.rnd.IntN(3) > 0; o.IsGateway() {
 		o.GatewayBridgeName = &ext
 	}

@@ -71,7 +71,7 @@ func (w *world) addTunnelNetworkWithPort(i int) *model.Network {
 
 	worker := pick(w, nodes[2:]...)
 	node := worker.node()
-	node.DataIP = netip.AddrFrom4([4]byte{192, 0, 2, byte(worker.tun)})
+	node.DataIP = underlayAddress(w.family, byte(worker.tun))
 	w.write(node)
 	w.write(&model.Port{VMName: "vm", NetworkID: id, MAC: model.MAC{2, 0, 0, 0, 0, byte(1 + i)}, IP: w.addr4(i), DeviceID: node.IntegrationBridge})
 	w.note("connect %s", worker.tun)

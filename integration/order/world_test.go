@@ -42,6 +42,8 @@ type world struct {
 	addr     net.Addr
 	switches map[model.DPID]*simulated
 	log      []string
+	// family is the leader's setting for tunnels.
+	family model.Family
 }
 
 // simulated is a switch and how it is.
@@ -65,13 +67,14 @@ func newWorld(t *testing.T, seed uint64) *world {
 	}
 	w := &world{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), db: state.New(), registry: prometheus.NewRegistry(), switches: map[model.DPID]*simulated{}}
 	w.store = &memory{db: w.db}
+	w.family = model.Families[seed%2]
 	if err := w.db.Replace(1, nil); err != nil {
 		t.Fatal(err)
 	}
 	w.engine = reconcile.New(reconcile.Config{DB: w.db, Handlers: all.Handlers(), ShareRules: true, Logger: log, Metrics: reconcile.NewMetrics(w.registry),
 		AuditInterval: time.Second, FullAuditInterval: 200 * time.Millisecond, WaveTimeout: 100 * time.Millisecond,
 		DeleteHold: 20 * time.Millisecond, AssembleHold: time.Millisecond, RefusedBackoff: 20 * time.Millisecond})
-	decider := leader.NewDecider(leader.DeciderConfig{DB: w.db, Store: w.store, Logger: log, Grace: 10 * time.Millisecond, CutGrace: 5 * time.Millisecond, AnswerGrace: 5 * time.Millisecond, LostGrace: 10 * time.Millisecond})
+	decider := leader.NewDecider(leader.DeciderConfig{DB: w.db, Store: w.store, TunnelFamily: w.family, Logger: log, Grace: 10 * time.Millisecond, CutGrace: 5 * time.Millisecond, AnswerGrace: 5 * time.Millisecond, LostGrace: 10 * time.Millisecond})
 	server := openflow.NewServer(openflow.Config{Observer: w.db, Events: events{reconcile.Events{Engine: w.engine}}, Logger: log})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

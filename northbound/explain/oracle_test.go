@@ -45,6 +45,7 @@ func TestTraceAgreesWithOpenVSwitch(t *testing.T) {
 	peered := 0
 	for n := range count {
 		c := randomCloud(rand.New(rand.NewPCG(seed, uint64(n))), []string{"w1", "gw", "w2"}[n%3], n%4 == 0)
+		c.drawUnderlay(model.Families[n%2])
 		f := newFabric(t.Context(), c.sources(t))
 		entries := map[*trace.Bridge][]trace.Step{}
 		for traced := 0; traced < packetsOfAState; {
@@ -332,8 +333,10 @@ var (
 
 func fieldsOf(p trace.Packet, in trace.Port) fields {
 	text := fmt.Sprintf("dp_hash=%d,tun_id=%d,in_port=%d,dl_src=%s,dl_dst=%s,nw_src=%s,nw_dst=%s,nw_ttl=%d,", p.SrcPort+1, p.TunID, in.Number, p.EthSrc, p.EthDst, p.Src, p.Dst, p.TTL)
-	if p.TunSrc.IsValid() {
+	if p.TunSrc.Is4() {
 		text += fmt.Sprintf("tun_src=%s,tun_dst=192.0.2.200,", p.TunSrc)
+	} else if p.TunSrc.Is6() {
+		text += fmt.Sprintf("tun_ipv6_src=%s,tun_ipv6_dst=2001:db8:f1::200,", p.TunSrc)
 	}
 	if p.PktMark != 0 {
 		text += fmt.Sprintf("pkt_mark=%#x,", p.PktMark)
@@ -351,13 +354,16 @@ func fieldsOf(p trace.Packet, in trace.Port) fields {
 }
 
 // ignoredField matches what ofproto/trace prints, but does not need or cannot read.
-var ignoredField = regexp.MustCompile(`^(recirc_id|dl_vlan_pcp|vlan_tci|gtpu_|ipv6_label|nd_|tun_(ipv6|gbp|erspan|flags|tos|ttl))`)
+var ignoredField = regexp.MustCompile(`^(recirc_id|dl_vlan_pcp|vlan_tci|gtpu_|ipv6_label|nd_|tun_(ipv6_...=::$|gbp|erspan|flags|tos|ttl))`)
 
 func parseFields(text string) fields {
 	f := fields{}
 	for word := range strings.SplitSeq(text, ",") {
-		if name, value, ok := strings.Cut(word, "="); ok && !ignoredField.MatchString(name) {
-			f[strings.Replace(name, "ipv6_", "nw_", 1)] = value
+		if name, value, ok := strings.Cut(word, "="); ok && !ignoredField.MatchString(word) {
+			if end, ok := strings.CutPrefix(name, "ipv6_"); ok {
+				name = "nw_" + end
+			}
+			f[strings.Replace(name, "ct_ipv6_", "ct_nw_", 1)] = value
 		}
 		if number, ok := protocolNumbers[word]; ok {
 			f["nw_proto"] = number

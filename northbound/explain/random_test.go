@@ -99,6 +99,25 @@ func randomCloud(r *rand.Rand, gateway string, peered bool) *cloud {
 	return c
 }
 
+// drawUnderlay gives the tunnels a family, and the nodes a managementIp of either. It also adds a worker of the other
+// family with a port in n1, which harms no other node.
+func (c *cloud) drawUnderlay(tunnels model.Family) {
+	address := func(f model.Family, host int) netip.Addr {
+		return [...]netip.Addr{ip(192, 0, 2, host), netip.MustParseAddr(fmt.Sprint("2001:db8:f1::", host))}[f]
+	}
+	for _, o := range c.objects {
+		switch o := o.(type) {
+		case *model.Policy:
+			o.TunnelFamily = tunnels
+		case *model.Node:
+			host := int(o.DataIP.As4()[3])
+			o.DataIP, o.ManagementIP = address(tunnels, host), address(pick(c, model.Families[:]...), 100+host)
+		}
+	}
+	c.add(&model.Node{Hostname: "foreign", Type: model.NodeWorker, DataIP: address(1-tunnels, 4), IntegrationBridge: device(0xa4), TunnelBridge: device(0xb4)},
+		&model.Port{VMName: "foreign", NetworkID: "n1", MAC: model.MAC{2, 0, 0, 0, 0xff, 4}, IP: ip(10, 0, 1, 98), DeviceID: device(0xa4)})
+}
+
 // addPeer adds the router "p" with network n3, and a peering that may be one-sided, wrongly keyed, or too narrow.
 func (c *cloud) addPeer(gateway string) {
 	peer := &model.Router{Name: "p", MAC: model.MAC{0xfa, 0, 0, 0, 0, 2}, Internal: []string{"n3"}}

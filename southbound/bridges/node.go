@@ -154,7 +154,7 @@ func (b *builder) tunnelPorts(networks []*model.Network) {
 	for _, t := range TunnelTypes {
 		name := strings.ToLower(string(t))
 		b.claim(model.BridgeTunnel, name)
-		if !slices.ContainsFunc(networks, func(n *model.Network) bool { return n.Type == t }) {
+		if !t.RunsOver(model.FamilyOf(b.node.DataIP)) || !slices.ContainsFunc(networks, func(n *model.Network) bool { return n.Type == t }) {
 			continue
 		}
 		port := Port{Name: name, Type: name}

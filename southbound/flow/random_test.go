@@ -87,6 +87,9 @@ func drawMatch(t *rapid.T, named bool) Match {
 		m.TunID = Uint64(rapid.Uint64().Draw(t, "tun_id"))
 	}
 	m.TunSrc, m.PktMark, m.CTMark = drawPrefix(t, "tun_src"), drawMark(t, "pkt_mark"), drawMark(t, "ct_mark")
+	if rapid.Bool().Draw(t, "IPv6 tunnel") {
+		m.TunSrc = drawPrefix6(t, "tun_ipv6_src")
+	}
 	m.CTState.Mask = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, 0xff}).Draw(t, "ct mask")
 	m.CTState.Value = rapid.SampledFrom([]uint32{0, CTTrk, CTTrk | CTEst, CTTrk | CTSNAT, 0xff}).Draw(t, "ct value") & m.CTState.Mask
 	m.Metadata.Mask = rapid.SampledFrom([]uint64{0, 1<<64 - 1, 0xff}).Draw(t, "metadata mask")
@@ -220,6 +223,7 @@ func drawAction(t *rapid.T, m *Match, named bool) Action {
 		ToGroup{rapid.Uint32Range(0, maxPort).Draw(t, "group")},
 		SetMAC{FieldEthSrc, mac.Draw(t, "eth")}, SetMAC{FieldEthDst, mac.Draw(t, "eth")},
 		SetIP{FieldTunDst, ip.Draw(t, "tun_dst")},
+		SetTunnelDst(drawIPv6(t, "tun_ipv6_dst")),
 		SetUint{FieldTunID, rapid.Uint64().Draw(t, "set tun_id")}, SetUint{FieldMetadata, rapid.Uint64().Draw(t, "set metadata")},
 		Move{From: FieldEthSrc, To: FieldEthDst}, Load{FieldReg7, uint64(rapid.Uint32().Draw(t, "load register"))},
 		drawBits(t, FieldReg0, FieldReg1), drawBits(t, FieldEthSrc, FieldInPort),

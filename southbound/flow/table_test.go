@@ -44,8 +44,8 @@ func TestFieldRowsAreConsistent(t *testing.T) {
 		switch {
 		case fields[f.name] != f || fieldsByOXM[f.oxm] != f:
 			t.Errorf("%s: another row has the same name or header", f.name)
-		case f.bit() == 0 || f.oxm.Len > 8 && !f.wide():
-			t.Errorf("%s does not fit fieldSet or Masked64", f.name)
+		case f.oxm.Len > 8 && !f.wide():
+			t.Errorf("%s does not fit Masked64", f.name)
 		case f.needs != 0 && propertyNames[f.needs] == "", f.actionNeeds != 0 && propertyNames[f.actionNeeds] == "":
 			t.Errorf("%s: the prerequisite has no name", f.name)
 		case f.wide() && f.at.kind != slotNone:

@@ -40,7 +40,7 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	case flow.SetMAC:
 		return setField(a.Field, value(a.MAC[:]))
 	case flow.SetIP:
-		return setField(a.Field, ip4(a.IP))
+		return setField(a.Field, a.IP.AsSlice())
 	case flow.SetUint:
 		return encodeSetUint(a)
 	case flow.Move:

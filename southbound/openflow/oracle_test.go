@@ -3,6 +3,7 @@ package openflow
 import (
 	"encoding/binary"
 	"fmt"
+	"net"
 	"net/netip"
 
 	ofp "github.com/contiv/libOpenflow/openflow13"
@@ -106,8 +107,13 @@ func encodeMatch(m flow.Match) *ofp.Match {
 		add(whole.TPDst.Mask != 0, wire.FieldCTTPDst, u16(whole.TPDst.Value), maskUnlessFull(u16(whole.TPDst.Mask)))
 	}
 	add(m.PktMark.Mask != 0, flow.FieldPktMark.OXM(), u32(m.PktMark.Value), maskUnlessFull(u32(m.PktMark.Mask)))
-	addPrefix(out, flow.FieldTunSrc.OXM(), m.TunSrc)
+	if m.TunSrc.Addr().Is4() {
+		addPrefix(out, flow.FieldTunSrc.OXM(), m.TunSrc)
+	}
 	add(m.CTMark.Mask != 0, flow.FieldCTMark.OXM(), u32(m.CTMark.Value), maskUnlessFull(u32(m.CTMark.Mask)))
+	if m.TunSrc.Addr().Is6() {
+		out.AddField(field(flow.FieldTunSrc6.OXM(), m.TunSrc.Addr().AsSlice(), maskUnlessFull(value(net.CIDRMask(m.TunSrc.Bits(), 128)))))
+	}
 	return out
 }
 

@@ -46,6 +46,7 @@ type layout struct {
 	name, gateway string
 	tenantBridges bool
 	sharedRules   bool // as in the server
+	tunnels       model.Family
 }
 
 var layouts = []layout{
@@ -69,7 +70,7 @@ var (
 
 func newCluster(t *testing.T, l layout) *cluster {
 	c := &cluster{handlertest.New(t), l, map[string]model.MAC{}}
-	c.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+	c.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, TunnelFamily: l.tunnels})
 	for i, name := range []string{"w1", "w2", "combined", "gw"} {
 		c.addNode(name, byte(i+1))
 	}
@@ -87,6 +88,9 @@ func (c *cluster) addNode(name string, n byte) {
 	if name == "gw" {
 		node = handlertest.Node(model.NodeGateway, name, n)
 	}
+	if c.tunnels == model.IPv6 {
+		node.ManagementIP, node.DataIP = node.DataIP, tunnelAddress6(node.DataIP)
+	}
 	node.PhysIntfs, node.EnableGateway = []model.PhysicalIntf{{Network: "lan"}, {Network: "external"}}, name == "combined"
 	if node.IsGateway() {
 		node.GatewayBridgeName = new("external")
@@ -102,6 +106,11 @@ func (c *cluster) addNode(name string, n byte) {
 func in6(a netip.Addr) netip.Addr {
 	b := a.As4()
 	return netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 0, b[0], b[1], b[2], 12: b[0], b[1], b[2], b[3]})
+}
+
+// tunnelAddress6 returns the address for IPv6 tunnels that stands for an IPv4 one.
+func tunnelAddress6(a netip.Addr) netip.Addr {
+	return netip.AddrFrom16([16]byte{0xfd, 0xf1, 15: a.As4()[3]})
 }
 
 // bothFamilies returns IPv4 prefixes of at least 24 bits, and those that stand for them in IPv6.

@@ -113,6 +113,9 @@ func (x *exchange) advertise(from, to string, claimed netip.Addr) frame {
 // tunnelled returns f as it arrives at a node in a VXLAN tunnel.
 func (x *exchange) tunnelled(f frame, source, node string, id uint64) frame {
 	f.TunSrc, f.TunID = ip(source), id
+	if x.tunnels == model.IPv6 {
+		f.TunSrc = tunnelAddress6(f.TunSrc)
+	}
 	return f.enteringBy(x.tunnelPort(node, "vxlan"))
 }
 

@@ -54,6 +54,8 @@ var switching = []scenario{
 		f := x.tcp("red/client", "10.0.1.13")
 		x.delivers(x.tunnelled(f, "10.0.0.1", "w2", redFront), "red/remote")
 		x.stops("from a host that is no node", x.tunnelled(f, "10.0.0.99", "w2", redFront))
+		x.stops("from the address before the nodes'", x.tunnelled(f, "10.0.0.0", "w2", redFront))
+		x.stops("from the address after the nodes'", x.tunnelled(f, "10.0.0.5", "w2", redFront))
 		x.stops("from the node's own address", x.tunnelled(f, "10.0.0.2", "w2", redFront))
 		x.stops("with the other tenant's id", x.tunnelled(f, "10.0.0.1", "w2", blueFront))
 		x.stops("with an unknown id", x.tunnelled(f, "10.0.0.1", "w2", 0))
