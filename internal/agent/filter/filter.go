@@ -48,11 +48,22 @@ type family struct {
 	protocol            byte
 	key                 nftables.SetDatatype
 	source, destination uint32 // offsets
+	nextHeader          uint32 // the offset of the transport protocol's number
+	length              uint32 // without options
+	icmp                byte   // the protocol's number
+	unreachable         byte   // the ICMP type "destination unreachable"
 }
 
 var families = []family{
-	{"nodes4", unix.NFPROTO_IPV4, nftables.TypeIPAddr, 12, 16},
-	{"nodes6", unix.NFPROTO_IPV6, nftables.TypeIP6Addr, 8, 24},
+	{"nodes4", unix.NFPROTO_IPV4, nftables.TypeIPAddr, 12, 16, 9, 20, unix.IPPROTO_ICMP, 3},
+	{"nodes6", unix.NFPROTO_IPV6, nftables.TypeIP6Addr, 8, 24, 6, 40, unix.IPPROTO_ICMPV6, 1},
+}
+
+func familyOf(ip netip.Addr) family {
+	if ip.Is6() {
+		return families[1]
+	}
+	return families[0]
 }
 
 const (

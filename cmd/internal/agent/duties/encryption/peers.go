@@ -37,8 +37,12 @@ func (d *Duty) configureDevice(key wgtypes.Key, dataIP netip.Addr, e agentapi.En
 	if err != nil {
 		return err
 	}
-	d.handshakes = d.handshakes.updated(installed)
+	d.handshakes = d.handshakes.updated(key.PublicKey(), installed)
 	change := wgtypes.Config{Peers: peerChanges(installed, want, d.handshakes)}
+	d.handshakes.noteAdded(change.Peers)
+	if d.handshakes.awaited() {
+		d.recheck.Reset(handshakeTime)
+	}
 	if device.PublicKey != key.PublicKey() {
 		change.PrivateKey = &key
 	}
@@ -92,7 +96,7 @@ func peerChanges(installed []wgtypes.Peer, want map[wgtypes.Key]netip.AddrPort, 
 	missing := maps.Clone(want)
 	for _, p := range installed {
 		endpoint, wanted := want[p.PublicKey]
-		if !wanted || last[p.PublicKey].expiredAfterClockStep() {
+		if h := last[p.PublicKey]; !wanted || h.crossed || h.expiredAfterClockStep() {
 			changes = append(changes, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
 			continue
 		}

@@ -40,7 +40,7 @@ func TestAPeerIsReplacedOnlyWhenASessionFromTheFutureHasExpired(t *testing.T) {
 		peers, endpoints := onePeer()
 		var last handshakes
 		changesAfter := func(d time.Duration) []wgtypes.PeerConfig {
-			last = last.updated(peers)
+			last = last.updated(wgtypes.Key{}, peers)
 			time.Sleep(d)
 			return peerChanges(peers, endpoints, last)
 		}
@@ -55,4 +55,39 @@ func TestAPeerIsReplacedOnlyWhenASessionFromTheFutureHasExpired(t *testing.T) {
 			t.Errorf("a peer whose session has expired gets %+v", got)
 		}
 	})
+}
+
+func TestOnlyTheLowerKeyRepeatsAHandshakeThatHasCrossed(t *testing.T) {
+	for name, c := range map[string]struct {
+		own      byte
+		received int64
+		after    time.Duration
+		finished bool
+		repeats  bool
+	}{
+		"the lower key":      {own: 1, received: 148, after: handshakeTime, repeats: true},
+		"the higher key":     {own: 3, received: 148, after: handshakeTime},
+		"a running one":      {own: 1, received: 148, after: handshakeTime / 2},
+		"a finished one":     {own: 1, received: 148, after: handshakeTime, finished: true},
+		"a peer that's dead": {own: 1, after: time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			peers, _ := onePeer()
+			peers[0].PublicKey, peers[0].ReceiveBytes = wgtypes.Key{2}, c.received
+			if !c.finished {
+				peers[0].LastHandshakeTime = time.Time{}
+			}
+			endpoints := map[wgtypes.Key]netip.AddrPort{peers[0].PublicKey: netip.MustParseAddrPort("192.0.2.1:8186")}
+			last := handshakes{}
+			last.noteAdded(peerChanges(nil, endpoints, last))
+			time.Sleep(c.after)
+			last = last.updated(wgtypes.Key{c.own}, peers)
+			if got := peerChanges(peers, endpoints, last); (len(got) > 0) != c.repeats {
+				t.Errorf("%s gets %+v", name, got)
+			}
+			if want := !c.finished && c.after < watchTime; last.awaited() != want {
+				t.Errorf("%s is awaited: %t", name, !want)
+			}
+		})
+	}
 }
