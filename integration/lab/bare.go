@@ -3,11 +3,13 @@ package lab
 import (
 	"context"
 	"fmt"
+	"net/netip"
 
 	"github.com/vishvananda/netlink"
 
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
+	"kvnet/model"
 )
 
 // BareConfig says how a lab of bare hosts is made.
@@ -17,11 +19,19 @@ type BareConfig struct {
 	Combined int
 	// ExternalVLAN is the VLAN of the external host; 0: none.
 	ExternalVLAN uint16
+	// Management and Tunnels are the families of the hosts' two addresses. Servers have the first.
+	Management, Tunnels model.Family
+}
+
+// IPv6Only returns the same lab with hosts and servers that have no IPv4.
+func (c BareConfig) IPv6Only() BareConfig {
+	c.Management, c.Tunnels = model.IPv6, model.IPv6
+	return c
 }
 
 // Addresses of a lab of bare hosts.
 const (
-	// ServerIP is the address of the namespace for kvnet itself.
+	// ServerIP is the IPv4 address of the namespace for kvnet itself.
 	ServerIP = "192.0.2.1"
 	// OVSDBPort is where the hosts' databases listen.
 	OVSDBPort = 6650
@@ -54,9 +64,11 @@ const (
 // administrator would make it.
 type Bare struct {
 	*Lab
-	// ServerNS is the namespace for kvnet, which has the address ServerIP.
+	// ServerNS is the namespace for kvnet, which is host 1 of the management network.
 	ServerNS          *netns.NS
 	Gateways, Workers []string
+	// Management and Tunnels are the families of the addresses in NodeBody.
+	Management, Tunnels model.Family
 
 	fabric *netns.NS
 	// combined has the workers that are wired to the external network, and says which of them are gateways.
@@ -69,7 +81,7 @@ func NewBare(ctx context.Context, c BareConfig) (*Bare, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bare{Lab: l, combined: map[string]bool{}}
+	b := &Bare{Lab: l, Management: c.Management, Tunnels: c.Tunnels, combined: map[string]bool{}}
 	if err := b.build(ctx, c); err != nil {
 		_ = b.Close()
 		return nil, err
@@ -90,12 +102,12 @@ func (b *Bare) build(ctx context.Context, c BareConfig) error {
 			return err
 		}
 	}
-	if b.ServerNS, err = b.AddServer(ctx, "server", ServerIP); err != nil {
+	if b.ServerNS, err = b.AddServer(ctx, "server", ManagementIP(b.Management, 1).String()); err != nil {
 		return err
 	}
 	for i := range c.Gateways {
 		name := GatewayName(i + 1)
-		if err := b.addBare(ctx, name, 3+i, netLAN, netWAN); err != nil {
+		if err := b.addBare(ctx, name, firstGateway+i, netLAN, netWAN); err != nil {
 			return fmt.Errorf("build gateway: %w", err)
 		}
 		b.Gateways = append(b.Gateways, name)
@@ -116,6 +128,10 @@ func (b *Bare) build(ctx context.Context, c BareConfig) error {
 
 // AddServer adds a namespace for a server, which has an address in the management network.
 func (b *Bare) AddServer(ctx context.Context, name, address string) (*netns.NS, error) {
+	ip, err := netip.ParseAddr(address)
+	if err != nil {
+		return nil, err
+	}
 	ns, err := b.AddNamespace(ctx, name)
 	if err != nil {
 		return nil, err
@@ -123,7 +139,7 @@ func (b *Bare) AddServer(ctx context.Context, name, address string) (*netns.NS, 
 	if err := b.attach(ctx, ns, name, "eth0", netManagement); err != nil {
 		return nil, err
 	}
-	return ns, configure(ctx, ns, "eth0", withAddress(address+"/24"))
+	return ns, configure(ctx, ns, "eth0", withHostAddress(ip)...)
 }
 
 // Flat is the lab as tests use the one whose bridges are made by the lab.
@@ -139,7 +155,7 @@ func (f *Flat) Underlay(node string) (ns *netns.NS, intf string) {
 
 // AddWorker adds one more bare host, for a worker.
 func (b *Bare) AddWorker(ctx context.Context, name string) error {
-	if err := b.addBare(ctx, name, 11+len(b.Workers), netLAN); err != nil {
+	if err := b.addBare(ctx, name, firstWorker+len(b.Workers), netLAN); err != nil {
 		return err
 	}
 	b.Workers = append(b.Workers, name)
@@ -163,13 +179,12 @@ func (b *Bare) addBare(ctx context.Context, name string, number int, physical ..
 		// The other end goes down, so that the host sees a loss of carrier.
 		n.cables = append(n.cables, cable{b.fabric, name + "-" + network})
 	}
-	management, data := fmt.Sprintf("192.0.2.%d", number), fmt.Sprintf("10.0.0.%d", number)
-	if err := configure(ctx, n.NS, netManagement, withAddress(management+"/24")); err != nil {
+	management := ManagementIP(b.Management, number)
+	if err := configure(ctx, n.NS, netManagement, withHostAddress(management)...); err != nil {
 		return err
 	}
-	at := "eth0"
+	at := DataInterface()
 	if !ovs.InKernel() {
-		at = "br-phy"
 		// Linux would answer for the bridge's address with this interface's MAC, where no tunnel ends.
 		if err := configure(ctx, n.NS, "eth0", netlink.LinkSetARPOff); err != nil {
 			return err
@@ -181,10 +196,10 @@ func (b *Bare) addBare(ctx context.Context, name string, number int, physical ..
 			return err
 		}
 	}
-	if err := configure(ctx, n.NS, at, withAddress(data+"/24")); err != nil {
+	if err := configure(ctx, n.NS, at, withHostAddress(DataIP(b.Tunnels, number))...); err != nil {
 		return err
 	}
-	return n.Vsctl(ctx, "--no-wait", "set-manager", fmt.Sprintf("ptcp:%d:%s", OVSDBPort, management))
+	return n.Vsctl(ctx, "--no-wait", "set-manager", fmt.Sprintf("ptcp:%d:%s", OVSDBPort, bracketed(management)))
 }
 
 // attach joins a machine to a network by an interface.
@@ -251,12 +266,12 @@ func (b *Bare) SetLink(ctx context.Context, node, intf string, up bool) error {
 func (b *Bare) NodeBody() NodeBody {
 	var body NodeBody
 	for i, g := range b.Gateways {
-		n := newBareJSON(g, "GATEWAY", 3+i)
+		n := b.nodeJSON(g, "GATEWAY", firstGateway+i)
 		n.addExternalUplink()
 		body.Nodes = append(body.Nodes, n)
 	}
 	for i, w := range b.Workers {
-		n := newBareJSON(w, "WORKER", 11+i)
+		n := b.nodeJSON(w, "WORKER", firstWorker+i)
 		if n.EnableGateway = b.combined[w]; n.EnableGateway {
 			n.addExternalUplink()
 		}
@@ -265,9 +280,9 @@ func (b *Bare) NodeBody() NodeBody {
 	return body
 }
 
-func newBareJSON(name, kind string, number int) nodeJSON {
-	n := newNodeJSON(name, kind, fmt.Sprintf("10.0.0.%d", number))
-	n.ManagementIP = fmt.Sprintf("192.0.2.%d", number)
+func (b *Bare) nodeJSON(name, kind string, number int) nodeJSON {
+	n := newNodeJSON(name, kind, DataIP(b.Tunnels, number).String())
+	n.ManagementIP = ManagementIP(b.Management, number).String()
 	n.PhysIntfs = []physIntfJSON{{"flt", IntfFlat, BridgeDPID(name, BrFlt).String()}}
 	return n
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	nshandle "github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
 	"kvnet/integration/netns"
 )
@@ -102,6 +103,7 @@ func withMaster(bridge string) linkChange {
 }
 
 // withAddress adds an address as ip(8) does: the prefix length is optional, and no broadcast address is derived.
+// An IPv6 address can be used at once.
 func withAddress(text string) linkChange {
 	if ip, err := netip.ParseAddr(text); err == nil {
 		text = netip.PrefixFrom(ip, ip.BitLen()).String()
@@ -111,7 +113,11 @@ func withAddress(text string) linkChange {
 		if err != nil {
 			return err
 		}
-		return describe(netlink.AddrAdd(link, &netlink.Addr{IPNet: prefix, Broadcast: net.IPv4zero}), "add address %s", text)
+		address := &netlink.Addr{IPNet: prefix, Broadcast: net.IPv4zero}
+		if prefix.IP.To4() == nil {
+			address = &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD}
+		}
+		return describe(netlink.AddrAdd(link, address), "add address %s", text)
 	}
 }
 

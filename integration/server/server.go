@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -68,8 +69,8 @@ const readyTimeout = time.Minute
 func New(c Config) (*Server, error) {
 	s := &Server{Config: c, client: &http.Client{Timeout: 15 * time.Second}}
 	if c.NS != nil {
-		s.REST, s.OpenFlow, s.Metrics = c.Host+":8181", c.Host+":6653", c.Host+":9300"
-		s.Store, s.Gossip = c.Host+":2380", c.Host+":7946"
+		at := func(port string) string { return net.JoinHostPort(c.Host, port) }
+		s.REST, s.OpenFlow, s.Metrics, s.Store, s.Gossip = at("8181"), at("6653"), at("9300"), at("2380"), at("7946")
 		s.client.Transport = &http.Transport{DialContext: c.NS.Dial}
 		return s, nil
 	}

@@ -54,6 +54,7 @@ func main() {
 	flag.StringVar(&c.Measure, "measure", "", "take only the measurements with this text in their name, such as 'new port'")
 	flag.IntVar(&c.Samples, "samples", 5, "samples of each change; three times as many where there is a goal")
 	flag.IntVar(&c.Rounds, "rounds", 60, "rounds of each measurement of traffic")
+	flag.BoolVar(&c.IPv6Tunnels, "ipv6-tunnels", false, "give both sides tunnels over IPv6, with UDP checksums")
 	flag.StringVar(&c.DumpDir, "dump", "", "a directory for the megaflows of each path")
 	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure; there are also peers, for the kernel datapath, and ipv6 and earlier, which need no OVN")
 	timeout := flag.Duration("timeout", time.Hour, "give up after this time")

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,7 +17,11 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
+	"kvnet/model"
 )
+
+// TunnelsOverIPv6 is the servers' flag for that.
+const TunnelsOverIPv6 = "--tunnel-family=ipv6"
 
 // Start starts servers together, and waits until all are ready. Their default binary is server.Binary.
 func (b *Testbed) Start(ctx context.Context, configs ...server.Config) (err error) {
@@ -68,6 +73,9 @@ func OnBare(ctx context.Context, l *lab.Bare, c server.Config, members int) (*Te
 	if !ovs.InKernel() {
 		c.Args = slices.Concat([]string{"--datapath-type=netdev"}, c.Args)
 	}
+	if l.Tunnels == model.IPv6 {
+		c.Args = slices.Concat([]string{TunnelsOverIPv6}, c.Args)
+	}
 	c.Dir, c.NS, c.Host = filepath.Join(l.Dir, "server"), l.ServerNS, "127.0.0.1"
 	configs := []server.Config{c}
 	if members > 0 {
@@ -86,13 +94,14 @@ func addMachines(ctx context.Context, l *lab.Bare, c server.Config, n int) (conf
 	if err := WriteKey(key); err != nil {
 		return nil, err
 	}
-	var addresses []string
+	var addresses, gossip []string
 	for i := range n {
-		addresses = append(addresses, fmt.Sprintf("192.0.2.%d", 201+i))
+		address := lab.ManagementIP(l.Management, 201+i).String()
+		addresses, gossip = append(addresses, address), append(gossip, net.JoinHostPort(address, "7946"))
 	}
 	args := slices.Concat([]string{"--gossip-preset", "rack"}, c.Args, []string{"--gossip-key-file", key, "--allow-default-accounts"})
 	if n > 1 {
-		args = append(args, "--bootstrap-expect", fmt.Sprint(n), "--join", strings.Join(addresses, ":7946,")+":7946")
+		args = append(args, "--bootstrap-expect", fmt.Sprint(n), "--join", strings.Join(gossip, ","))
 	}
 	for i, address := range addresses {
 		c.Name, c.Host, c.HighPriority = fmt.Sprintf("s%d", i+1), address, true

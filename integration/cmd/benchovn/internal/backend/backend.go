@@ -26,7 +26,7 @@ const (
 	Worker2 = "w2"
 	Absent  = "w3"
 
-	absentDataIP = "10.0.0.13"
+	absentHost = 13 // the end of its addresses
 )
 
 // Settings of all networks.

@@ -46,7 +46,7 @@ func nodeBody(l *lab.Bare) lab.NodeBody {
 		body.Nodes[i].PhysIntfs = body.Nodes[i].PhysIntfs[1:]
 	}
 	absent := body.Nodes[len(body.Nodes)-1]
-	absent.Hostname, absent.ManagementIP, absent.DataIP = Absent, "192.0.2.13", absentDataIP
+	absent.Hostname, absent.ManagementIP, absent.DataIP = Absent, lab.ManagementIP(l.Management, absentHost).String(), lab.DataIP(l.Tunnels, absentHost).String()
 	absent.IntegrationBridge, absent.TunnelBridge = lab.BridgeDPID(Absent, lab.BrInt).String(), lab.BridgeDPID(Absent, lab.BrTun).String()
 	body.Nodes = append(body.Nodes, absent)
 	return body

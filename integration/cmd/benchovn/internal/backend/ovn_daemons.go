@@ -8,12 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
+	"kvnet/model"
 )
 
 const (
@@ -55,7 +57,7 @@ func StartOVN(ctx context.Context, l *lab.Bare) (Backend, error) {
 	if err := o.south.commit(ctx, t); err != nil {
 		return nil, err
 	}
-	if err := o.registerAbsent(ctx); err != nil {
+	if err := o.registerAbsent(ctx, l); err != nil {
 		return nil, err
 	}
 	return o, o.createExternalNetwork(ctx)
@@ -63,16 +65,20 @@ func StartOVN(ctx context.Context, l *lab.Bare) (Backend, error) {
 
 // registerAbsent adds a chassis with the features that a running worker announces. If one chassis lacks a
 // feature, ovn-northd falls back to an older pipeline for all.
-func (o *ovn) registerAbsent(ctx context.Context) error {
+func (o *ovn) registerAbsent(ctx context.Context, l *lab.Bare) error {
 	features, err := o.south.read(ctx, "Chassis", where("name", Worker1), "other_config")
 	if err != nil {
 		return err
 	}
 	var t transaction
-	encap := t.insert("Encap", Absent, object{"type": "geneve", "ip": absentDataIP, "chassis_name": Absent, "options": stringMap("csum", "false")})
+	dataIP := lab.DataIP(l.Tunnels, absentHost).String()
+	encap := t.insert("Encap", Absent, object{"type": "geneve", "ip": dataIP, "chassis_name": Absent, "options": stringMap("csum", checksums(l))})
 	t.insert("Chassis", Absent, object{"name": Absent, "hostname": Absent, "other_config": features, "encaps": encap})
 	return o.south.commit(ctx, t)
 }
+
+// checksums says whether OVN's tunnels have UDP checksums. They do where kvnet asks for them.
+func checksums(l *lab.Bare) string { return strconv.FormatBool(l.Tunnels == model.IPv6) }
 
 func startDatabase(ctx context.Context, l *lab.Bare, name, short string, args ...string) (database, error) {
 	file, d := filepath.Join(l.Dir, short+".db"), database{name, filepath.Join(l.Dir, short+".sock")}
@@ -97,7 +103,7 @@ func startDatabase(ctx context.Context, l *lab.Bare, name, short string, args ..
 func startController(ctx context.Context, l *lab.Bare, n *lab.Node, dataIP string) error {
 	settings := []string{
 		"system-id=" + n.Name, "ovn-remote=tcp:" + lab.ServerIP + ":6642", fmt.Sprint("ovn-remote-probe-interval=", probeInterval),
-		"ovn-encap-type=geneve", "ovn-encap-ip=" + dataIP, "ovn-encap-csum=false",
+		"ovn-encap-type=geneve", "ovn-encap-ip=" + strconv.Quote(dataIP), "ovn-encap-csum=" + checksums(l),
 	}
 	if !ovs.InKernel() {
 		settings = append(settings, "ovn-bridge-datapath-type=netdev")

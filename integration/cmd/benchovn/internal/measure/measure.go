@@ -17,7 +17,9 @@ import (
 
 	"kvnet/integration/cmd/benchovn/internal/backend"
 	"kvnet/integration/cmd/benchovn/internal/report"
+	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/model"
 )
 
 // goalFactor multiplies the number of samples where the goals are close to the noise.
@@ -37,6 +39,7 @@ type Config struct {
 	Samples         int    // of each change
 	Rounds          int    // of each measurement of traffic
 	DumpDir         string // receives the megaflows of each path; empty: none
+	IPv6Tunnels     bool
 	Progress        io.Writer
 }
 
@@ -164,10 +167,14 @@ type comparison struct {
 func (c *comparison) start(ctx context.Context, p part) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	hosts := lab.BareConfig{Gateways: p.gateways, Workers: 2}
+	if c.IPv6Tunnels {
+		hosts.Tunnels = model.IPv6
+	}
 	for _, side := range p.sides {
 		s := &site{side: side}
 		c.sites = append(c.sites, s)
-		if err := s.start(ctx, p.gateways); err != nil {
+		if err := s.start(ctx, hosts); err != nil {
 			return fmt.Errorf("start %s: %w", s.name, err)
 		}
 	}

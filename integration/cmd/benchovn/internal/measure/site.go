@@ -76,8 +76,8 @@ type site struct {
 	background  sync.WaitGroup
 }
 
-func (s *site) start(ctx context.Context, gateways int) (err error) {
-	if s.Bare, err = lab.NewBare(ctx, lab.BareConfig{Gateways: gateways, Workers: 2}); err != nil {
+func (s *site) start(ctx context.Context, hosts lab.BareConfig) (err error) {
+	if s.Bare, err = lab.NewBare(ctx, hosts); err != nil {
 		return err
 	}
 	for _, name := range slices.Concat(s.Gateways, s.Workers) {
