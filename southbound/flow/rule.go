@@ -91,7 +91,9 @@ const (
 
 // Group is a group with its buckets.
 type Group struct {
-	Switch  model.DPID
+	Switch model.DPID
+	// Scope, if set, replaces Switch, as Rule.Shared does.
+	Scope   Scope
 	ID      uint32
 	Type    GroupType
 	Buckets []Bucket
@@ -106,7 +108,7 @@ type Bucket struct {
 // Equal reports whether g and o are the same group with the same buckets in the
 // same order.
 func (g Group) Equal(o Group) bool {
-	return g.Switch == o.Switch && g.ID == o.ID && g.Type == o.Type &&
+	return g.Switch == o.Switch && g.Scope == o.Scope && g.ID == o.ID && g.Type == o.Type &&
 		slices.EqualFunc(g.Buckets, o.Buckets, func(a, b Bucket) bool {
 			return a.Weight == b.Weight && slices.Equal(a.Actions, b.Actions)
 		})

@@ -81,7 +81,13 @@ func newFabric(c *cluster) *fabric {
 			}
 		}
 		for _, g := range set.Groups {
-			f.bridges[g.Switch].Groups[g.ID] = g
+			switches := []model.DPID{g.Switch}
+			if g.Scope != nil {
+				switches = g.Scope.Switches(db)
+			}
+			for _, d := range switches {
+				f.bridges[d].Groups[g.ID] = g
+			}
 		}
 	}, all.Handlers()...)
 	for _, b := range f.bridges {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"kvnet/model"
 	"kvnet/southbound/flow"
 )
 
@@ -35,12 +34,12 @@ func sameEffect(a, b *flow.Rule) bool {
 // mergeGroups is mergeRules for groups.
 func mergeGroups(groups []flow.Group) (merged []flow.Group, conflicts []string) {
 	type groupID struct {
-		dpid model.DPID
-		id   uint32
+		destination
+		id uint32
 	}
 	index := make(map[groupID]int, len(groups))
 	for _, g := range groups {
-		id := groupID{g.Switch, g.ID}
+		id := groupID{destination{g.Switch, g.Scope}, g.ID}
 		if i, seen := index[id]; !seen {
 			index[id] = len(merged)
 			merged = append(merged, g)

@@ -175,7 +175,7 @@ func (e *encoder) split(set flow.Set) {
 		x.rules = append(x.rules, &set.Rules[i])
 	}
 	for _, g := range set.Groups {
-		x := partOf(destination{dpid: g.Switch})
+		x := partOf(destination{dpid: g.Switch, scope: g.Scope})
 		x.groups = append(x.groups, g)
 	}
 }

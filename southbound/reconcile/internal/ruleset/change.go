@@ -91,28 +91,32 @@ func (c Change) Len() int {
 func (t Target) WithVersion(v Version) Change {
 	c := Change{To: t}
 	c.To.Version = v
-	var hashes []uint32
+	var groups []uint32
+	compare := func(before, after *Set) {
+		c.Keys.hashes = appendChanged(c.Keys.hashes, before.indexes[byKey], after.indexes[byKey], Rule.Equal)
+		groups = appendChanged(groups, before.indexes[byGroup], after.indexes[byGroup], identical)
+	}
+	var none Set
 	old := t.sets
 	for _, s := range v.sets {
 		if len(old) > 0 && old[0] == s {
 			old = old[1:]
 			continue
 		}
-		var before *trie
+		before := &none
 		for ; len(old) > 0 && old[0].id <= s.id; old = old[1:] {
 			if old[0].id == s.id {
-				before = old[0].indexes[byKey]
+				before = old[0]
 			} else {
-				hashes = appendChanged(hashes, old[0].indexes[byKey], nil, Rule.Equal)
+				compare(old[0], &none)
 			}
 		}
-		hashes = appendChanged(hashes, before, s.indexes[byKey], Rule.Equal)
+		compare(before, s)
 	}
 	for _, s := range old {
-		hashes = appendChanged(hashes, s.indexes[byKey], nil, Rule.Equal)
+		compare(s, &none)
 	}
-	c.Keys.hashes = hashes
-	for _, h := range appendChanged(nil, t.Own().indexes[byGroup], v.Own().indexes[byGroup], identical) {
+	for _, h := range groups {
 		c.Groups = append(c.Groups, spread(h))
 	}
 	return t.complete(c)

@@ -41,9 +41,10 @@ type GroupClaim struct {
 
 // Group returns the claims for a group id by owner. The first takes precedence.
 func (t Target) Group(id uint32) (claims []GroupClaim) {
-	for _, e := range t.Own().indexes[byGroup].find(spread(id)) {
+	for _, e := range t.find(byGroup, []uint32{spread(id)}) {
 		g := e.block.groups()[e.offset]
 		claim := GroupClaim{Group: g.Group, Owner: e.Owner()}
+		claim.Switch, claim.Scope = t.Switch, nil
 		if i := slices.IndexFunc(g.ports, func(name string) bool { return t.Ports[name] == 0 }); i >= 0 {
 			claim.Missing = g.ports[i]
 		}
@@ -55,8 +56,10 @@ func (t Target) Group(id uint32) (claims []GroupClaim) {
 
 // GroupIDs returns the ids of the wanted groups.
 func (v Version) GroupIDs() (ids []uint32) {
-	for _, e := range v.Own().indexes[byGroup].flatten() {
-		ids = append(ids, spread(e.hash))
+	for _, s := range v.sets {
+		for _, e := range s.indexes[byGroup].flatten() {
+			ids = append(ids, spread(e.hash))
+		}
 	}
 	return distinct(ids)
 }

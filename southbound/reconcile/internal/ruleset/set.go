@@ -21,7 +21,7 @@ func spread(n uint32) uint32 { return bits.Reverse32(n) }
 // SetID identifies a set through all its changes.
 type SetID uint64
 
-// OwnSet is the id of the set with a switch's own rules. Only it has groups.
+// OwnSet is the id of the set with a switch's own rules.
 const OwnSet SetID = 0
 
 // Set is an immutable collection of blocks.
