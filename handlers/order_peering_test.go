@@ -58,4 +58,10 @@ func (w *world) peerRouters() {
 		r.Peerings = []model.Peering{listing(routers[1-i], "4f9c27d1", peeringCIDRs[0][0])}
 		w.write(r)
 	}
+	if rapid.Bool().Draw(w.t, "load balancer for the peer") {
+		lb := drawBalancer(w.t, balancers[0])
+		lb.NetworkID, lb.VIP, lb.Members = networks[1], vips[0], addresses[1:2]
+		lb.Rules = append(lb.Rules, model.LoadBalancerRule{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))})
+		w.write(lb)
+	}
 }

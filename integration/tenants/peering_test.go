@@ -36,7 +36,7 @@ var peeringCases = []peeringCase{
 	{"there is no transit", noTransit, false},
 	{"groups and policies of both ends apply", peersAreFiltered, false},
 	{"either side ends running connections", withdrawal, false},
-	{"a member is reached directly, and its VIP is not", peeredMember, true},
+	{"a member is reached directly and by its VIP", peeredMember, true},
 	{"a host outside cannot pass for the peer", outsiderAsPeer, true},
 	{"the peer's floating IPs need SNAT", floatingIPOfPeer, false},
 	{"a DNS server in the peer has local names", nameServerInPeer, false},
@@ -315,15 +315,15 @@ func peeredMember(s *site, l layoutPair) {
 		s.ExpectConnection(f.host(local.host), f.address(vip), server, f.host(local.host).Addr)
 		for _, client := range []routedVM{far, near} {
 			for _, end := range connectionEnds {
-				c := s.openFrom(f.host(client.host), 0, server.Addr)
-				if err := end.end(s.Within(timeout), c, server.Service); err != nil {
-					s.T.Errorf("%s of the connection from %s: %v", end.name, c.Seen, err)
+				for _, to := range []netip.Addr{server.Addr, f.address(vip)} {
+					c := s.openFrom(f.host(client.host), 0, to)
+					if err := end.end(s.Within(timeout), c, server.Service); err != nil {
+						s.T.Errorf("%s of the connection from %s to %s: %v", end.name, c.Seen, to, err)
+					}
 				}
 			}
 		}
 	}
-	s.expectUnrouted("the peer's VIP", far, vip, member.host)
-	s.expectUnrouted("the peer's VIP on the member's worker", near, vip, member.host)
 }
 
 func outsiderAsPeer(s *site, l layoutPair) {

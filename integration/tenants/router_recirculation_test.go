@@ -330,13 +330,15 @@ func peeredCost(s *site, l layoutPair) {
 	routedFar := addServer(red.Second, w2, 21)
 	member := addServer(hub.First, w2, 23)
 	s.balancerOf(hub.First, member)
+	routedMember := addServer(red.Second, w2, 23)
+	s.balancerOf(red.Second, routedMember)
 	comparisons := []struct {
 		name           string
 		routed, peered *host
 	}{
 		{"on another worker", routedFar, addServer(hub.First, w2, 21)},
 		{"on the same worker", addServer(red.Second, w1, 22), addServer(hub.First, w1, 22)},
-		{"a member", routedFar, member}, // a peer cannot use the VIP, so nothing records how its packets arrive
+		{"a member", routedMember, member},
 	}
 	s.peer(red, hub)
 

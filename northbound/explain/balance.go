@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"net/netip"
 
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
@@ -10,7 +11,10 @@ import (
 // balanceStep says what a step of a worker does for a load balancer; empty: it is another step.
 func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
 	lb := f.balancer(s.Packet)
+	r := f.DB.RouterByMAC(s.Packet.EthDst)
 	switch {
+	case s.Rule.Priority == 0 && s.Table == flow.TableBalanceForward && r != nil && r.PeeringFor(s.Packet.Src) != nil:
+		return "finds no member for it"
 	case s.Rule.Priority == 0:
 	case s.Table == flow.TableBalanceRecord && after.Src != s.Packet.Src:
 		return "the member connects to itself, so the source changes to " + after.Source()
@@ -20,8 +24,11 @@ func (f *fabric) balanceStep(s trace.Step, after trace.Packet) string {
 		return "updates the client's connection to the load balancer"
 	case s.Table == flow.TableRouteTracked && after.Source() != s.Packet.Source():
 		return "workers have load-balanced the connection, so the reply gets the source " + after.Source()
+	case s.Table == flow.TableRouteSource:
+		return "marks it as the reply of a peer's load balancer"
 	case lb == nil:
-	case s.Table == flow.TableBalanceClient && s.Rule.Priority == flow.PrioritySpecific:
+	case s.Table == flow.TableBalanceClient && s.Rule.Priority == flow.PrioritySpecific,
+		s.Table == flow.TableRoute && s.Rule.Match.IPDst == netip.Prefix{} && after.EthDst == s.Packet.EthDst:
 		return fmt.Sprintf("checks whether load balancer %s has already chosen a member for the connection", lb.Name)
 	case s.Table == flow.TableGwSlots:
 		return "chooses a member by the client's address"

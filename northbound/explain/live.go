@@ -224,10 +224,20 @@ func beforeNAT(steps []trace.Step) (packets []trace.Packet) {
 			break
 		}
 		if s.Rule != nil && slices.ContainsFunc(s.Rule.Actions, translates) {
-			packets = append(packets, s.Packet)
+			packets = append(packets, withWrittenSource(s.Packet, s.Rule.Actions))
 		}
 	}
 	return packets
+}
+
+// withWrittenSource gives a packet the source address that one of some actions writes. Unlike that of NAT, rules see it.
+func withWrittenSource(p trace.Packet, actions []flow.Action) trace.Packet {
+	for _, a := range actions {
+		if set, ok := a.(flow.SetIP); ok && (set.Field == flow.FieldIPSrc || set.Field == flow.FieldIPv6Src) {
+			p.Src = set.IP
+		}
+	}
+	return p
 }
 
 // tapOf returns the tap for the first step in a bridge. It is the rule of that step, narrowed to the

@@ -116,7 +116,7 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 			s.status.Routed = prefixes("10.0.1.0/24")
 			s.add(&model.FloatingIP{ID: "f", RouterName: "hub", FloatingIP: ip(172, 16, 0, 12), VMName: new("b"), FixedIP: s.b.IP})
 		}, to: "f", gateway: true, want: "it comes from the external network, but 10.0.1.11 is in an internal network of the router, or in the cidrs of its peerings"},
-		{name: "VIP", change: balanced, to: "lb", ipv6: true, want: "is the VIP of load balancer lb, and a peering does not lead to VIPs"},
+		{name: "VIP", change: balanced, to: "lb", ipv6: true, works: true, want: "balance: routes it to member VM b, still with the VIP"},
 		{name: "gateway address", change: healthy, to: "10.0.2.1", want: "10.0.2.1 is the gateway address of network m, which does not respond through a peering"},
 		{name: "IPv6 gateway address", change: healthy, to: "fd00:a:2::1", want: "fd00:a:2::1 is the gateway address of network m"},
 		{name: "unused address", change: healthy, to: "10.0.2.99", want: "the peering leads to router hub, but no port of network m has address 10.0.2.99"},

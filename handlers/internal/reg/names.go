@@ -92,10 +92,12 @@ var ControlFrame = Location.Is(2)
 // Registers on a worker's br-tun.
 const (
 	translated  Register = 0
+	peering     Register = 0 // what a packet between peers has to do with load balancers
 	central     Register = 1
 	LengthCheck Register = 2 // where flow.CheckLength writes
 	Arrival     Register = 3 // the mark to commit in the arrival zone
 	MemberMTU   Register = 6 // the MTU of the members' network, on the path to flow.TableBalanceClient
+	VIPMark     Register = 6 // on a member's worker: the mark to commit if the client is a peer
 	MTURank     Register = 7 // how many of the distinct MTUs of a router's tunnel networks are smaller than that of the sender's
 )
 
@@ -108,6 +110,17 @@ var (
 	NotForGateway = central.Bits(0, 1)
 	// ExceedsMTU says that the packet is too large for the next network.
 	ExceedsMTU = LengthCheck.Is(1)
+)
+
+// Values on a worker's br-tun for the packets between peers.
+var (
+	EntersPeering = peering.Is(0)
+	ToPeersVIP    = peering.Is(2)
+	// MemberToPeer says that a member's packet is being looked up. One of the next three follows.
+	MemberToPeer     = peering.Is(3)
+	DirectToPeer     = peering.Is(4)
+	BalancedForPeer  = peering.Is(5)
+	RecoveredForPeer = peering.Is(6) // it is the reply to a probe, and Member has its sender
 )
 
 // Registers of a load balancer's choice, on br-tun and on gateways.
