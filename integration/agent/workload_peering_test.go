@@ -7,7 +7,9 @@ import (
 
 var sharedNetwork = testbed.Network{ID: "shared", CIDR: "10.50.0.0/24", Type: model.NetworkVXLAN, Segment: 4, MTU: testbed.TunnelMTU}
 
-// addPeer adds a VM behind another router, which starts and migrates with web.
+var sharedVIP = sharedNetwork.Address(201)
+
+// addPeer adds a VM behind another router, which starts and migrates with web. Its load balancer has the options of web's.
 func (s *workloadSite) addPeer() {
 	s.T.Helper()
 	peeringWith := func(router string, n testbed.Network) []testbed.Object {
@@ -23,5 +25,10 @@ func (s *workloadSite) addPeer() {
 
 	s.layout.placeBeside("peer", s.web.Name)
 	peer := s.addVM("peer", sharedNetwork, 16)
-	s.addedRoutes = append(s.addedRoutes, directRoute("peered", s.consumer.NS, peer.ip, peer.NS))
+	s.members["shared"] = []*workloadVM{peer}
+	s.layout.balancers["shared"] = s.layout.balancers["web"]
+	s.addBalancer("shared", sharedNetwork, sharedVIP)
+	s.addedRoutes = append(s.addedRoutes,
+		directRoute("peered", s.consumer.NS, peer.ip, peer.NS),
+		s.balancedRoute("balancer of the peer", s.consumer.NS, sharedVIP, "shared"))
 }

@@ -85,12 +85,25 @@ func (t *topology) portBehind(router string, ip netip.Addr) *port {
 	return nil
 }
 
+// withVIP returns the network of a router whose load balancer has an address, or nil.
+func (t *topology) withVIP(router string, ip netip.Addr) *network {
+	for _, n := range t.networksOf(router) {
+		if n.isVIP(ip) {
+			return n
+		}
+	}
+	return nil
+}
+
 // peered follows a frame whose destination a router lists. It passes if its destination is in its own router's prefixes, and
 // its source in the peer's. Otherwise it goes nowhere, not even by the default route.
 func (t *topology) peered(f frame, r *router) []string {
 	for _, x := range t.peeringsOf(r) {
 		reverse, found := t.entry(x.peer, x.router)
 		if found && anyContains(t.prefixes(x), f.dstIP) && anyContains(t.prefixes(reverse), f.srcIP) {
+			if n := t.withVIP(x.peer, f.dstIP); n != nil {
+				return t.balanced(f, n)
+			}
 			f.src = t.routerNamed(x.peer).mac
 			return t.deliver(t.portBehind(x.peer, f.dstIP), f.afterHop())
 		}

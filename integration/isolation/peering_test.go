@@ -150,8 +150,12 @@ func (d *draft) toPeer() {
 	from, to := d.peeredPorts()
 	d.sendFrom(func(p *port) bool { return p == from })
 	d.dstIP = to.ip
-	if d.oneIn(10) {
-		d.dstIP = pick(d.dice, []netip.Addr{to.network.address(vipHost), to.network.address(lanHost), d.prefix(behindVM).Addr().Next()})
+	switch {
+	case d.oneIn(4):
+		d.dstIP = to.network.address(vipHost)
+		d.udpPort = pick(d.dice, []uint16{udpPorts[0], udpPorts[0], d.udpPort})
+	case d.oneIn(10):
+		d.dstIP = pick(d.dice, []netip.Addr{to.network.address(lanHost), d.prefix(behindVM).Addr().Next()})
 	}
 }
 
@@ -187,23 +191,27 @@ const (
 	byExactCIDR    = "peering: cidr of the network"
 	byWiderCIDR    = "peering: wider cidr"
 	byNarrowerCIDR = "peering: narrower cidr"
+	toPeersVIP     = "peering: VIP"
 
-	oneSided            = "peering: one-sided"
-	fromThirdTenant     = "peering: third tenant, equal address"
-	wronglyKeyed        = "peering: wrong key"
-	unlistedSource      = "peering: source beside a narrow cidr"
-	unlistedDestination = "peering: destination not listed"
-	behindStaticRoute   = "peering: source behind a static route"
-	withProviderNetwork = "peering: FLAT or VLAN"
-	overlapsOwn         = "peering: left out for an overlap"
-	toRoutedAsPeer      = "peering: forged outside, routed"
-	toFloatingIPAsPeer  = "peering: forged outside, floating IP"
+	toVIPFromThirdTenant = "peering: VIP, third tenant with an equal address"
+	toVIPWithoutConsent  = "peering: VIP without consent"
+	oneSided             = "peering: one-sided"
+	fromThirdTenant      = "peering: third tenant, equal address"
+	wronglyKeyed         = "peering: wrong key"
+	unlistedSource       = "peering: source beside a narrow cidr"
+	unlistedDestination  = "peering: destination not listed"
+	behindStaticRoute    = "peering: source behind a static route"
+	withProviderNetwork  = "peering: FLAT or VLAN"
+	overlapsOwn          = "peering: left out for an overlap"
+	toRoutedAsPeer       = "peering: forged outside, routed"
+	toFloatingIPAsPeer   = "peering: forged outside, floating IP"
 )
 
 var (
-	passingPeeringClasses = []string{byExactCIDR, byWiderCIDR, byNarrowerCIDR}
+	passingPeeringClasses = []string{byExactCIDR, byWiderCIDR, byNarrowerCIDR, toPeersVIP}
 	refusedPeeringClasses = []string{
 		oneSided, fromThirdTenant, wronglyKeyed, unlistedSource, unlistedDestination, behindStaticRoute, withProviderNetwork, overlapsOwn, toRoutedAsPeer,
+		toVIPFromThirdTenant, toVIPWithoutConsent,
 	}
 )
 
@@ -236,8 +244,17 @@ func (d *draft) peeringClass() string {
 		if to != nil && !isForOtherPeer && d.admits(to, ingress, d.frame, d.srcIP) {
 			return d.classBetween(x, from, to)
 		}
+		if n := d.withVIP(x.peer, d.dstIP); n != nil && !isForOtherPeer && d.withVIP(r.name, d.dstIP) == nil && len(d.balanced(d.frame, n)) > 0 {
+			return vipClasses[d.classBetween(x, from, n.member)]
+		}
 	}
 	return ""
+}
+
+// vipClasses has the class of a frame for a VIP, by that of a frame for a VM with that address.
+var vipClasses = map[string]string{
+	byExactCIDR: toPeersVIP, byWiderCIDR: toPeersVIP, fromThirdTenant: toVIPFromThirdTenant,
+	oneSided: toVIPWithoutConsent, wronglyKeyed: toVIPWithoutConsent, unlistedSource: toVIPWithoutConsent,
 }
 
 func (d *draft) classOfOutsider() string {
