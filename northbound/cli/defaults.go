@@ -12,8 +12,8 @@ import (
 	"kvnet/northbound/internal/defaults"
 )
 
-// The functions of this file fill in the fields that REST requires and a file leaves out. No default
-// depends on the stored object: only what api.KeepAllocated keeps outlasts a write.
+// The functions of this file fill in the fields that REST requires and a file leaves out. Only a network's
+// default MTU and what api.KeepAllocated keeps outlast a write.
 
 // references finds the networks and routers that an object names, as they will be after the apply. A
 // result is nil if there is none. The interface is nil while a file is checked without a server.
@@ -23,6 +23,7 @@ type references interface {
 	portsOf(vm string, networks []string) ([]*api.Port, error)
 	referenceHint(k *Kind, name string) string
 	checkKept(k *Kind, key string) error
+	tunnelMTU() (int32, error)
 }
 
 // clearAuto turns "auto" into an absent field, which keeps its stored value or has one allocated or derived.
@@ -61,7 +62,7 @@ func clearAuto(body any) error {
 
 const giveVLAN = "write a VLAN id from 1 to 4094, or type: FLAT without segmentId for an untagged network"
 
-func fillNetwork(n, stored *api.Network, _ references) error {
+func fillNetwork(n, stored *api.Network, refs references) error {
 	n.NetworkID = cmp.Or(n.NetworkID, n.Name)
 	n.Name = cmp.Or(n.Name, n.NetworkID)
 	if stored != nil && stored.IsPlain() != n.IsPlain() {
@@ -78,12 +79,12 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	default:
 		n.Type = new(string(model.NetworkVXLAN))
 	}
-	tunnel := model.NetworkType(*n.Type).IsTunnel()
-	if n.IsPlain() {
-		n.MTU = cmp.Or(n.MTU, new(defaults.Tunnels{}.MTU()-model.VLANTagLength))
-	}
-	if tunnel {
-		n.MTU = cmp.Or(n.MTU, new(defaults.Tunnels{}.MTU()))
+	if n.MTU == nil && (n.IsPlain() || model.NetworkType(*n.Type).IsTunnel()) {
+		mtu, err := defaultTunnelMTU(n, stored, refs)
+		if err != nil {
+			return err
+		}
+		n.MTU = &mtu
 	}
 	n.MTU, n.IPPool = cmp.Or(n.MTU, new(int32(defaults.PhysicalMTU))), cmp.Or(n.IPPool, &api.IPPool{})
 	if n.GatewayIP != nil && n.IPPool.Start != nil && n.IPPool.End != nil {
@@ -109,6 +110,26 @@ func fillNetwork(n, stored *api.Network, _ references) error {
 	n.GatewayIP = cmp.Or(n.GatewayIP, from.GatewayIP)
 	n.IPPool.Start, n.IPPool.End = cmp.Or(n.IPPool.Start, from.IPPool.Start), cmp.Or(n.IPPool.End, from.IPPool.End)
 	return nil
+}
+
+// defaultTunnelMTU returns the cluster's default. A stored network keeps a larger MTU that was the default before the tunnels
+// got longer headers, because its guests use that.
+func defaultTunnelMTU(n, stored *api.Network, refs references) (mtu int32, err error) {
+	if mtu = (defaults.Tunnels{}).MTU(); refs != nil {
+		if mtu, err = refs.tunnelMTU(); err != nil {
+			return 0, err
+		}
+	}
+	var tag int32
+	if n.IsPlain() {
+		tag = model.VLANTagLength
+	}
+	for _, earlier := range []defaults.Tunnels{{}, {Family: model.IPv6}, {Encrypted: true}} {
+		if stored != nil && stored.MTU != nil && *stored.MTU+tag == earlier.MTU() {
+			mtu = max(mtu, earlier.MTU())
+		}
+	}
+	return mtu - tag, nil
 }
 
 // checkPools refuses to write a physical network with the default pool, which has the addresses of the site's other hosts too.

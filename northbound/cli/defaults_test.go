@@ -81,3 +81,41 @@ func TestAFileDecidesWhetherAStoredNodeIsCombined(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDefaultMTUOfAFileFollowsTheCluster(t *testing.T) {
+	const routed, plain = "{name: a, cidr: 10.1.0.0/24}", "{name: a, plain: true}"
+	for _, c := range []struct {
+		file                  string
+		cluster, stored, want int32
+	}{
+		{routed, 1430, 0, 1430},
+		{plain, 1338, 0, 1334},
+		{"{name: a, cidr: 10.1.0.0/24, physicalNetwork: p, ipPool: 10.1.0.5-10.1.0.9}", 1430, 0, 1500},
+		{"{name: a, cidr: 10.1.0.0/24, mtu: 1430}", 1430, 1450, 1430},
+		// An earlier default is not lowered under running guests.
+		{routed, 1390, 1450, 1450},
+		{plain, 1338, 1426, 1426},
+		// Any other value returns to the default.
+		{routed, 1430, 8000, 1430},
+		{routed, 1450, 1390, 1450},
+	} {
+		m, err := ReadManifest([]string{"-"}, strings.NewReader(c.file), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := emptyPlanner()
+		p.defaults = func() (*api.Defaults, error) { return &api.Defaults{TunnelMTU: c.cluster}, nil }
+		got, err := networks.store.plan(m.objects[0], nil, p)
+		if err == nil && c.stored != 0 {
+			stored := got.after.(*api.Network)
+			stored.MTU, stored.SegmentID = &c.stored, new("7")
+			got, err = networks.store.plan(m.objects[0], stored, p)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if mtu := *got.after.(*api.Network).MTU; mtu != c.want {
+			t.Errorf("%+v: the MTU is %d", c, mtu)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -91,13 +92,31 @@ type planner struct {
 	namespace string
 	prunable  []objectID
 	byVM      map[string][]*api.Port // nil until a floating IP needs it
+	// defaults asks the server. It is nil without one.
+	defaults func() (*api.Defaults, error)
 }
 
 func newPlanner(stored *catalog) *planner {
 	return &planner{catalog: newCatalog(stored.one, stored.all), stored: stored}
 }
 
-func (s Session) planner(ctx context.Context) *planner { return newPlanner(onServer(ctx, s.Client)) }
+func (s Session) planner(ctx context.Context) *planner {
+	p := newPlanner(onServer(ctx, s.Client))
+	p.defaults = sync.OnceValues(func() (*api.Defaults, error) { return s.Client.Defaults(ctx) })
+	return p
+}
+
+func (p *planner) tunnelMTU() (int32, error) {
+	if p.defaults != nil {
+		switch d, err := p.defaults(); {
+		case err != nil:
+			return 0, fmt.Errorf("get the default mtu: %w", err)
+		case d != nil:
+			return d.TunnelMTU, nil
+		}
+	}
+	return defaults.Tunnels{}.MTU(), nil
+}
 
 // emptyPlanner stands for a server without objects.
 func emptyPlanner() *planner {

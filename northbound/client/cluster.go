@@ -10,6 +10,11 @@ import (
 	"kvnet/northbound/api"
 )
 
+// Defaults returns the defaults of files that depend on the cluster. It returns nil for a server that has none.
+func (c Client) Defaults(ctx context.Context) (*api.Defaults, error) {
+	return find[api.Defaults](ctx, c, ownPath+"/defaults")
+}
+
 // RaiseEpoch raises the epoch of the cluster and returns the new one.
 func (c Client) RaiseEpoch(ctx context.Context) (uint32, error) {
 	var response struct{ Epoch uint32 }

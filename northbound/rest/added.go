@@ -107,7 +107,10 @@ func (r *resource) decodeUpdate(c *gin.Context) (o api.Object, check func(stored
 }
 
 func (s *Server) addedRoutes() []route {
-	out := []route{{method: http.MethodGet, path: ownPath + "/objects", output: true, handle: s.listObjects}}
+	out := []route{
+		{method: http.MethodGet, path: ownPath + "/objects", output: true, handle: s.listObjects},
+		{method: http.MethodGet, path: ownPath + "/defaults", output: true, handle: s.getDefaults},
+	}
 	for i := range added {
 		r := &added[i]
 		with := func(f func(*gin.Context, *resource) error) func(*gin.Context) error {

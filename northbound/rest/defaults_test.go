@@ -1,0 +1,25 @@
+package rest
+
+import (
+	"strings"
+	"testing"
+
+	"kvnet/model"
+	"kvnet/model/state"
+)
+
+func TestTheDefaultMTUFollowsTheCluster(t *testing.T) {
+	t.Parallel()
+	db := state.New()
+	if err := db.Replace(1, []model.Object{&model.Policy{TunnelFamily: model.IPv6}}); err != nil {
+		t.Fatal(err)
+	}
+	for want, cluster := range map[string]func(*Config){
+		"1450": func(*Config) {},
+		"1430": func(c *Config) { c.DB = db },
+	} {
+		if got := string(newLab(t, cluster).must(200, "GET", ownPath+"/defaults", "").body); !strings.Contains(got, `"tunnelMtu":`+want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
