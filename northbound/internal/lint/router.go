@@ -87,6 +87,23 @@ func misplacedExternalAddress(r *model.Router, external *model.Network) Findings
 	return nil
 }
 
+// externalOutsideNetwork warns of a router whose external address and upstream router are both outside of its external
+// network. That works only if the link has a second subnet.
+func externalOutsideNetwork(db state.Snapshot, r *model.Router) Findings {
+	if r.External == nil || r.Peer == nil {
+		return nil
+	}
+	external := db.Network(r.External.NetworkID)
+	if external == nil || !r.SNATIP().Is4() || !r.Peer.IP.Is4() {
+		return nil
+	}
+	if prefix := external.Prefix(); prefix.IsValid() && !prefix.Contains(r.SNATIP()) && !prefix.Contains(r.Peer.IP) {
+		return Found("{external.ip} %s and {peerRouter.ip} %s are outside of network %s, %s: correct them, unless its link has a second subnet",
+			r.SNATIP(), r.Peer.IP, model.Shown(external.ID), prefix)
+	}
+	return nil
+}
+
 func overlap(field string, a, b *model.Network) Findings {
 	return Found("{%s}: networks %s (%s) and %s (%s) overlap, so the router cannot tell them apart: give one another {cidr}, or remove it from the router",
 		field, model.Shown(a.ID), a.Prefix(), model.Shown(b.ID), b.Prefix())

@@ -114,6 +114,12 @@ var Checks = Table{
 		NotInKubernetes: Refused,
 	},
 	{
+		Name: "ExternalOutsideNetwork", Severity: OnWrite, Field: "external.ip", Run: For(externalOutsideNetwork),
+		Summary:         "A router's external address and its upstream router are outside of the external network.",
+		Example:         "router/edge {external: {network: out, ip: 198.51.100.2}, peerRouter: {ip: 198.51.100.1}}",
+		NotInKubernetes: Refused,
+	},
+	{
 		Name: "SeveralRouters", Severity: Degraded, Field: "internal", Run: For(sharedNetworks),
 		Summary:         "A network is behind two routers.",
 		Example:         "router/second {mac: null, external: out}",
