@@ -3,7 +3,9 @@ package api
 import (
 	"cmp"
 	"encoding/json"
+	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"kvnet/model"
@@ -19,6 +21,16 @@ type TraceQuery struct {
 	Family model.Family
 }
 
+// CutKind splits a destination such as floating-ip:shop. The kind is empty if it has none.
+func CutKind(destination string) (model.Kind, string) {
+	for _, kind := range []model.Kind{model.KindLoadBalancer, model.KindFloatingIP} {
+		if name, ok := strings.CutPrefix(destination, string(kind)+":"); ok {
+			return kind, name
+		}
+	}
+	return "", destination
+}
+
 // Trace is the path of a packet, and that of its reply.
 type Trace struct {
 	// Whether the packet arrives, and its reply too. For a load balancer: via every member.
@@ -30,6 +42,8 @@ type Trace struct {
 	Notes []string `json:"notes,omitempty"`
 	// How far a real packet got, and where the installed rules differ from the desired ones.
 	Live []string `json:"live,omitempty"`
+	// The nodes on the path whose switches do not respond. The trace shows what their rules would do.
+	Unreachable []string `json:"unreachable,omitempty" example:"w2"`
 	// Whether the path is in a plain network, which has no live test.
 	Plain bool `json:"plain,omitempty"`
 } // @name Trace
@@ -48,6 +62,8 @@ type Way struct {
 	Destination string `json:"destination" validate:"required" example:"203.0.113.5:443"`
 	// Whether the sender is a VM.
 	FromVM bool `json:"fromVm,omitempty"`
+	// The router for which a switch replies to a ping. The path then ends with that reply.
+	Responder *Link `json:"responder,omitempty"`
 } // @name Way
 
 // Step is a lookup in a table, or a hop to the next bridge.
@@ -91,7 +107,7 @@ func (c *Checkup) Sort() {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity)),
 			cmp.Compare(a.Check, b.Check), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Found, b.Found))
 	})
-	c.Findings = slices.Compact(c.Findings)
+	c.Findings = slices.CompactFunc(c.Findings, func(a, b Finding) bool { return reflect.DeepEqual(a, b) })
 }
 
 // Finding is one cause of trouble, with its effects and its remedy.
@@ -109,7 +125,29 @@ type Finding struct {
 	Kind model.Kind `json:"kind,omitempty" swaggertype:"string" example:"node"`
 	// The key of that object.
 	Key string `json:"key,omitempty" example:"w1"`
+	// The other objects that found and affects name.
+	Links []Link `json:"links,omitempty"`
+	// In the description of an object: when a check of the whole site saw it. It is absent if the finding is current.
+	CheckedAt time.Time `json:"checkedAt,omitzero" format:"date-time"`
 } // @name Finding
+
+// SentenceFor says what a finding means for an object that it concerns.
+func (f Finding) SentenceFor(o model.Ref) string {
+	if f.Kind == o.Kind && f.Key == o.Key {
+		return f.Found
+	}
+	return f.Subject + ": " + f.Found
+}
+
+// Link says which stored object a part of a text stands for.
+type Link struct {
+	Text string     `json:"text" validate:"required" example:"VM web1"`
+	Kind model.Kind `json:"kind" validate:"required" swaggertype:"string" example:"port"`
+	Key  string     `json:"key" validate:"required" example:"fa:16:3e:00:00:01"`
+} // @name Link
+
+// LinkTo returns a link to an object.
+func LinkTo(o model.Ref, text string) Link { return Link{Text: text, Kind: o.Kind, Key: o.Key} }
 
 // Detail is a named value, for people.
 type Detail struct {
@@ -117,6 +155,8 @@ type Detail struct {
 	Value string `json:"value" validate:"required" example:"gw1"`
 	// The parts of value, in the status of an object.
 	List *DetailList `json:"list,omitempty"`
+	// The objects that name and value stand for, in their order.
+	Links []Link `json:"links,omitempty"`
 } // @name Detail
 
 // DetailList has the first values of a Detail, and counts the rest.
@@ -157,3 +197,12 @@ type Internals struct {
 	Metrics    string `json:"metrics" validate:"required"`
 	Goroutines string `json:"goroutines" validate:"required"`
 } // @name Internals
+
+// Description is a Story with the object's findings.
+type Description struct {
+	Story
+	// The problems and warnings of the check that concern the object, the worst first.
+	Findings []Finding `json:"findings,omitempty"`
+	// How to show the security groups that the object refers to, by id. A group whose id has its name is left out.
+	GroupNames map[string]string `json:"groupNames,omitempty"`
+} // @name Description

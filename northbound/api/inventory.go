@@ -7,7 +7,7 @@ type ObjectSummary struct {
 	Kind model.Kind `json:"kind" validate:"required" swaggertype:"string" enums:"router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy" example:"port"`
 	// The key for describe: the name or id; for a port, its MAC.
 	Key string `json:"key" validate:"required" example:"fa:16:3e:00:00:01"`
-	// The display name: the key; for a port, the name of its VM.
+	// The display name: the key; for a port, the name of its VM; for a security group, also its name.
 	Name      string   `json:"name" validate:"required" example:"blue/web-1"`
 	Addresses []string `json:"addresses,omitempty" example:"10.1.0.10"`
 	Details   []string `json:"details,omitempty" example:"on worker-1"`

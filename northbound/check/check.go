@@ -45,6 +45,8 @@ type Sources struct {
 	Ignores func(origin model.Origin, check string) bool
 	// FieldName returns the path at which a Kubernetes object has a field of what is stored for it. It may be nil.
 	FieldName func(stored model.Object, path string) string
+	// Latest passes findings from Network to Object. It may be nil.
+	Latest *Latest
 }
 
 const (
@@ -86,18 +88,25 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	c.switches()
 	c.strays()
 	c.holdDowns(c.Engine.HoldDowns())
-	c.objects()
+	waits := c.waits(nil)
+	c.objects(waits)
 	c.policy()
 	c.bindings()
 	c.learningBridges()
 	_ = g.Wait() // what fails is a finding
-	return c.rootCauses()
+	roots := c.roots()
+	if s.Latest != nil && s.Taps == nil && ctx.Err() == nil {
+		s.Latest.keep(roots, newObjectChecker(s, s.byObject(waits)))
+	}
+	return published(roots)
 }
 
 type checker struct {
 	Sources
 	findings
 	bridges map[model.DPID]handlers.Bridge
+	// only is the object whose findings are wanted; nil: all.
+	only model.Object
 	// classifiers have the first table of switches. Only the goroutine that sends test packets uses them.
 	classifiers map[model.DPID]*trace.Bridge
 

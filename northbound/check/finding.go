@@ -64,6 +64,8 @@ type finding struct {
 	faults, causes []fault
 	// A symptom passes these on to its root cause.
 	affected, actions, evidence []string
+	links                       []api.Link  // for some of the affected
+	concerned                   []model.Ref // the objects beside its subject whose state it is a part of
 }
 
 func (f *finding) establishes(faults ...fault) *finding {
@@ -78,6 +80,26 @@ func (f *finding) causedBy(faults ...fault) *finding {
 
 func (f *finding) affects(names ...string) *finding {
 	f.affected = append(f.affected, names...)
+	return f
+}
+
+// affectsObjects is affects for stored objects.
+func (f *finding) affectsObjects(objects ...api.Link) *finding {
+	for _, o := range objects {
+		f.affects(o.Text).concerns(model.Ref{Kind: o.Kind, Key: o.Key})
+	}
+	f.links = append(f.links, objects...)
+	return f
+}
+
+func (f *finding) concerns(objects ...model.Ref) *finding {
+	f.concerned = append(f.concerned, objects...)
+	return f
+}
+
+// mentions links to objects that the text of a finding names.
+func (f *finding) mentions(objects ...api.Link) *finding {
+	f.Links = append(f.Links, objects...)
 	return f
 }
 
@@ -118,9 +140,19 @@ func (f *findings) addFor(severity, check string, o model.Ref, found, remedy str
 
 func subjectOf(o model.Ref) string { return string(o.Kind) + " " + o.Key }
 
-// rootCauses returns the findings that are no symptoms. Those with the same text become one, which is a
-// problem if any of them or of their symptoms is.
-func (f *findings) rootCauses() (out []api.Finding) {
+// rootCauses returns the findings of roots as clients get them.
+func (f *findings) rootCauses() []api.Finding { return published(f.roots()) }
+
+func published(list []*finding) (out []api.Finding) {
+	for _, x := range list {
+		out = append(out, x.Finding)
+	}
+	return out
+}
+
+// roots returns the findings that are no symptoms. Those with the same text become one, which is a
+// problem if any of them or of their symptoms is, and concerns all their objects.
+func (f *findings) roots() []*finding {
 	g := causeGraph{establishers: map[fault][]*finding{}, roots: map[*finding][]*finding{}}
 	for _, x := range f.list {
 		for _, established := range x.faults {
@@ -128,7 +160,7 @@ func (f *findings) rootCauses() (out []api.Finding) {
 		}
 	}
 	var order []*finding
-	byText := map[api.Finding]*finding{}
+	byText := map[findingText]*finding{}
 	for _, x := range f.list {
 		for _, root := range g.rootsOf(x) {
 			merged := byText[root.text()]
@@ -136,7 +168,11 @@ func (f *findings) rootCauses() (out []api.Finding) {
 				merged = &finding{Finding: root.Finding}
 				byText[root.text()], order = merged, append(order, merged)
 			}
-			merged.affects(x.affected...).handledBy(x.actions...)
+			merged.affects(x.affected...).handledBy(x.actions...).concerns(x.concerned...)
+			merged.links = append(merged.links, x.links...)
+			if x.Kind != "" && x.Severity != skipped {
+				merged.concerns(model.Ref{Kind: x.Kind, Key: x.Key})
+			}
 			if x != root {
 				merged.evidence = append(merged.evidence, x.evidence...)
 			}
@@ -148,15 +184,26 @@ func (f *findings) rootCauses() (out []api.Finding) {
 	for _, x := range order {
 		x.Found = strings.Join(append([]string{x.Found}, sortedSet(x.evidence)...), "; ")
 		x.Affects, x.Action = some(sortedSet(x.affected)), some(sortedSet(x.actions))
-		out = append(out, x.Finding)
+		x.Links = slices.Concat(x.Links, x.shownLinks())
+		x.concerned = dedup.List(x.concerned)
+	}
+	return order
+}
+
+// shownLinks returns a link for each stored object that Affects names, in the same order.
+func (f *finding) shownLinks() (out []api.Link) {
+	for _, text := range firstFew(sortedSet(f.affected)) {
+		if i := slices.IndexFunc(f.links, func(l api.Link) bool { return l.Text == text }); i >= 0 {
+			out = append(out, f.links[i])
+		}
 	}
 	return out
 }
 
-// text is what two findings share if they report the same thing.
-func (f *finding) text() api.Finding {
-	return api.Finding{Check: f.Check, Subject: f.Subject, Found: f.Found, Cure: f.Cure}
-}
+// findingText is what two findings share if they report the same thing.
+type findingText struct{ check, subject, found, remedy string }
+
+func (f *finding) text() findingText { return findingText{f.Check, f.Subject, f.Found, f.Cure} }
 
 type causeGraph struct {
 	establishers map[fault][]*finding
@@ -184,11 +231,20 @@ func (g causeGraph) rootsOf(f *finding) []*finding {
 
 func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
-// some joins the first few items of a list, and counts the rest unless that is a single one.
+// some joins the first few items of a list, and counts the rest.
 func some(list []string) string {
-	const most = 4
-	if len(list) > most+1 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
+	shown := firstFew(list)
+	if len(shown) < len(list) {
+		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), len(list)-len(shown))
 	}
 	return strings.Join(list, ", ")
+}
+
+// firstFew returns the start of a list, or all of it if only one item would be left out.
+func firstFew[T any](list []T) []T {
+	const most = 4
+	if len(list) > most+1 {
+		return list[:most]
+	}
+	return list
 }

@@ -98,7 +98,7 @@ func (c *checker) gatewayFaults(gateway *model.Node) {
 			f, moved := byLink[link], c.failover(r, gateway.Hostname)
 			switch st := c.DB.RouterStatus(r.Name); {
 			case st != nil && st.Gateway == gateway.Hostname:
-				f.affects("router " + r.Name).Severity = problem
+				f.affectsObjects(linkToRouter(r.Name)).Severity = problem
 			case link.upstream.IsValid():
 			case len(moved) > 0:
 				f.handledBy(moved...).Severity = problem

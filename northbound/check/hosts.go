@@ -40,7 +40,7 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 	}
 	if inventory.StaleMegaflows {
 		c.add(warning, "megaflows", "Open vSwitch before 3.1.3", "its userspace datapath can keep outdated flows after a change, which stalls their traffic",
-			"upgrade it, or run kvnet agent, which purges them; ovs-appctl revalidator/purge ends a stall").affects("node " + n.Hostname)
+			"upgrade it, or run kvnet agent, which purges them; ovs-appctl revalidator/purge ends a stall").affectsObjects(linkToNode(n.Hostname))
 	}
 	c.datapathBugs(n, inventory)
 	for _, i := range inventory.Ports {
@@ -59,10 +59,12 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 	subject := handlers.Bridge{Node: host, Name: b.Name}.String()
 	if !b.Secure {
 		c.add(problem, "fail-mode", subject, "the bridge is in standalone mode: without a controller it drops its rules and lets everything pass",
-			c.onSwitch(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name))
+			c.onSwitch(host, "ovs-vsctl set-fail-mode %s secure (that empties the bridge until kvnet has written its rules again)", b.Name)).
+			about(nodeRef(host))
 	}
 	if len(b.Controllers) == 0 {
-		f := c.add(problem, "controller", subject, "the bridge has no controller", c.onSwitch(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name))
+		f := c.add(problem, "controller", subject, "the bridge has no controller", c.onSwitch(host, "ovs-vsctl set-controller %s tcp:SERVER:6653", b.Name)).
+			about(nodeRef(host))
 		if h := c.DB.Host(host); h != nil && h.Misconfiguration.Cause != "" {
 			f.causedBy(faultControl.on(host))
 		} else {
@@ -80,7 +82,7 @@ func (c *checker) bridge(host string, b vswitch.BridgeSettings) {
 		}
 		c.add(severity, "controller", "controller "+x.Target, strings.TrimSuffix("switches cannot connect to it: "+x.LastError, ": "),
 			"check that this server runs and is not overloaded, and that routes and firewalls allow the connection; if the address is wrong, set its --openflow-advertise").
-			affects("node " + host).causedBy(faultControl.on(host)).
+			affectsObjects(linkToNode(host)).causedBy(faultControl.on(host)).
 			withEvidence(strings.TrimSuffix(fmt.Sprintf("no connection to %s: %s", x.Target, x.LastError), ": "))
 	}
 }

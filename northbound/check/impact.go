@@ -2,19 +2,38 @@ package check
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 )
+
+// wanted returns those of some ports whose findings are wanted. includes tells of one port whether it is among them.
+// The check of a node names all its VMs.
+func (c *checker) wanted(ports iter.Seq[*model.Port], includes func(*model.Port) bool) iter.Seq[*model.Port] {
+	if c.only == nil || c.only.Kind() == model.KindNode {
+		return ports
+	}
+	return func(yield func(*model.Port) bool) {
+		if p, ok := c.only.(*model.Port); ok && includes(p) {
+			yield(p)
+		}
+	}
+}
+
+func (c *checker) wantedPorts() iter.Seq[*model.Port] {
+	return c.wanted(c.DB.Ports(), func(*model.Port) bool { return true })
+}
 
 // portsOn returns the ports whose VMs run on a node.
 func (c *checker) portsOn(hostname string) []*model.Port {
 	c.locatePorts.Do(func() {
 		c.portsByNode = map[string][]*model.Port{}
 		db := c.DB.CacheFacts()
-		for p := range db.Ports() {
+		for p := range c.wantedPorts() {
 			worker := handlers.PlaceOf(db, p).Worker
 			c.portsByNode[worker] = append(c.portsByNode[worker], p)
 		}
@@ -23,21 +42,21 @@ func (c *checker) portsOn(hostname string) []*model.Port {
 }
 
 // workloadsOn names the VMs and routers on a node.
-func (c *checker) workloadsOn(hostname string) (names []string) {
+func (c *checker) workloadsOn(hostname string) (names []api.Link) {
 	for _, p := range c.portsOn(hostname) {
-		names = append(names, vmName(p))
+		names = append(names, linkToVM(p))
 	}
 	for router := range c.DB.RoutersByGateway(hostname) {
-		names = append(names, "router "+router)
+		names = append(names, linkToRouter(router))
 	}
 	return names
 }
 
 // vmsBehind names the VMs of a node that use its uplink to a physical network.
-func (c *checker) vmsBehind(hostname, physical string) (names []string) {
+func (c *checker) vmsBehind(hostname, physical string) (names []api.Link) {
 	for _, p := range c.portsOn(hostname) {
 		if slices.Contains(c.physicalNetworks(hostname, p.NetworkID), physical) {
-			names = append(names, vmName(p))
+			names = append(names, linkToVM(p))
 		}
 	}
 	return names
@@ -52,6 +71,18 @@ func (c *checker) physicalNetworks(hostname, network string) []string {
 }
 
 func vmName(p *model.Port) string { return model.Workload(effect.VMName(p)) }
+
+func linkToVM(p *model.Port) api.Link { return api.LinkTo(model.RefOf(p), vmName(p)) }
+
+func linkToNode(hostname string) api.Link { return api.LinkTo(nodeRef(hostname), "node "+hostname) }
+
+func linkToNetwork(id string) api.Link {
+	return api.Link{Text: "network " + id, Kind: model.KindNetwork, Key: id}
+}
+
+func linkToRouter(name string) api.Link {
+	return api.Link{Text: "router " + name, Kind: model.KindRouter, Key: name}
+}
 
 // failovers says where the routers of a failed gateway are now.
 func (c *checker) failovers(gateway string) (actions []string) {

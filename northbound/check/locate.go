@@ -107,7 +107,7 @@ func (c *checker) addLoss(check string, at location, l loss, found, remedy strin
 		f.about(nodeRef(at.a))
 	}
 	for _, id := range l.networks {
-		f.affects("network " + id)
+		f.affectsObjects(linkToNetwork(id))
 	}
 	return f
 }

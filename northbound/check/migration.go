@@ -24,7 +24,7 @@ func (c *checker) connectionCopies() {
 			remedy = "upgrade them: docs/tasks/upgrading.md"
 		}
 		// Nodes with the same cause share the finding.
-		c.add(warning, "node", "live migration", cause+" to copy the connections of a migrating VM, so those can hang", remedy).affects("node " + n.Hostname)
+		c.add(warning, "node", "live migration", cause+" to copy the connections of a migrating VM, so those can hang", remedy).affectsObjects(linkToNode(n.Hostname))
 	}
 }
 

@@ -13,32 +13,44 @@ import (
 
 // nodes checks the control connections, bridges and uplinks of all nodes.
 func (c *checker) nodes() {
-	uncontrolled := map[string][]model.DPID{}
+	uncontrolled := c.uncontrolledBridges()
+	for n := range c.DB.Nodes() {
+		c.node(n, uncontrolled[n.Hostname])
+	}
+}
+
+// uncontrolledBridges returns the bridges that kvnet cannot program, sorted, by node.
+func (c *checker) uncontrolledBridges() map[string][]model.DPID {
+	byNode := map[string][]model.DPID{}
 	for d, b := range c.bridges {
 		if !c.controls(d) {
-			uncontrolled[b.Node] = append(uncontrolled[b.Node], d)
+			byNode[b.Node] = append(byNode[b.Node], d)
 		}
 	}
-	for n := range c.DB.Nodes() {
-		switch name := n.Hostname; {
-		case !n.HasRole():
-		case c.unsupported(name):
-			c.outage(name, c.addFor(problem, "node", nodeRef(name), "kvnet cannot serve it: "+c.DB.NodeReason(name),
-				`see "Unsupported hosts" in docs/reference/troubleshooting.md, or: kvnet delete node `+quote.Operand(name)))
-		default:
-			host := cmp.Or(c.DB.Host(name), &model.Host{})
-			slices.Sort(uncontrolled[name])
-			c.disconnected(n, host, uncontrolled[name])
-			c.takenOver(name, uncontrolled[name])
-			c.setup(n, host)
-			c.carriers(n, host)
-		}
+	for _, list := range byNode {
+		slices.Sort(list)
+	}
+	return byNode
+}
+
+func (c *checker) node(n *model.Node, uncontrolled []model.DPID) {
+	switch name := n.Hostname; {
+	case !n.HasRole():
+	case c.unsupported(name):
+		c.outage(name, c.addFor(problem, "node", nodeRef(name), "kvnet cannot serve it: "+c.DB.NodeReason(name),
+			`see "Unsupported hosts" in docs/reference/troubleshooting.md, or: kvnet delete node `+quote.Operand(name)))
+	default:
+		host := cmp.Or(c.DB.Host(name), &model.Host{})
+		c.disconnected(n, host, uncontrolled)
+		c.takenOver(name, uncontrolled)
+		c.setup(n, host)
+		c.carriers(n, host)
 	}
 }
 
 // outage marks a finding as the reason why kvnet cannot program a node.
 func (c *checker) outage(node string, f *finding) {
-	f.about(nodeRef(node)).establishes(faultControl.on(node)).affects(c.workloadsOn(node)...).handledBy(c.failovers(node)...)
+	f.about(nodeRef(node)).establishes(faultControl.on(node)).affectsObjects(c.workloadsOn(node)...).handledBy(c.failovers(node)...)
 }
 
 // disconnected reports the bridges of a node that do not respond. OVSDB tells a dead host from a dead switch.
@@ -156,7 +168,7 @@ func (c *checker) carriers(n *model.Node, host *model.Host) {
 				on(n.Hostname, "ip link set %s type bridge stp_state 0, and the same in the host's network configuration", p.Intf)
 		}
 		c.addFor(severity, "node", model.RefOf(n), found, remedy).
-			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affects(vms...).withEvidence(found).
+			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affectsObjects(vms...).withEvidence(found).
 			causedBy(faultSetup.on(n.Hostname)) // an interface that does not exist is down too
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/diagnosis"
@@ -14,25 +15,27 @@ import (
 )
 
 // objects checks what clients have written.
-func (c *checker) objects() {
+func (c *checker) objects(waits []reconcile.OwnerProblem) {
 	for _, kind := range model.WantedKinds {
 		for o := range c.DB.Objects(kind) {
-			c.warnings(o)
+			c.object(o)
 		}
 	}
-	for n := range c.DB.Networks() {
-		c.pool(n)
+	c.allWaiting(waits)
+}
+
+func (c *checker) object(o model.Object) {
+	c.warnings(o)
+	switch x := o.(type) {
+	case *model.Network:
+		c.pool(x)
+	case *model.LoadBalancer:
+		c.members(x)
+	case *model.Port:
+		c.migrationTargets(x)
+	case *model.Router:
+		c.flooding(x)
 	}
-	for lb := range c.DB.LoadBalancers() {
-		c.members(lb)
-	}
-	for p := range c.DB.Ports() {
-		c.migrationTargets(p)
-	}
-	for r := range c.DB.Routers() {
-		c.flooding(r)
-	}
-	c.allWaiting(effect.Causes(c.DB, c.Engine.Problems(reconcile.Filter{})))
 }
 
 // warnings reports the findings of the table of checks.
@@ -49,7 +52,7 @@ func (c *checker) warnings(o model.Object) {
 		case name == diagnosis.NoWayOut, name == diagnosis.MTUExceedsUnderlay: // the node has the finding
 		case name == diagnosis.ConnectionsNotCopied: // no edit of the port helps
 			c.addFor(warning, "object", found.Object, found.String(), "remove the cause before the next migration: docs/reference/connections.md#live-migration").
-				affects(vmName(c.DB.PortByKey(found.Object.Key)))
+				affectsObjects(linkToVM(c.DB.PortByKey(found.Object.Key)))
 		case name == diagnosis.NoUplink && found.Object.Kind == model.KindPort: // the port itself is right
 			port := c.DB.PortByKey(found.Object.Key)
 			node := nodeRef(handlers.PlaceOf(c.DB.View, port).Worker)
@@ -63,7 +66,7 @@ func (c *checker) warnings(o model.Object) {
 			}
 			f := c.addFor(warning, "member", found.Object, found.String(), remedy+c.edit(found.Cause))
 			for _, port := range found.Related {
-				f.affects(vmName(c.DB.PortByKey(port.Key)))
+				f.affectsObjects(linkToVM(c.DB.PortByKey(port.Key)))
 			}
 		default:
 			general = append(general, found)
@@ -119,7 +122,7 @@ func (c *checker) members(lb *model.LoadBalancer) {
 	}
 	for _, p := range effect.DownMembers(c.DB, lb) {
 		f := c.addFor(problem, "member", ref, p.Message, "check that the VM runs, has this address and listens on it, or remove it from members: "+c.edit(ref)).
-			affects(partOf(p))
+			affectsObjects(api.LinkTo(ref, partOf(p)))
 		if port, ok := c.DB.Get(model.KindPort, p.Cause.Key).(*model.Port); ok {
 			f.causedBy(fault{kind: faultInterface, object: p.Cause}).causedBy(c.pathFaults(handlers.PlaceOf(c.DB.View, port).Worker, lb.NetworkID)...)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"kvnet/internal/ovsbugs"
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/southbound/vswitch"
 )
 
@@ -22,7 +23,8 @@ func (c *checker) datapathBugs(n *model.Node, inventory vswitch.Inventory) {
 		manual  = "; see docs/reference/open-vswitch.md#known-bugs"
 	)
 	report := func(check, found, remedy string) {
-		c.add(warning, check, "older Open vSwitch", found, remedy+manual).affects(fmt.Sprintf("node %s (%s)", n.Hostname, sw.Version))
+		c.add(warning, check, "older Open vSwitch", found, remedy+manual).
+			affectsObjects(api.LinkTo(model.RefOf(n), fmt.Sprintf("node %s (%s)", n.Hostname, sw.Version)))
 	}
 	switch {
 	case status.Workarounds.DropFragments:

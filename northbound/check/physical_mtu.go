@@ -97,7 +97,7 @@ func (c *checker) narrowUplinksOf(e endpoint, n *model.Network, severity string)
 		}
 		c.addFor(severity, "mtu", nodeRef(node), fmt.Sprintf("uplink %s has MTU %d, but its networks need %d", uplink.Intf, mtu, n.MTU),
 			fmt.Sprintf("set MTU %d for the uplink and its NICs in the host's network configuration; or lower the networks' mtu", n.MTU)).
-			affects("network " + n.ID)
+			affectsObjects(linkToNetwork(n.ID))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 )
 
@@ -29,43 +30,51 @@ func (c *checker) policy() {
 	}
 }
 
-func vmOf(p *model.Port) string {
-	return fmt.Sprintf("%s (%s)", p.MAC, model.Workload(p.QualifiedVMName()))
+// linkToPort names a port by its MAC and its VM, followed by a place.
+func linkToPort(p *model.Port, place string) api.Link {
+	return api.LinkTo(model.RefOf(p), fmt.Sprintf("%s (%s)%s", p.MAC, model.Workload(p.QualifiedVMName()), place))
 }
 
 // bindings reports the ports that are bound to no interface. Those that an interface names have a finding of
 // their own, if anything is wrong with it.
 func (c *checker) bindings() {
-	var anywhere, unbound, unreachable, plain []string
-	unread := map[string][]string{} // by node
-	for p := range c.DB.Ports() {
+	var anywhere, unbound, unreachable, plain []api.Link
+	unread := map[string][]api.Link{} // by node
+	for p := range c.wantedPorts() {
 		attachments, missing := handlers.AllAttachments(c.DB.View, p)
 		switch {
 		case len(decide.InterfacesOf(c.DB, p)) > 0 || len(attachments) == 0 && missing != nil:
 		case len(attachments) > 0 && attachments[0].Interface != "":
 		case handlers.MayBeAnywhere(c.DB.View, p) && slices.ContainsFunc(attachments, c.hasInterface):
-			anywhere = append(anywhere, vmOf(p))
+			anywhere = append(anywhere, linkToPort(p, ""))
 		case slices.ContainsFunc(attachments, c.isOnUnreadNode):
 			for _, a := range attachments {
 				if c.isOnUnreadNode(a) {
-					unread[a.Worker] = append(unread[a.Worker], vmName(p))
+					unread[a.Worker] = append(unread[a.Worker], linkToVM(p))
 				}
 			}
 		case handlers.MayBeAnywhere(c.DB.View, p):
-			unreachable = append(unreachable, vmOf(p)+" on any worker")
+			unreachable = append(unreachable, linkToPort(p, " on any worker"))
 		case c.DB.Network(p.NetworkID).IsPlain() && p.Origin == (model.Origin{}) && p.DeviceID != "":
-			plain = append(plain, vmOf(p))
+			plain = append(plain, linkToPort(p, ""))
 		case len(attachments) == 0: // its VM doesn't run
 		case c.hasInterface(attachments[0]):
-			unbound = append(unbound, vmOf(p))
+			unbound = append(unbound, linkToPort(p, ""))
 		default:
-			unreachable = append(unreachable, vmOf(p)+" on "+attachments[0].Worker)
+			unreachable = append(unreachable, linkToPort(p, " on "+attachments[0].Worker))
 		}
 	}
-	report := func(list []string, found, remedy string) {
-		if len(list) > 0 {
-			c.add(warning, "binding", spelling.Count(len(list), "port"), found+": "+some(list), remedy)
+	report := func(list []api.Link, found, remedy string) {
+		if len(list) == 0 {
+			return
 		}
+		var texts []string
+		var refs []model.Ref
+		for _, l := range list {
+			texts = append(texts, l.Text)
+			refs = append(refs, model.Ref{Kind: l.Kind, Key: l.Key})
+		}
+		c.add(warning, "binding", spelling.Count(len(list), "port"), found+": "+some(texts), remedy).mentions(firstFew(list)...).concerns(refs...)
 	}
 	const bind = "on the VM's worker: ovs-vsctl set interface NAME external_ids:attached-mac=MAC; kvnet sees that unless --manage-bridges is false"
 	report(plain, "without traffic, because a port of a plain network must be bound to an interface of br-int", bind)
@@ -74,7 +83,7 @@ func (c *checker) bindings() {
 	report(unreachable, "unreachable, because no interface names the port and no unbound one has its network's VLAN tag",
 		"nothing, if the VM is stopped or on no worker; else correct the port's deviceId, or plug the VM in with its network's tag and external_ids:attached-mac")
 	for _, node := range slices.Sorted(maps.Keys(unread)) {
-		c.unreadNode("binding", node, "ports that may be there are recognised only by MAC").affects(unread[node]...)
+		c.unreadNode("binding", node, "ports that may be there are recognised only by MAC").affectsObjects(unread[node]...)
 	}
 }
 

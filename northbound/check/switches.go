@@ -54,7 +54,7 @@ func (c *checker) strays() {
 		if s.Node != "" && c.DB.Len(model.KindNode) == 0 {
 			c.add(problem, "store", "the cluster", "its store has no nodes, but hosts that have enrolled connect to it",
 				"restart the servers with the right --data-dir, or restore a backup; without one, create all objects again and run kvnet adopt").
-				affects("node " + s.Node)
+				affectsObjects(linkToNode(s.Node))
 			continue
 		}
 		if s.Node != "" {

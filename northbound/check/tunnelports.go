@@ -30,7 +30,7 @@ func (c *checker) contestedPorts() {
 			for _, d := range h.Agent.TunnelDevices {
 				if d.UDPPort != 0 && d.UDPPort == tunnel.port(h.TunnelPorts) {
 					c.add(problem, "tunnel", "tunnel ports", d.Conflict()+" and by kvnet; after a reboot, the second to start does not work", remedy).
-						establishes(faultTunnelPort.on(n.Hostname)).affects("node " + n.Hostname)
+						establishes(faultTunnelPort.on(n.Hostname)).affectsObjects(linkToNode(n.Hostname))
 				}
 			}
 		}

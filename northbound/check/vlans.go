@@ -31,7 +31,7 @@ func (c *checker) missingVLANs(node string, uplink model.PhysicalIntf, allowed u
 		}
 		if remedy := vlanRemedy(node, uplink.Intf, n.VLAN(), allowed, filter); remedy != "" {
 			c.addFor(warning, "vlan", nodeRef(node), fmt.Sprintf("uplink %s filters VLANs, and drops VLAN %d", uplink.Intf, n.VLAN()), remedy).
-				affects("network " + n.ID)
+				affectsObjects(linkToNetwork(n.ID))
 		}
 	}
 }

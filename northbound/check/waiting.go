@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"kvnet/handlers"
@@ -10,10 +11,19 @@ import (
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
 )
+
+// waits returns what the rules of the picked owners wait for, or those of all owners.
+func (s Sources) waits(picks func(flow.Owner) bool) []reconcile.OwnerProblem {
+	if s.Engine == nil {
+		return nil
+	}
+	return diagnosis.Causes(s.DB, s.Engine.Problems(reconcile.Filter{Picks: picks}))
+}
 
 // allWaiting reports each thing that rules wait for once. It is a problem if a whole router, load balancer
 // or floating IP waits for it.
@@ -37,12 +47,12 @@ func (c *checker) allWaiting(list []reconcile.OwnerProblem) {
 		switch f, port := byCause[cause], c.portOf(w.Owner); {
 		case p.Code == model.CodeSwitchOffline: // the object may have moved to another gateway
 		case port != nil:
-			f.affects(vmName(port))
+			f.affectsObjects(linkToVM(port))
 		case p.Object.Kind == "":
 		case p.Part != "":
-			f.affects(partOf(p))
+			f.affectsObjects(api.LinkTo(p.Object, partOf(p)))
 		default:
-			f.affects(p.Object.String()).establishes(fault{kind: faultNotReady, object: p.Object}).Severity = problem
+			f.affectsObjects(api.LinkTo(p.Object, p.Object.String())).establishes(fault{kind: faultNotReady, object: p.Object}).Severity = problem
 		}
 	}
 }
@@ -73,13 +83,13 @@ func partOf(p *model.Problem) string {
 }
 
 // portOf returns the port for which an owner exists, or nil if there is none or it belongs to another object.
-func (c *checker) portOf(o flow.Owner) *model.Port {
+func (s Sources) portOf(o flow.Owner) *model.Port {
 	if kind, _, _ := all.ObjectOf(o); kind != "" {
 		return nil
 	}
 	for part := range strings.SplitSeq(string(o), "/") {
 		if mac, err := model.ParseMAC(part); err == nil && all.OwnersOf(model.KindPort, part)(o) {
-			return c.DB.Port(mac)
+			return s.DB.Port(mac)
 		}
 	}
 	return nil
@@ -161,8 +171,8 @@ func (c *checker) missing(o model.Ref) *finding {
 	f := c.add(warning, "waiting", subjectOf(o), "it does not exist", "create it with kvnet apply, or correct the affected objects with kvnet edit").
 		establishes(fault{kind: faultField, object: o})
 	if o.Kind == model.KindNetwork {
-		for p := range c.DB.PortsByNetwork(o.Key) {
-			f.affects(vmName(p))
+		for p := range c.wanted(c.DB.PortsByNetwork(o.Key), func(p *model.Port) bool { return p.NetworkID == o.Key }) {
+			f.affectsObjects(linkToVM(p))
 		}
 	}
 	if o.Kind == model.KindFirewallPolicy { // its ports have no traffic at all
@@ -170,7 +180,7 @@ func (c *checker) missing(o model.Ref) *finding {
 		f.Cure = "kvnet stores it when it reads the FirewallPolicy: check the connection to Kubernetes, and run kubectl describe firewallpolicies"
 	}
 	if o.Kind == model.KindSecurityGroup {
-		for p := range c.DB.PortsByGroup(o.Key) {
+		for p := range c.wanted(c.DB.PortsByGroup(o.Key), func(p *model.Port) bool { return slices.Contains(p.SecurityGroups, o.Key) }) {
 			if len(p.SecurityGroups) == 1 { // it has no traffic at all
 				f.Severity = problem
 			}

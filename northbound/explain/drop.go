@@ -110,7 +110,7 @@ func (f *fabric) whyRefused(l leg, stage string) string {
 		rule = "IPv6 rule"
 	}
 	return cmp.Or(f.whyNoIPv6(p, vm), f.whyNoIPv6Rule(p, vm, direction),
-		fmt.Sprintf("no %s of security group %s lets %s %s (%s, %s)", rule, strings.Join(vm.SecurityGroups, " or "), p.Service(), way, vmName(vm), far))
+		fmt.Sprintf("no %s of security group %s lets %s %s (%s, %s)", rule, f.groupNames(vm.SecurityGroups...), p.Service(), way, vmName(vm), far))
 }
 
 // whyNotDelivered says why a bridge with VMs has neither an interface nor an uplink for a packet.

@@ -105,6 +105,7 @@ func traceQuery(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, er
 	default: // a host outside may have that address too
 		out.Notes = append(out.Notes, "The packet does not go to a peer: "+why+".")
 	}
+	out.Notes = append(out.Notes, namesakes(s.DB, q.To, p.Dst, out.Works)...)
 	if err := ctx.Err(); err != nil {
 		return api.Trace{}, fmt.Errorf("trace %s: %w", p, err)
 	}
@@ -130,7 +131,7 @@ func (f *fabric) wrongReceiver(name string, request leg) string {
 		if !slices.ContainsFunc(ports, func(p *model.Port) bool { return p.MAC == got.MAC }) {
 			return fmt.Sprintf("in network %s, not at %s in network %s", got.NetworkID, vmName(ports[0]), ports[0].NetworkID)
 		}
-	} else if lb := f.DB.LoadBalancer(storedID(f.DB, name)); lb != nil && lb.NetworkID != got.NetworkID {
+	} else if lb := loadBalancerNamed(f.DB, name); lb != nil && lb.NetworkID != got.NetworkID {
 		return fmt.Sprintf("in network %s, not at load balancer %s in network %s", got.NetworkID, lb.Name, lb.NetworkID)
 	}
 	return ""
@@ -262,5 +263,6 @@ func (f *fabric) report(all []exchange, x exchange) api.Trace {
 	}
 	f.noteTrouble(x)
 	out.Notes = f.notes
+	out.Unreachable = f.unreachableNodes(all...)
 	return out
 }

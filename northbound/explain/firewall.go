@@ -22,9 +22,9 @@ func (f *fabric) decision(s trace.Step) (d connlog.Decision) {
 func (f *fabric) decides(s trace.Step) string {
 	switch d := f.decision(s); {
 	case d.Verdict == connlog.Audit:
-		return "only audit group " + d.Group + " allows it"
+		return "only audit group " + f.groupNames(d.Group) + " allows it"
 	case d.Group != "":
-		return "security group " + d.Group + " allows it"
+		return "security group " + f.groupNames(d.Group) + " allows it"
 	case d.Policy == "":
 		return ""
 	case d.Verdict == connlog.Deny:

@@ -58,7 +58,7 @@ func nearestPort(db state.Snapshot, name, peer string) (nearest *model.Port) {
 func proximityOf(db state.Snapshot, p *model.Port, peer string) proximity {
 	ip := parseAddress(peer)
 	ports := vmname.Ports(db, peer)
-	lb := db.LoadBalancer(peer)
+	lb := loadBalancerNamed(db, peer)
 	hasPeer := func(id string) bool {
 		return contains(db.Network(id), ip) || lb != nil && lb.NetworkID == id ||
 			slices.ContainsFunc(ports, func(other *model.Port) bool { return other.NetworkID == id })

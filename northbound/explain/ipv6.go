@@ -86,7 +86,7 @@ func (f *fabric) whyNoIPv6Rule(p trace.Packet, vm *model.Port, direction string)
 	if n := f.DB.Network(vm.NetworkID); n != nil && n.IsTeams() {
 		field = "ipFamilies: [IPv6]"
 	}
-	return fmt.Sprintf("%s has no IPv6 %s rule in security group %s: add one with %s", vmName(vm), direction, strings.Join(vm.SecurityGroups, " or "), field)
+	return fmt.Sprintf("%s has no IPv6 %s rule in security group %s: add one with %s", vmName(vm), direction, f.groupNames(vm.SecurityGroups...), field)
 }
 
 // whyNotRouted6 says why a stored router does not exchange IPv6 between an internal address and the external

@@ -8,6 +8,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/vmname"
@@ -92,6 +93,18 @@ func (f *fabric) noteSwitches(bridges []*trace.Bridge) {
 			}
 		}
 	}
+}
+
+// unreachableNodes returns the nodes on the paths of some exchanges that have a switch there which does not respond.
+func (f *fabric) unreachableNodes(exchanges ...exchange) (nodes []string) {
+	for _, l := range slices.Concat(exchanges...) {
+		for _, s := range l.path.Steps {
+			if !decide.Responds(f.DB, s.Bridge.DPID) && !slices.Contains(nodes, s.Bridge.Node) {
+				nodes = append(nodes, s.Bridge.Node)
+			}
+		}
+	}
+	return nodes
 }
 
 // waitsAfterRestore says why a bridge may still have the rules from before a restore, or is empty.

@@ -229,7 +229,7 @@ func networkOfName(db state.Snapshot, name string) string {
 	if ports := vmname.Ports(db, name); len(ports) > 0 {
 		return ports[0].NetworkID
 	}
-	if lb := db.LoadBalancer(storedID(db, name)); lb != nil {
+	if lb := loadBalancerNamed(db, name); lb != nil {
 		return lb.NetworkID
 	}
 	return ""

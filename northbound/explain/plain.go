@@ -55,6 +55,7 @@ func (f *fabric) tracePlain(q api.TraceQuery) (api.Trace, error) {
 	f.note("Frames for a group or an unknown MAC are flooded instead. A port may flood %d a second, and as many control frames, such as ARP.", model.MaxFloodRate)
 	f.noteTrouble(x)
 	out.Notes = f.notes
+	out.Unreachable = f.unreachableNodes(x)
 	return out, nil
 }
 

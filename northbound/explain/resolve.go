@@ -163,7 +163,7 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 // destination returns the address that a name stands for, and the network of a VM or a balancer.
 func destination(db state.Snapshot, name string, family model.Family) (ip netip.Addr, network string, err error) {
 	ip = parseAddress(name)
-	id := storedID(db, name)
+	balancer := loadBalancerNamed(db, name)
 	if ports := vmname.Ports(db, name); len(ports) > 0 {
 		p, err := vmname.One("to", name, ports)
 		if err == nil {
@@ -173,11 +173,13 @@ func destination(db state.Snapshot, name string, family model.Family) (ip netip.
 			return ip, "", err
 		}
 		network = p.NetworkID
-	} else if lb := db.In(family).LoadBalancer(id); lb != nil {
+	} else if balancer != nil {
+		lb := db.In(family).LoadBalancer(balancer.Name)
+		if lb == nil {
+			return ip, "", invalid("to: load balancer %s has no IPv6 address: %s", balancer.Name, whyNoVIP6(db, balancer))
+		}
 		ip, network = lb.VIP, lb.NetworkID
-	} else if lb := db.LoadBalancer(id); lb != nil {
-		return ip, "", invalid("to: load balancer %s has no IPv6 address: %s", lb.Name, whyNoVIP6(db, lb))
-	} else if f := db.FloatingIP(id); f != nil {
+	} else if f := floatingIPNamed(db, name); f != nil {
 		if ip = f.FloatingIP; family == model.IPv6 {
 			return ip, "", invalid("to: floating IP %s has no IPv6 address: IPv6 is routed without NAT, so trace to the VM or the load balancer", f.ID)
 		}
@@ -186,6 +188,35 @@ func destination(db state.Snapshot, name string, family model.Family) (ip netip.
 		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IP address", model.Shown(name))
 	}
 	return ip, network, nil
+}
+
+// loadBalancerNamed returns the load balancer that a destination may stand for, or nil.
+func loadBalancerNamed(db state.Snapshot, destination string) *model.LoadBalancer {
+	if kind, name := api.CutKind(destination); kind != model.KindFloatingIP {
+		return db.LoadBalancer(storedID(db, name))
+	}
+	return nil
+}
+
+// floatingIPNamed returns the floating IP that a destination may stand for, or nil.
+func floatingIPNamed(db state.Snapshot, destination string) *model.FloatingIP {
+	if kind, name := api.CutKind(destination); kind != model.KindLoadBalancer {
+		return db.FloatingIP(storedID(db, name))
+	}
+	return nil
+}
+
+// namesakes returns a note for each object that has the name of a destination, and that the trace has not chosen. A
+// floating IP usually has the name of its target, which is no news if the trace to that target works.
+func namesakes(db state.Snapshot, destination string, traced netip.Addr, works bool) (notes []string) {
+	lb, f := loadBalancerNamed(db, destination), floatingIPNamed(db, destination)
+	if lb != nil && len(vmname.Ports(db, destination)) > 0 {
+		notes = append(notes, fmt.Sprintf("A load balancer has that name too. To trace to it, write loadbalancer:%s.", lb.Name))
+	}
+	if f != nil && f.FloatingIP != traced && (f.FixedIP != traced || !works) && traced.Is4() {
+		notes = append(notes, fmt.Sprintf("A floating IP has that name too. To trace to it, write floating-ip:%s.", f.ID))
+	}
+	return notes
 }
 
 // storedID turns NAMESPACE/NAME into NAME if that is the id of a load balancer or a floating IP which inherits the

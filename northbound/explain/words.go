@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -18,6 +20,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 	last := l.path.Packet
 	w := api.Way{Sender: l.sender.String(), Packet: l.packet.String(), Arrives: l.arrives(), End: f.end(l, request), Source: last.Source(), Destination: last.Destination()}
 	w.FromVM = l.sender.port != nil
+	w.Responder = f.responder(l)
 	for i, s := range l.path.Steps {
 		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
 		rest := l.path.Steps[i+1:]
@@ -45,6 +48,19 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 		w.Steps = append(w.Steps, step)
 	}
 	return w
+}
+
+// responder returns the router for which a switch has replied to a ping, or nil.
+func (f *fabric) responder(l leg) *api.Link {
+	reply := l.path.Packet
+	if !l.arrives() || reply.ICMPType == l.packet.ICMPType {
+		return nil
+	}
+	r := cmp.Or(f.DB.RouterByMAC(reply.EthSrc), routerOutside(f.DB, l.packet.Dst))
+	if r == nil {
+		return nil
+	}
+	return &api.Link{Text: "router " + r.Name, Kind: model.KindRouter, Key: r.Name}
 }
 
 // isSubroutine reports whether a step only prepares the later actions of the rule before it.
@@ -99,7 +115,7 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 		return text, false
 	}
 	if parts, ok := handlers.OwnerParts("securitygroup/group", r.Owner); ok {
-		return "security group " + parts[0] + " allows it", false
+		return "security group " + f.groupNames(parts[0]) + " allows it", false
 	}
 	if text := f.limitStep(s); text != "" {
 		return text, false
@@ -190,6 +206,11 @@ func (f *fabric) sends(b *trace.Bridge, to flow.Port) string {
 		return "sends it to " + f.interfaceName(b, p)
 	}
 	return "sends it to port " + portName(p)
+}
+
+// groupNames names any of some security groups.
+func (f *fabric) groupNames(ids ...string) string {
+	return strings.Join(diagnosis.GroupNames(f.DB.View, ids...), " or ")
 }
 
 func portName(p trace.Port) string {

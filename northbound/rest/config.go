@@ -13,6 +13,7 @@ import (
 	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/check"
 	"kvnet/southbound/openflow"
 )
 
@@ -66,6 +67,8 @@ type Config struct {
 	Cluster Cluster
 	// Diagnoser traces and checks; nil: there are no such calls.
 	Diagnoser Diagnoser
+	// CheckSources adds what only the leader knows to a state, for the findings of objects; nil: it adds nothing.
+	CheckSources func(state.Snapshot) check.Sources
 	// Traffic reads counters; nil: there are no such routes and metrics.
 	Traffic TrafficReader
 	// Session returns nil for a switch that is not connected. Without it, a plain network is described without its MACs.

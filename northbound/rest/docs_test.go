@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"reflect"
 	"regexp"
 	"strings"
@@ -186,12 +187,13 @@ func TestThePageIsServed(t *testing.T) {
 			t.Errorf("the page refers to %s, which is not beside it", m[1])
 			continue
 		}
-		r := l.send("GET", "/onos/v1/docs/"+m[1], nil, nil)
+		target := (&url.URL{Path: "/onos/v1/docs/"}).JoinPath(m[1]).Path
+		r := l.send("GET", target, nil, nil)
 		if r.status != http.StatusOK || len(r.body) == 0 {
 			t.Errorf("%s, which the page refers to: %d with %d bytes", m[1], r.status, len(r.body))
 		}
 		if tag := r.header.Get("ETag"); tag != "" {
-			if again := l.send("GET", "/onos/v1/docs/"+m[1], map[string]string{"If-None-Match": tag}, nil); again.status != http.StatusNotModified {
+			if again := l.send("GET", target, map[string]string{"If-None-Match": tag}, nil); again.status != http.StatusNotModified {
 				t.Errorf("%s once more: %d, want 304", m[1], again.status)
 			}
 		}

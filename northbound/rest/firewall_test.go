@@ -35,7 +35,7 @@ func TestAPortKeepsAndShowsItsPolicies(t *testing.T) {
 	const mac = "02:00:00:00:00:01"
 	create(&model.Port{VMName: "db", NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 1}, FirewallPolicies: []string{"team"}, ForeignInterfaces: []string{"default"}})
 	create(&model.Port{VMName: "web", NetworkID: "n", MAC: model.MAC{2, 0, 0, 0, 0, 2}})
-	shows("/describe/port/"+mac, "firewall policy team does not exist")
+	shows("/describe/port/"+mac, `"firewall policies","value":"team"`)
 
 	create(&model.FirewallPolicy{Name: "team", Action: model.FirewallDeny, NamedByPorts: true, Rules: []model.FirewallRule{{Direction: "ingress"}}})
 	shows("/describe/firewall-policy/team", `"VMs","value":"db"`, `"VMs with interfaces outside kvnet","value":"db"`)

@@ -7,7 +7,9 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/check"
 	"kvnet/northbound/internal/inventory"
 )
 
@@ -43,7 +45,7 @@ func (s *Server) inventory(c *gin.Context) error {
 //
 // @ID          search
 // @Summary     Find objects by name, address or MAC
-// @Description The best matches come first, and among equal ones those with problems. A whole IP address also finds the networks that contain it and the load balancers that have it as a member.
+// @Description The best matches come first, and among equal ones those with problems. A whole IP address also finds the networks that contain it, the load balancers that have it as a member, and the target of a floating IP.
 // @Tags        inspection
 // @Produce     json
 // @Param       q         query string  false "a part of a name, an address or a MAC; case is ignored"
@@ -68,7 +70,7 @@ func (s *Server) search(c *gin.Context) (err error) {
 	if q.Limit, err = queryCount(c, "limit", defaultSearchLimit, maxSearchLimit); err != nil {
 		return err
 	}
-	return s.answer(c, http.StatusOK, inventory.Search(s.db.Snapshot(), q))
+	return s.answer(c, http.StatusOK, inventory.Search(s.site(), q))
 }
 
 // topology returns the graph that the status page draws.
@@ -100,11 +102,24 @@ func (s *Server) topology(c *gin.Context) error {
 	default:
 		return badRequest("router, network and namespace cannot be used together")
 	}
-	graph := inventory.Topology(s.db.Snapshot(), scope)
+	graph := inventory.Topology(s.site(), scope)
 	if len(graph.Vertices) == 0 {
 		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(name))
 	}
 	return s.answer(c, http.StatusOK, graph)
+}
+
+// site returns the current state with the findings of its objects.
+func (s *Server) site() inventory.Site {
+	db := s.db.Snapshot()
+	return inventory.Site{Snapshot: db, Findings: check.Objects(s.checkSources(db))}
+}
+
+func (s *Server) checkSources(db state.Snapshot) check.Sources {
+	if s.leaderSources == nil {
+		return check.Sources{DB: db}
+	}
+	return s.leaderSources(db)
 }
 
 func queryScope(c *gin.Context) api.Scope {

@@ -19,6 +19,7 @@ import (
 	"kvnet/internal/connlog"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/check"
 	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"
@@ -43,6 +44,7 @@ type Server struct {
 	members        Members
 	keeper         Cluster
 	diagnoser      Diagnoser
+	leaderSources  func(state.Snapshot) check.Sources
 	traffic        TrafficReader
 	session        func(model.DPID) *openflow.Session
 	connections    *connlog.Recent
@@ -119,6 +121,7 @@ func New(c Config) (*Server, error) {
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, session: c.Session, connections: c.Connections, leader: c.Leader,
 		requiresAgents: c.RequiresAgents,
+		leaderSources:  c.CheckSources,
 		bgpPeerings:    c.BGPPeerings,
 		capturer:       c.Capturer,
 		captures:       make(chan struct{}, maxCaptures),

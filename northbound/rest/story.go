@@ -8,6 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/check"
 	"kvnet/northbound/internal/describe"
 	"kvnet/northbound/internal/mactable"
 	"kvnet/northbound/internal/vmname"
@@ -25,13 +26,14 @@ const storyEvents = 10
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy) extensions(x-example=router)
 // @Param       key  path string true "the name or id; for a port, its MAC or NAMESPACE/VM.INTERFACE" extensions(x-example=r1)
-// @Success     200 {object} api.Story "the description"
+// @Param       exactKey query string false "replaces the key in the path, from which browsers remove the names . and .."
+// @Success     200 {object} api.Description "the description"
 // @Failure     400,404
 // @x-added     true
 // @x-rules     true
 // @Router      /kvnet/v1/describe/{kind}/{key} [get]
 func (s *Server) story(c *gin.Context) error {
-	key, err := param(c, "key")
+	key, err := objectKey(c)
 	if err != nil {
 		return err
 	}
@@ -55,7 +57,7 @@ func (s *Server) story(c *gin.Context) error {
 		return err
 	}
 	rules, rulesErr := s.diagnoser.RulesOf(kind, key)
-	out, err := describe.Object(db, o, view.Object(db, o), text, rules)
+	out, err := describe.Object(db, o, view.Object(db, o), text, rules, check.Object(s.checkSources(db), o))
 	if err != nil {
 		return err
 	}
@@ -73,4 +75,12 @@ func (s *Server) story(c *gin.Context) error {
 		out.Warnings = append(out.Warnings, api.RulesUnknown+out.RulesError)
 	}
 	return s.answer(c, http.StatusOK, out)
+}
+
+// objectKey returns the key of the object that a request reads. A browser cannot put "." or ".." into a path, even escaped.
+func objectKey(c *gin.Context) (string, error) {
+	if key, given := c.GetQuery("exactKey"); given {
+		return key, nil
+	}
+	return param(c, "key")
 }

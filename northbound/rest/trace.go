@@ -19,8 +19,8 @@ import (
 // @Description Follows the first packet of a connection, and its reply, through the desired rules of all switches. Nothing is sent.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       from query string true "the name of a VM, the MAC of a port, an IP address, the word outside, or the word cluster for the client of an ordinary Service" extensions(x-example=vm1)
-// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
+// @Param       from query string true "the name of a VM, the MAC of a port, an IP address, the word outside, or the word cluster for the client of an ordinary Service" extensions(x-example=app1)
+// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP, in that order; loadbalancer:NAME and floating-ip:NAME name one kind" extensions(x-example=203.0.113.5)
 // @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
 // @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
@@ -39,8 +39,8 @@ func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
 // @Description Like GET, but with the rules that are installed on the switches. Then injects a real packet on behalf of the sender, and watches for it on each bridge.
 // @Tags        diagnosis
 // @Produce     json
-// @Param       from query string true "the name of a VM, the MAC of a port, an IP address, the word outside, or the word cluster for the client of an ordinary Service" extensions(x-example=vm1)
-// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP" extensions(x-example=203.0.113.5)
+// @Param       from query string true "the name of a VM, the MAC of a port, an IP address, the word outside, or the word cluster for the client of an ordinary Service" extensions(x-example=app1)
+// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP, in that order; loadbalancer:NAME and floating-ip:NAME name one kind" extensions(x-example=203.0.113.5)
 // @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
 // @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)

@@ -10,6 +10,7 @@ import (
 	"kvnet/cmd/internal/traffic"
 	"kvnet/handlers/all"
 	"kvnet/model"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/check"
 	"kvnet/northbound/effect"
@@ -97,8 +98,9 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 		return append(out, unchecked(errPlanning, "check again in a minute; after a restore, the leader first reads Kubernetes"))
 	}
 	out = append(out, l.gate.findings()...)
-	sources := check.Sources{DB: d.s.db.Snapshot(), Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Strays: d.s.of.Strays(),
-		BGPPeerings: d.s.bgp.Peerings(), AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores, FieldName: l.kubernetes.FieldName}
+	sources := d.sourcesOf(l, d.s.db.Snapshot())
+	sources.Strays = d.s.of.Strays()
+	sources.BGPPeerings = d.s.bgp.Peerings()
 	if probe {
 		sources.Taps = d.s.taps
 	}
@@ -106,6 +108,20 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 		sources.Inventory = d.inventory
 	}
 	return append(out, check.Network(ctx, sources)...)
+}
+
+// sourcesOf returns what the check of the site and that of one object have in common.
+func (d diagnoser) sourcesOf(l *leading, db state.Snapshot) check.Sources {
+	return check.Sources{DB: db, Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Latest: &d.s.latestCheck,
+		AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores, FieldName: l.kubernetes.FieldName}
+}
+
+// objectSources has only the state while the leader does not know all rules.
+func (d diagnoser) objectSources(db state.Snapshot) check.Sources {
+	if l, err := d.leader(); err == nil {
+		return d.sourcesOf(l, db)
+	}
+	return check.Sources{DB: db}
 }
 
 func (d diagnoser) checkKubernetes(k kubernetes.Report) (out []api.Finding) {

@@ -26,6 +26,7 @@ import (
 	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/model/state"
+	"kvnet/northbound/check"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -54,9 +55,10 @@ type server struct {
 	agents      *agentService           // nil without --agent-listen
 	connections *connlog.Recent         // what agents have reported
 	leading     atomic.Pointer[leading] // nil: not leading
-	stale       chan uint64             // generations of switches that refused ours
-	newest      atomic.Uint64           // generation that a switch has refused ours for
-	passedCalls atomic.Int32            // of other servers that are being answered
+	latestCheck check.Latest
+	stale       chan uint64   // generations of switches that refused ours
+	newest      atomic.Uint64 // generation that a switch has refused ours for
+	passedCalls atomic.Int32  // of other servers that are being answered
 	adopted     adopted
 	load        overload.History
 	// metRestarted: a restarted switch with rules of kvnet has come before the store
@@ -126,6 +128,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		Diagnoser: diagnoser{s}, Traffic: diagnoser{s}.traffic, Session: diagnoser{s}.session, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
 		MetricsTraffic: c.MetricsTraffic,
+		CheckSources:   diagnoser{s}.objectSources,
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AdminPasswordFile: c.AdminPasswordFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
 		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,

@@ -18,13 +18,41 @@ import (
 )
 
 // Object returns the description of o, without events. body is its REST form, and text the JSON of that.
-func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport) (api.Story, error) {
+func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport, findings []api.Finding) (api.Description, error) {
 	spec, err := specOf(body, text)
-	return api.Story{
-		Object: text, Spec: spec, Origin: originOf(o), Decided: detailsOf(db, o), SecurityRules: inventory.SecurityRules(db, o),
-		Problems: inventory.Problems(db, o), Warnings: diagnosis.Standing(db, o), FirewallRules: inventory.FirewallRules(db, o),
+	var problems []string
+	for _, f := range findings {
+		if f.Severity == api.SeverityProblem {
+			problems = append(problems, f.SentenceFor(model.RefOf(o)))
+		}
+	}
+	securityRules := inventory.SecurityRules(db, o)
+	return api.Description{Findings: findings, GroupNames: groupNames(db, o, securityRules), Story: api.Story{
+		Object: text, Spec: spec, Origin: originOf(o), Decided: detailsOf(db, o), SecurityRules: securityRules,
+		Problems: problems, Warnings: diagnosis.Standing(db, o), FirewallRules: inventory.FirewallRules(db, o),
 		Flows: rules.Flows, Waiting: rules.Waiting, Switches: switchNames(db, o, rules.Flows),
-	}, err
+	}}, err
+}
+
+// groupNames returns how to show the groups of an object and of its rules, if that differs from their ids.
+func groupNames(db state.Snapshot, o model.Object, rules []api.SecurityRuleSummary) map[string]string {
+	var ids []string
+	switch x := o.(type) {
+	case *model.SecurityGroup:
+		ids = append(ids, x.ID)
+	case *model.Port:
+		ids = append(ids, x.SecurityGroups...)
+	}
+	for _, r := range rules {
+		ids = append(ids, r.RemoteGroup)
+	}
+	names := map[string]string{}
+	for i, name := range diagnosis.GroupNames(db.View, ids...) {
+		if name != ids[i] {
+			names[ids[i]] = name
+		}
+	}
+	return names
 }
 
 // specOf returns text, the JSON of body, without the read-only fields. The others keep their order.

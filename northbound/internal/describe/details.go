@@ -23,11 +23,12 @@ import (
 
 type details []api.Detail
 
+const mostValues = 20
+
 // add adds a detail with any number of values. Of many it shows the first.
 func (d *details) add(name string, values ...string) {
-	const most = 20
 	values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
-	list := &api.DetailList{Items: values[:min(len(values), most)], Omitted: max(len(values)-most, 0)}
+	list := &api.DetailList{Items: values[:min(len(values), mostValues)], Omitted: max(len(values)-mostValues, 0)}
 	text := cmp.Or(strings.Join(list.Items, ", "), "none")
 	if list.Omitted > 0 {
 		text += fmt.Sprintf(", and %d more", list.Omitted)
@@ -35,36 +36,71 @@ func (d *details) add(name string, values ...string) {
 	*d = append(*d, api.Detail{Name: name, Value: text, List: list})
 }
 
-// addWorkloads lists the VMs among the shownNames of ports, and the pods if there are any.
-func (d *details) addWorkloads(names []string) {
-	vms, pods := splitWorkloads(names)
-	d.add("VMs", vms...)
+// addLinks adds a detail whose values stand for objects.
+func (d *details) addLinks(name string, links ...api.Link) {
+	texts := make([]string, len(links))
+	for i, l := range links {
+		texts[i] = l.Text
+	}
+	d.add(name, texts...)
+	d.link(links[:min(len(links), mostValues)]...)
+}
+
+// link adds links to the last detail.
+func (d details) link(links ...api.Link) {
+	d[len(d)-1].Links = append(d[len(d)-1].Links, links...)
+}
+
+// addWorkloads lists the VMs of ports, and the pods if there are any.
+func (d *details) addWorkloads(ports []api.Link) {
+	vms, pods := splitWorkloads(ports)
+	d.addLinks("VMs", vms...)
 	if len(pods) > 0 {
-		d.add("pods", pods...)
+		d.addLinks("pods", pods...)
 	}
 }
 
-func splitWorkloads(names []string) (vms, pods []string) {
-	for _, name := range names {
-		if pod, isPod := model.CutPodPrefix(name); isPod {
-			pods = append(pods, pod)
+func splitWorkloads(ports []api.Link) (vms, pods []api.Link) {
+	for _, l := range ports {
+		if pod, isPod := model.CutPodPrefix(l.Text); isPod {
+			l.Text = pod
+			pods = append(pods, l)
 		} else {
-			vms = append(vms, name)
+			vms = append(vms, l)
 		}
 	}
 	return vms, pods
 }
 
-func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
+// linksTo names objects, sorted.
+func linksTo[T model.Object](objects iter.Seq[T]) (links []api.Link) {
 	for o := range objects {
 		name := o.Key()
-		if p, ok := any(o).(*model.Port); ok {
-			name = cmp.Or(p.QualifiedVMName(), name)
+		switch x := any(o).(type) {
+		case *model.Port:
+			name = cmp.Or(x.QualifiedVMName(), name)
+		case *model.SecurityGroup:
+			name = diagnosis.GroupName(x)
 		}
-		names = append(names, name)
+		links = append(links, api.LinkTo(model.RefOf(o), name))
 	}
-	slices.Sort(names)
+	slices.SortFunc(links, compareLinks)
+	return links
+}
+
+func compareLinks(a, b api.Link) int {
+	return cmp.Or(strings.Compare(a.Text, b.Text), strings.Compare(a.Key, b.Key))
+}
+
+func shownNames[T model.Object](objects iter.Seq[T]) (names []string) {
+	for _, l := range linksTo(objects) {
+		names = append(names, l.Text)
+	}
 	return names
+}
+
+func linkByAddress(f *model.FloatingIP) api.Link {
+	return api.LinkTo(model.RefOf(f), f.FloatingIP.String())
 }
 
 // detailsOf returns what the leader has decided about an object or sees of it, and what belongs to it.
@@ -73,7 +109,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.Network:
 		d.add("bridge", x.Bridge())
 		if x.Plain {
-			d.addWorkloads(shownNames(db.PortsByNetwork(x.ID)))
+			d.addWorkloads(linksTo(db.PortsByNetwork(x.ID)))
 			break
 		}
 		d.uplinks(db, x)
@@ -81,7 +117,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if x.HasFloatingPool() {
 			d.add("free floating IPs", fmt.Sprint(decide.FloatingPoolOf(db.View, x).Free()))
 		}
-		d.addWorkloads(shownNames(db.PortsByNetwork(x.ID)))
+		d.addWorkloads(linksTo(db.PortsByNetwork(x.ID)))
 		d.add("router", shownNames(db.RoutersByInternal(x.ID))...)
 		d.add("external network of", shownNames(db.RoutersByExternal(x.ID))...)
 		d.add("load balancers", shownNames(db.LoadBalancersByNetwork(x.ID))...)
@@ -111,7 +147,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 				d.add("problem of gateway "+n.Hostname, fault.Message)
 			}
 		}
-		d.add("floating IPs", shownNames(db.FloatingIPsByRouter(x.Name))...)
+		d.addLinks("floating IPs", linksTo(db.FloatingIPsByRouter(x.Name))...)
 		d.forwardedPorts(db, x.Name, x.SNATIP())
 	case *model.FloatingIP:
 		d.site(db, x.RouterName)
@@ -133,8 +169,8 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.LoadBalancer:
 		d.balancer(db, x)
 	case *model.SecurityGroup:
-		d.addWorkloads(shownNames(db.PortsByGroup(x.ID)))
-		d.add("used as remote group by", shownNames(db.SecurityGroupsByRemote(x.ID))...)
+		d.addWorkloads(linksTo(db.PortsByGroup(x.ID)))
+		d.addLinks("used as remote group by", linksTo(db.SecurityGroupsByRemote(x.ID))...)
 	case *model.Node:
 		d.node(db, x)
 	}
@@ -203,7 +239,8 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	for _, to := range places[1:] {
 		d.add("migration target", to.Worker)
 	}
-	var plugs, floating []string
+	var plugs []string
+	var floating []api.Link
 	for _, i := range decide.InterfacesOf(db, p) {
 		plugs = append(plugs, fmt.Sprintf("%s on %s of %s (%s)", i.Name, i.Bridge, i.Hostname, map[bool]string{true: "up", false: "down"}[i.Up]))
 	}
@@ -211,7 +248,7 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 	for _, ip := range append([]string{p.IP.String()}, virtual...) {
 		for f := range db.FloatingIPsByFixed(ip) {
 			if db.PortOfFloatingIP(f) == p {
-				floating = append(floating, f.FloatingIP.String())
+				floating = append(floating, linkByAddress(f))
 			}
 		}
 	}
@@ -240,7 +277,7 @@ func (d *details) port(db state.Snapshot, p *model.Port) {
 		d.add("DHCP lease", dhcp.Describe(db.View, p.MAC)...)
 	}
 	d.add("router", shownNames(db.RoutersByInternal(p.NetworkID))...)
-	d.add("floating IP", floating...)
+	d.addLinks("floating IP", floating...)
 	d.add("member of", slices.Collect(db.LoadBalancersByMember(p.NetworkID, p.IP))...)
 }
 
@@ -329,14 +366,14 @@ func (d *details) forwardedPorts(db state.Snapshot, router string, ip netip.Addr
 
 func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
 	routers := shownNames(db.RoutersByInternal(lb.NetworkID))
-	var floating []string
+	var floating []api.Link
 	for f := range db.FloatingIPsByFixed(lb.VIP.String()) {
 		if slices.Contains(routers, f.RouterName) {
-			floating = append(floating, f.FloatingIP.String())
+			floating = append(floating, linkByAddress(f))
 		}
 	}
 	d.add("router", routers...)
-	d.add("floating IPs", floating...)
+	d.addLinks("floating IPs", floating...)
 	for _, ip := range db.WithAllMembers(lb).Members {
 		health := "not checked"
 		if h := db.LoadBalancerStatus(lb.Name).HealthOf(ip); lb.HealthCheck != nil {
@@ -347,6 +384,7 @@ func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
 			ports = []*model.Port{p}
 		}
 		d.add("member "+ip.String(), cmp.Or(strings.Join(shownNames(slices.Values(ports)), ", "), "no port"), health)
+		d.link(linksTo(slices.Values(ports))...)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
 )
 
@@ -26,10 +27,10 @@ func (d *details) firewallPolicy(db state.Snapshot, p *model.FirewallPolicy) {
 func (d *details) addWorkloadsWith(property string, ports []*model.Port) {
 	vms, pods := splitWorkloads(vmNames(ports))
 	if len(vms) > 0 {
-		d.add("VMs with "+property, vms...)
+		d.addLinks("VMs with "+property, vms...)
 	}
 	if len(pods) > 0 {
-		d.add("pods with "+property, pods...)
+		d.addLinks("pods with "+property, pods...)
 	}
 }
 
@@ -56,16 +57,16 @@ func unselectedPorts(db state.Snapshot, policy *model.FirewallPolicy, selected [
 }
 
 // vmNames lists the VMs of ports once each. A policy spans tenants, so the names include the namespace.
-func vmNames(ports []*model.Port) (names []string) {
+func vmNames(ports []*model.Port) (links []api.Link) {
 	for _, port := range ports {
 		name := diagnosis.VMName(port)
 		if port.VMName == "" {
 			name = port.Key()
 		}
-		names = append(names, name)
+		links = append(links, api.LinkTo(model.RefOf(port), name))
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.SortFunc(links, compareLinks)
+	return slices.CompactFunc(links, func(a, b api.Link) bool { return a.Text == b.Text })
 }
 
 // firewallPoliciesOf adds the policies of a port in the order in which they decide, if it has any.

@@ -11,6 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/check"
 )
 
 var ip = netip.MustParseAddr
@@ -32,7 +33,7 @@ func port(number int, namespace, vm, network, address string) *model.Port {
 }
 
 // example has two namespaces that share a provider network, and any further objects.
-func example(t testing.TB, more ...model.Object) state.Snapshot {
+func example(t testing.TB, more ...model.Object) Site {
 	t.Helper()
 	external := &model.External{NetworkID: "kvnet.io/outside", IPText: "203.0.113.10"}
 	db := state.New()
@@ -49,7 +50,7 @@ func example(t testing.TB, more ...model.Object) state.Snapshot {
 	)); err != nil {
 		t.Fatal(err)
 	}
-	return db.Snapshot()
+	return Site{Snapshot: db.Snapshot(), Findings: check.Objects(check.Sources{DB: db.Snapshot()})}
 }
 
 // bulk is a router with 40 networks of 250 ports. The last port names a group that does not exist.
@@ -70,7 +71,7 @@ func bulk() []model.Object {
 }
 
 func TestCountListsNamespacesButNotAPIGroups(t *testing.T) {
-	got := Count(example(t))
+	got := Count(example(t).Snapshot)
 	if !slices.Equal(got.Namespaces, []string{"blue", "green"}) || got.Counts["port"] != 5 || got.Counts["node"] != 0 {
 		t.Errorf("got %+v", got)
 	}
@@ -143,23 +144,39 @@ func TestSearchFindsAnObjectByEachOfItsAddressesAndNames(t *testing.T) {
 	}
 }
 
-func TestWhatNeedsAGatewayIsMarkedWithoutOne(t *testing.T) {
-	db := example(t,
-		&model.Router{Name: "green/inner", MAC: model.MAC{0xfa, 0, 0, 0, 0, 3}, Internal: []string{"green/app"}},
-		&model.LoadBalancer{Name: "green/www", NetworkID: "green/app", VIP: ip("10.2.0.5")},
-		&model.LoadBalancer{Name: "green/nas-lb", NetworkID: "kvnet.io/lan", VIP: ip("10.9.0.5")})
-	for key, want := range map[string]string{
-		"blue/edge":    "it has no gateway",
-		"blue/public":  "router blue/edge has no gateway",
-		"blue/spare":   "",
-		"green/inner":  "",
-		"green/www":    "router green/inner has no gateway",
-		"green/nas-lb": "no router is attached to network kvnet.io/lan",
-	} {
-		got := Search(db, Query{Text: key, Limit: 1}).Objects[0]
-		if isProblem := got.Severity == api.SeverityProblem; got.Key != key || isProblem != (want != "") || isProblem && got.Reason != want {
-			t.Errorf("%s: got %+v, want the problem %q", key, got, want)
+func TestAFloatingAddressFindsItsTarget(t *testing.T) {
+	db := example(t, &model.FloatingIP{ID: "blue/ssh", RouterName: "blue/edge", FloatingIP: ip("203.0.113.22"), FixedIP: ip("10.1.0.11"), VMName: new("web")})
+	for address, want := range map[string]string{"203.0.113.20": "blue/www", "203.0.113.22": "blue/web"} {
+		found := Search(db, Query{Text: address, Limit: 10}).Objects
+		if !slices.ContainsFunc(found, func(o api.ObjectSummary) bool { return o.Name == want }) {
+			t.Errorf("%s finds %+v, want %s too", address, found, want)
 		}
+	}
+}
+
+func TestPeersThatWaitAreDrawnBeforeActiveOnes(t *testing.T) {
+	entryFor := func(router string) model.Peering {
+		return model.Peering{Router: router, Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+	}
+	hub := &model.Router{Name: "hub", MAC: model.MAC{0xfa, 0, 0, 0, 1, 0}, Peerings: []model.Peering{entryFor("z-asked")}}
+	objects := []model.Object{hub,
+		&model.Router{Name: "z-asked", MAC: model.MAC{0xfa, 0, 0, 0, 1, 1}},
+		&model.Router{Name: "z-asking", MAC: model.MAC{0xfa, 0, 0, 0, 1, 2}, Peerings: []model.Peering{entryFor("hub")}},
+	}
+	for i := range byte(2 * maxPeers) {
+		spoke := &model.Router{Name: fmt.Sprint("spoke-", i), MAC: model.MAC{0xfa, 0, 0, 0, 2, i}, Peerings: []model.Peering{entryFor("hub")}}
+		hub.Peerings = append(hub.Peerings, entryFor(spoke.Name))
+		objects = append(objects, spoke)
+	}
+	g := Topology(example(t, objects...), api.Scope{Router: "hub"})
+	var waiting []string
+	for _, e := range g.Edges {
+		if from, to := g.Vertices[e.From].Object, g.Vertices[e.To].Object; e.Peering == api.PeeringWaiting && from != nil && to != nil {
+			waiting = append(waiting, from.Name+" > "+to.Name)
+		}
+	}
+	if want := []string{"hub > z-asked", "z-asking > hub"}; !slices.Equal(waiting, want) {
+		t.Errorf("the waiting peerings are %q, want %q", waiting, want)
 	}
 }
 
@@ -320,7 +337,7 @@ func TestSecurityRulesSayWhatTheyAllow(t *testing.T) {
 func BenchmarkTenThousandPorts(b *testing.B) {
 	db := example(b, bulk()...)
 	for name, request := range map[string]func(){
-		"count":    func() { Count(db) },
+		"count":    func() { Count(db.Snapshot) },
 		"list":     func() { Search(db, Query{Limit: 50}) },
 		"search":   func() { Search(db, Query{Text: "vm-39-25", Limit: 50}) },
 		"topology": func() { Topology(db, api.Scope{Namespace: "bulk"}) },

@@ -35,9 +35,14 @@ const (
 )
 
 // Search returns the best matches first, and among equal ones those with something wrong.
-func Search(db state.Snapshot, q Query) api.SearchResult {
+func Search(site Site, q Query) api.SearchResult {
+	db := site.Snapshot
 	text := strings.ToLower(strings.TrimSpace(q.Text))
 	wanted, usual := parseAddress(text)
+	var behindFloatingIP []model.Object
+	for f := range db.FloatingIPsByAddress(wanted.ip) {
+		behindFloatingIP = append(behindFloatingIP, targetOf(db, f))
+	}
 	var found []entry
 	for _, k := range kinds {
 		if q.Kind != "" && q.Kind != k {
@@ -51,11 +56,14 @@ func Search(db state.Snapshot, q Query) api.SearchResult {
 			if usual != text {
 				rank = min(rank, match(db, o, usual, wanted.ip))
 			}
+			if slices.Contains(behindFloatingIP, o) {
+				rank = min(rank, matchAddressUse)
+			}
 			if rank == matchNone && wanted != (address{}) && wanted.isMentionedBy(db, o) {
 				rank = matchMention
 			}
 			if rank != matchNone {
-				e := entryOf(db, o)
+				e := entryOf(site, o)
 				e.rank = rank
 				found = append(found, e)
 			}

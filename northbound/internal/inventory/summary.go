@@ -24,14 +24,21 @@ type entry struct {
 	severity, reason string
 	// rank orders entries before (in a search) or after (in a graph) their severity. Lower is earlier.
 	rank int
+	// tier orders the entries of a graph before their severity.
+	tier int
 }
 
-func entryOf(db state.Snapshot, o model.Object) entry {
+// Site is the state that is searched or drawn.
+type Site struct {
+	state.Snapshot
+	// Findings returns the problems and warnings of an object, the worst first.
+	Findings func(model.Object) []api.Finding
+}
+
+func entryOf(db Site, o model.Object) entry {
 	e := entry{object: o, name: nameOf(o)}
-	if e.reason = cmp.Or(Problems(db, o)...); e.reason != "" {
-		e.severity = api.SeverityProblem
-	} else if e.reason = warningOf(db, o); e.reason != "" {
-		e.severity = api.SeverityWarning
+	if found := db.Findings(o); len(found) > 0 {
+		e.severity, e.reason = found[0].Severity, found[0].SentenceFor(model.RefOf(o))
 	}
 	return e
 }
@@ -87,6 +94,9 @@ func (e entry) summary(db state.Snapshot) api.ObjectSummary {
 func nameOf(o model.Object) string {
 	if p, ok := o.(*model.Port); ok && p.VMName != "" {
 		return p.QualifiedVMName()
+	}
+	if g, ok := o.(*model.SecurityGroup); ok {
+		return diagnosis.GroupName(g)
 	}
 	return o.Key()
 }
@@ -161,78 +171,4 @@ func labeled(label, value string) string {
 		return ""
 	}
 	return label + " " + value
-}
-
-// Problems says what keeps an object, or members of it, from carrying traffic, as far as the stored state shows it.
-func Problems(db state.Snapshot, o model.Object) (out []string) {
-	if problem := problemOf(db, o); problem != "" {
-		return []string{problem}
-	}
-	if lb, ok := o.(*model.LoadBalancer); ok {
-		for _, p := range diagnosis.DownMembers(db, lb) {
-			out = append(out, p.Message)
-		}
-	}
-	return out
-}
-
-func problemOf(db state.Snapshot, o model.Object) string {
-	switch x := o.(type) {
-	case *model.Node:
-		if st := db.NodeState(x.Hostname); st != model.NodeComplete && x.HasRole() {
-			return strings.TrimSuffix(fmt.Sprintf("it is %s: %s", st, db.NodeReason(x.Hostname)), ": ")
-		}
-	case *model.Port:
-		for _, name := range x.FirewallPolicies {
-			if db.FirewallPolicy(name) == nil && db.Policy().Enforced() {
-				return fmt.Sprintf("its firewall policy %s does not exist, so only DHCP and ARP pass", name)
-			}
-		}
-		return nodeProblem(db, handlers.PlaceOf(db.View, x).Worker)
-	case *model.Router:
-		if !handlers.WorksWithoutGateway(db.View, x.Name) {
-			return gatewayProblem(db, x.Name, "it")
-		}
-	case *model.FloatingIP:
-		if x.FixedIP.IsValid() {
-			return gatewayProblem(db, x.RouterName, "router "+x.RouterName)
-		}
-	case *model.LoadBalancer:
-		return routerProblem(db, x.NetworkID)
-	}
-	return ""
-}
-
-// routerProblem says why no gateway serves a network.
-func routerProblem(db state.Snapshot, network string) string {
-	problem := "no router is attached to network " + network
-	for r := range db.RoutersByInternal(network) {
-		if problem = gatewayProblem(db, r.Name, "router "+r.Name); problem == "" {
-			break
-		}
-	}
-	return problem
-}
-
-// gatewayProblem says why a router has no working gateway. subject names the router in the text.
-func gatewayProblem(db state.Snapshot, router, subject string) string {
-	if gateway := handlers.SiteOf(db.View, router).Hostname; gateway != "" {
-		return nodeProblem(db, gateway)
-	}
-	return subject + " has no gateway"
-}
-
-func nodeProblem(db state.Snapshot, hostname string) string {
-	if st := db.NodeState(hostname); hostname != "" && st != model.NodeComplete {
-		return fmt.Sprintf("node %s is %s", hostname, st)
-	}
-	return ""
-}
-
-// warningOf returns the first warning that kvnet check lists for an object.
-func warningOf(db state.Snapshot, o model.Object) string {
-	if problems := diagnosis.Individual(db, o); len(problems) > 0 {
-		return problems[0].Message
-	}
-	return ""
 }

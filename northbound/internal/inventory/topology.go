@@ -25,7 +25,7 @@ const (
 
 // Topology returns the graph of the router, the network or the namespace that a scope names. It has
 // no vertices if there is no such thing.
-func Topology(db state.Snapshot, scope api.Scope) api.Topology {
+func Topology(db Site, scope api.Scope) api.Topology {
 	g := &graph{db: db, scope: scope, index: map[model.Object]int{}, Topology: api.Topology{Vertices: []api.Vertex{}, Edges: []api.Edge{}}}
 	networks := g.add(g.networksInScope(), maxNetworks, noParent, scope)
 	omittedNetworks := slices.IndexFunc(g.Vertices, func(v api.Vertex) bool { return v.Omitted != nil })
@@ -43,7 +43,7 @@ func Topology(db state.Snapshot, scope api.Scope) api.Topology {
 
 type graph struct {
 	api.Topology
-	db    state.Snapshot
+	db    Site
 	scope api.Scope
 	index map[model.Object]int // of each object's vertex
 }
@@ -51,7 +51,7 @@ type graph struct {
 const noParent = -1
 
 // entries returns the objects that keep accepts.
-func entries[T model.Object](db state.Snapshot, objects iter.Seq[T], keep func(T) bool) (out []entry) {
+func entries[T model.Object](db Site, objects iter.Seq[T], keep func(T) bool) (out []entry) {
 	for o := range objects {
 		if keep(o) {
 			out = append(out, entryOf(db, o))
@@ -66,13 +66,13 @@ func (g *graph) networksInScope() []entry {
 	if g.scope.Namespace != "" {
 		for _, k := range []model.Kind{model.KindPort, model.KindLoadBalancer} {
 			for o := range g.db.Objects(k) {
-				if inScope(g.db, o, g.scope) {
+				if inScope(g.db.Snapshot, o, g.scope) {
 					used[networkOf(o)] = true
 				}
 			}
 		}
 	}
-	list := entries(g.db, g.db.Networks(), func(n *model.Network) bool { return used[n.ID] || inScope(g.db, n, g.scope) })
+	list := entries(g.db, g.db.Networks(), func(n *model.Network) bool { return used[n.ID] || inScope(g.db.Snapshot, n, g.scope) })
 	if len(list) > maxNetworks {
 		for i, e := range list {
 			list[i].rank = severityRank(g.worstIn(e.object.Key()))
@@ -92,7 +92,7 @@ func (g *graph) worstIn(network string) string {
 // routersInScope includes the routers of the networks, unless the scope is one router.
 func (g *graph) routersInScope(networks []model.Object) []entry {
 	return entries(g.db, g.db.Routers(), func(r *model.Router) bool {
-		return inScope(g.db, r, g.scope) ||
+		return inScope(g.db.Snapshot, r, g.scope) ||
 			g.scope.Router == "" && slices.ContainsFunc(networks, func(n model.Object) bool { return slices.Contains(r.Internal, n.Key()) })
 	})
 }
@@ -100,7 +100,7 @@ func (g *graph) routersInScope(networks []model.Object) []entry {
 // add adds up to limit entries below a parent, and one vertex for the rest. It returns those it added.
 func (g *graph) add(list []entry, limit, parent int, scope api.Scope) (added []model.Object) {
 	slices.SortFunc(list, func(a, b entry) int {
-		if c := cmp.Or(worstFirst(a, b), cmp.Compare(a.rank, b.rank)); c != 0 {
+		if c := cmp.Or(cmp.Compare(a.tier, b.tier), worstFirst(a, b), cmp.Compare(a.rank, b.rank)); c != 0 {
 			return c
 		}
 		return byName(a, b)
@@ -115,7 +115,7 @@ func (g *graph) add(list []entry, limit, parent int, scope api.Scope) (added []m
 		added = append(added, e.object)
 	}
 	if len(rest) > 0 {
-		g.Vertices = append(g.Vertices, api.Vertex{Omitted: &api.Omitted{Kind: rest[0].object.Kind(), Count: len(rest), Severity: rest[0].severity, Scope: scope}})
+		g.Vertices = append(g.Vertices, api.Vertex{Omitted: &api.Omitted{Kind: rest[0].object.Kind(), Count: len(rest), Severity: slices.MinFunc(rest, worstFirst).severity, Scope: scope}})
 		g.connect(parent, len(g.Vertices)-1)
 	}
 	return added
@@ -127,7 +127,7 @@ func (g *graph) vertex(e entry) int {
 	if !ok {
 		i = len(g.Vertices)
 		g.index[e.object] = i
-		g.Vertices = append(g.Vertices, api.Vertex{Object: new(e.summary(g.db))})
+		g.Vertices = append(g.Vertices, api.Vertex{Object: new(e.summary(g.db.Snapshot))})
 	}
 	return i
 }
@@ -144,7 +144,7 @@ func (g *graph) connectRouter(r *model.Router, omitted int) {
 		n := g.db.Network(id)
 		if i, ok := g.index[n]; ok {
 			g.connect(g.index[r], i)
-		} else if n != nil && omitted >= 0 && inScope(g.db, n, g.scope) {
+		} else if n != nil && omitted >= 0 && inScope(g.db.Snapshot, n, g.scope) {
 			g.connect(g.index[r], omitted)
 		}
 	}
@@ -163,11 +163,11 @@ func (g *graph) fillNetworks(networks []model.Object) {
 	scopes, balancers, ports := make([]api.Scope, len(networks)), make([][]entry, len(networks)), make([][]entry, len(networks))
 	for i, n := range networks {
 		scopes[i].Network = n.Key()
-		if namespaceOf(g.db, n) != g.scope.Namespace { // other namespaces use it too
+		if namespaceOf(g.db.Snapshot, n) != g.scope.Namespace { // other namespaces use it too
 			scopes[i].Namespace = g.scope.Namespace
 		}
-		balancers[i] = entries(g.db, g.db.LoadBalancersByNetwork(n.Key()), func(lb *model.LoadBalancer) bool { return inScope(g.db, lb, scopes[i]) })
-		ports[i] = entries(g.db, g.db.PortsByNetwork(n.Key()), func(p *model.Port) bool { return inScope(g.db, p, scopes[i]) })
+		balancers[i] = entries(g.db, g.db.LoadBalancersByNetwork(n.Key()), func(lb *model.LoadBalancer) bool { return inScope(g.db.Snapshot, lb, scopes[i]) })
+		ports[i] = entries(g.db, g.db.PortsByNetwork(n.Key()), func(p *model.Port) bool { return inScope(g.db.Snapshot, p, scopes[i]) })
 		for j, e := range ports[i] { // those with more to show go first
 			ip := e.object.(*model.Port).IP
 			if isEmpty(g.db.LoadBalancersByMember(n.Key(), ip)) && isEmpty(g.db.FloatingIPsByFixed(ip.String())) {
@@ -222,10 +222,10 @@ func isEmpty[T any](s iter.Seq[T]) bool {
 func (g *graph) addFloatingIPs(r *model.Router) {
 	var unused []entry
 	for f := range g.db.FloatingIPsByRouter(r.Name) {
-		target := g.targetOf(r, f)
+		target := targetOf(g.db.Snapshot, f)
 		if i, ok := g.index[target]; ok {
 			g.Vertices[i].FloatingIPs = append(g.Vertices[i].FloatingIPs, f.FloatingIP.String())
-		} else if target == nil && inScope(g.db, f, g.scope) {
+		} else if target == nil && inScope(g.db.Snapshot, f, g.scope) {
 			unused = append(unused, entryOf(g.db, f))
 		}
 	}
@@ -233,12 +233,13 @@ func (g *graph) addFloatingIPs(r *model.Router) {
 }
 
 // targetOf returns the port or the load balancer that a floating IP leads to, or nil.
-func (g *graph) targetOf(r *model.Router, f *model.FloatingIP) model.Object {
-	if p := g.db.PortOfFloatingIP(f); p != nil {
+func targetOf(db state.Snapshot, f *model.FloatingIP) model.Object {
+	if p := db.PortOfFloatingIP(f); p != nil {
 		return p
 	}
-	for name := range g.db.LoadBalancersByVIP(f.FixedIP) {
-		if lb := g.db.LoadBalancer(name); slices.Contains(r.Internal, lb.NetworkID) {
+	r := db.Router(f.RouterName)
+	for name := range db.LoadBalancersByVIP(f.FixedIP) {
+		if lb := db.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {
 			return lb
 		}
 	}

@@ -20,11 +20,11 @@ var documents = []document{
 	{
 		file: "kubevirtnetworking.json", title: "KubeVirt Networking API", basePath: "/onos/kubevirtnetworking",
 		description: "The REST API of ONOS's KubeVirt Networking. Writing routers, floating IPs, load balancers, security groups " +
-			"and ports, which kvnet adds under the same paths, is described in the kvnet API.\n\n" + signIn,
+			"and ports, which kvnet adds under the same paths, is in the definition *kvnet API*.\n\n" + signIn,
 	},
 	{
 		file: "kubevirtnode.json", title: "KubeVirt Node API", basePath: "/onos/kubevirtnode",
-		description: "The REST API of ONOS's KubeVirt Node. Reading nodes, which kvnet adds under the same paths, is described in the kvnet API.\n\n" + signIn,
+		description: "The REST API of ONOS's KubeVirt Node. Reading nodes, which kvnet adds under the same paths, is in the definition *kvnet API*.\n\n" + signIn,
 	},
 	{
 		file: "kvnet.json", title: "kvnet API", basePath: "/",
@@ -35,7 +35,7 @@ var documents = []document{
 // signIn is what every reader has to know first.
 const signIn = "- **Authorize** takes a name and a password for *Try it out*; they are forgotten when the page is left. " +
 	"Reading needs the role viewer. POST, PUT, DELETE and the GETs with side effects need the role admin.\n" +
-	"- The examples build on each other. On a new server, try them from top to bottom, one definition after the other.\n" +
+	"- The examples build on each other. On a new server or in the demo, try them from top to bottom, one definition after the other.\n" +
 	"- An error response has a body of the form `{\"code\":404,\"message\":\"what is wrong\"}`. A status of 500 is a bug in kvnet.\n" +
 	"- Each path also supports OPTIONS, and HEAD if it supports GET."
 

@@ -27,12 +27,16 @@ type repeat struct {
 }
 
 // repeats are by the id of the original. Swagger 2.0 allows an operation one example, and the
-// examples need two networks, and must delete nothing before the page ends.
+// examples need two networks, and must delete nothing before the page ends. Objects are listed where they are created.
 var repeats = map[string]repeat{
-	"createNetwork":   {id: "createExternalNetwork", summary: "Create an external network"},
-	"deleteNetwork":   {id: "deleteExampleNetwork", summary: "Delete a network", postponed: true},
-	"deleteNode":      {id: "deleteExampleNode", summary: "Delete a node", postponed: true},
-	"deleteAPIConfig": {id: "deleteExampleAPIConfig", summary: "Delete the Kubernetes API configuration", postponed: true},
+	"createNetwork":      {id: "createExternalNetwork", summary: "Create an external network"},
+	"listRouters":        {id: "listExampleRouters", summary: "List routers"},
+	"listSecurityGroups": {id: "listExampleSecurityGroups", summary: "List security groups"},
+	"listLoadBalancers":  {id: "listExampleLoadBalancers", summary: "List load balancers"},
+	"listFloatingIPs":    {id: "listExampleFloatingIPs", summary: "List floating IPs"},
+	"deleteNetwork":      {id: "deleteExampleNetwork", summary: "Delete a network", postponed: true},
+	"deleteNode":         {id: "deleteExampleNode", summary: "Delete a node", postponed: true},
+	"deleteAPIConfig":    {id: "deleteExampleAPIConfig", summary: "Delete the Kubernetes API configuration", postponed: true},
 }
 
 // of returns the repeat of an operation. A postponed one takes the original's examples.

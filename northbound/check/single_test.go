@@ -1,0 +1,101 @@
+package check
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvnet/handlers"
+	"kvnet/model"
+	"kvnet/model/state"
+	"kvnet/northbound/api"
+	"kvnet/southbound/reconcile"
+)
+
+// siteWithLinkDown has two VMs on a worker whose switches work. The link of the second is down.
+func siteWithLinkDown(t *testing.T) (c *checker, healthy, down *model.Port) {
+	t.Helper()
+	host := func(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, 0, n}) }
+	healthy, down = portIn("red", 1, w1Device), portIn("red", 2, w1Device)
+	objects := []model.Object{
+		worker(), &model.NodeStatus{Hostname: "w1", Life: 1, State: model.NodeComplete, InterfacesKnown: true},
+		&model.Network{ID: "red", Type: model.NetworkVXLAN, SegmentID: "10", MTU: 1400, CIDR: "10.1.0.0/24", GatewayIP: host(1),
+			IPPool: model.IPPool{Start: host(10), End: host(99)}},
+	}
+	observed := state.Observation{Hostname: "w1", Host: &model.Host{Hostname: "w1"}}
+	for _, p := range []*model.Port{healthy, down} {
+		p.IP = host(10 + p.MAC[5])
+		objects = append(objects, p,
+			&model.PortStatus{MAC: p.MAC, Life: 1, NetworkID: "red", DeviceID: w1Device, Interface: p.VMName, Bridge: "br-int"})
+		observed.Interfaces = append(observed.Interfaces, model.Interface{Hostname: "w1", Name: p.VMName, Bridge: "br-int", AttachedMAC: p.MAC, Up: p == healthy})
+	}
+	for _, o := range objects {
+		o.Revisions().Created = 1
+	}
+	db := state.New()
+	must(t, db.Replace(1, objects))
+	db.SwitchConnected(model.Switch{DPID: worker().IntegrationDPID(), Role: model.RoleMaster}, nil)
+	db.HostsObserved([]state.Observation{observed})
+	c = &checker{Sources: Sources{DB: db.Snapshot()}}
+	return c, c.DB.Port(healthy.MAC), c.DB.Port(down.MAC)
+}
+
+func TestAnObjectHasOnlyItsOwnFindings(t *testing.T) {
+	c, healthy, down := siteWithLinkDown(t)
+	expect(t, Object(c.Sources, healthy))
+	expect(t, Object(c.Sources, down), "problem plug: its link is down")
+	expect(t, Objects(c.Sources)(down), "problem plug: its link is down")
+}
+
+func TestAnObjectKeepsWhatOnlyTheCheckOfTheSiteSees(t *testing.T) {
+	c, healthy, down := siteWithLinkDown(t)
+	synctest.Test(t, func(t *testing.T) {
+		c.Latest = &Latest{}
+		c.storedInterfaces(down)
+		c.add(warning, "hosts", "node w1", "a host has said so", "correct the host").affectsObjects(linkToVM(healthy))
+		c.Latest.keep(c.roots(), newObjectChecker(c.Sources, c.byObject(nil)))
+
+		expect(t, Object(c.Sources, healthy), "warning hosts: a host has said so")
+		expect(t, Object(c.Sources, down), "problem plug: its link is down")
+		edited := *healthy
+		expect(t, Object(c.Sources, &edited))
+		time.Sleep(latestLifetime + time.Second)
+		expect(t, Object(c.Sources, healthy))
+	})
+}
+
+func TestAFindingThatAnotherObjectCausesEndsWithThatObjectsOwn(t *testing.T) {
+	c, healthy, _ := siteWithLinkDown(t)
+	c.Latest = &Latest{}
+	network := c.DB.Network("red")
+	waits := []reconcile.OwnerProblem{{
+		Owner:   handlers.OwnerOf("switching", "port", healthy.Key()),
+		Problem: &model.Problem{Code: model.CodeInvalid, Cause: model.RefOf(network), Field: "mtu", Message: "its mtu is invalid"},
+	}}
+	c.allWaiting(waits)
+	waiting := newObjectChecker(c.Sources, c.byObject(waits))
+	c.Latest.keep(c.roots(), waiting)
+	expect(t, waiting.findings(network), "warning waiting: its mtu is invalid")
+	expect(t, Object(c.Sources, network))
+}
+
+func TestAPortWithoutItsFirewallPolicyHasAProblem(t *testing.T) {
+	c, healthy, down := siteWithLinkDown(t)
+	waits := []reconcile.OwnerProblem{{Owner: handlers.OwnerOf("securitygroup", "port", healthy.Key()), Problem: model.NotFound(model.KindFirewallPolicy, "team")}}
+	x := newObjectChecker(c.Sources, c.byObject(waits))
+	expect(t, x.findings(healthy), "problem waiting: it does not exist | VM vm1")
+	expect(t, x.findings(down), "problem plug: its link is down")
+}
+
+func TestAFindingLinksToTheObjectsThatItNames(t *testing.T) {
+	var c checker
+	f := c.add(problem, "node", "node w1", "it is down", "start it")
+	for n := range byte(6) {
+		f.affectsObjects(linkToVM(portIn("red", n, "")))
+	}
+	got := c.rootCauses()[0]
+	if want := (api.Link{Text: "VM vm3", Kind: model.KindPort, Key: "02:00:00:00:00:03"}); len(got.Links) != 4 || got.Links[3] != want {
+		t.Errorf("%q has the links %+v, want four that end with %+v", got.Affects, got.Links, want)
+	}
+}
