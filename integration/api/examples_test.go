@@ -92,6 +92,42 @@ func TestSwaggerExamplesSucceedInThePagesOrder(t *testing.T) {
 	wantNoFindings(t, srv)
 }
 
+// The demo sends its users to the page. Its nodes do not run here, so the warnings are not compared.
+func TestSwaggerExamplesLeaveTheDemosObjectsAlone(t *testing.T) {
+	t.Parallel()
+	srv := startServer(t)
+	binary, err := server.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	kvnet := func(args ...string) string {
+		cmd := exec.CommandContext(t.Context(), binary, args...)
+		cmd.Dir = filepath.Join(testenv.Repository(t), "integration/cmd/demo/files")
+		cmd.Env = []string{"KVNET_URL=http://" + srv.REST, "KVNET_PASSWORD=rocks"}
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("kvnet %q: %v\n%s", args, err, out)
+		}
+		return string(out)
+	}
+	apply := []string{"apply", "-f", "nodes.yaml", "-f", "app.yaml", "-f", "balancer.yaml"}
+	kvnet(apply...)
+	before := kvnet(apply...)
+	collision := regexp.MustCompile(`outside of|192\.0\.2\.1[12]\b|older`)
+	for _, op := range pageOperations(t, srv) {
+		if op.ID == "streamEvents" || op.blank() != nil {
+			continue
+		}
+		target, body := op.request()
+		if warnings := send(t, srv, op.method, target, body); slices.ContainsFunc(warnings, collision.MatchString) {
+			t.Errorf("%s %s warns: %q", op.method, target, warnings)
+		}
+	}
+	if after := kvnet(apply...); after != before {
+		t.Errorf("applying the demo's files again prints\n%swant\n%s", after, before)
+	}
+}
+
 func TestReferenceExamplesLeaveNothingToFix(t *testing.T) {
 	t.Parallel()
 	testenv.NeedPrograms(t, "curl")

@@ -87,6 +87,7 @@ for (const { name, base, id, balancer } of places) {
         await docs.picture(`description-${titles.length}`);
       }
       assert.deepEqual(titles, ['KubeVirt Networking API', 'KubeVirt Node API', 'kvnet API']);
+      assert.deepEqual(await docs.descriptions(), titles, 'the menu has other names than the introductions');
     });
 
     await t.test('without a password the answer is 401, and the browser asks nothing', async () => {
@@ -130,6 +131,20 @@ for (const { name, base, id, balancer } of places) {
       await stream.locator('.responses-inner').waitFor();
       assert.equal(await stream.locator('.try-out__btn').count(), 0);
       await docs.picture('stream');
+    });
+
+    await t.test('the model of a body shows no internals of the page', async () => {
+      const call = docs.operation('createRouter');
+      await call.locator('.opblock-summary-control').click();
+      await call.locator('[data-name=model]').first().click();
+      await call.getByText('enableSnat').first().waitFor();
+      await docs.pictureOf('createRouter', 'model');
+      assert.doesNotMatch(await call.textContent(), /OrderedMap|List \[/);
+    });
+
+    await t.test('routers and load balancers are listed where they are created', async () => {
+      assert.equal((await docs.tryOut('listExampleRouters')).status, 200);
+      assert.match((await docs.tryOut('listExampleLoadBalancers')).body, new RegExp(balancer));
     });
 
     await t.test('the address of the server leads to the page', async () => {

@@ -53,8 +53,9 @@ test('an object says once what its rules wait for', async () => {
   await eventually(async () => {
     const { waiting } = await read('/kvnet/v1/flows');
     assert.ok(waiting.filter((w) => w.for === 'a gateway node to run router early').length > 1);
-    assert.equal(await status.region('Warnings').getByText('a gateway node to run router early').count(), 1);
+    assert.equal(await status.region('OpenFlow rules').getByText('a gateway node to run router early').count(), 1);
   });
+  await status.sees('no gateway node is available', status.region('Findings').filter({ has: page.locator('.badge.problem') }));
   await remove('router', 'early');
   await remove('network', 'early');
 });
@@ -259,8 +260,8 @@ test('members that are DOWN show on the page of their load balancer, in its even
     rules: [{ protocol: 'TCP', portRangeMin: 81, portRangeMax: 81 }], healthCheck: { type: 'TCP', interval: 1 },
   });
   await status.go('#/loadbalancer/shop/api');
-  await status.sees(/10.1.0.11 is DOWN.*VM web-1/, status.region('Warnings'));
-  await status.sees(/10.1.0.13 is DOWN.*VM web-3/, status.region('Warnings'));
+  await status.sees(/10.1.0.11 is DOWN.*VM web-1/, status.region('Findings'));
+  await status.sees(/10.1.0.13 is DOWN.*VM web-3/, status.region('Findings'));
   await status.region('Events').locator('ins.problem', { hasText: 'DOWN' }).first().waitFor();
   await status.picture('members-down');
 

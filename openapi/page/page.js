@@ -48,6 +48,14 @@ function forPage(text) {
 }
 
 const ours = () => ({
+  wrapComponents: {
+    // The tab Model would print an example as "OrderedMap { … }" or "List [ … ]". That of a body has a tab of its own.
+    Property: (Original, { React, Im }) => (props) => {
+      if (Im.Map.isMap(props.propVal)) return null;
+      const propVal = Im.List.isList(props.propVal) ? JSON.stringify(props.propVal) : props.propVal;
+      return React.createElement(Original, { ...props, propVal });
+    },
+  },
   statePlugins: {
     auth: {
       wrapActions: {
@@ -70,9 +78,9 @@ const ours = () => ({
 window.ui = SwaggerUIBundle({
   dom_id: '#page',
   urls: [
-    { name: 'ONOS: KubeVirt Networking', url: 'apis/onos/kubevirtnetworking/swagger.json' },
-    { name: 'ONOS: KubeVirt Node', url: 'apis/onos/kubevirtnode/swagger.json' },
-    { name: 'kvnet: what it adds', url: 'apis/kvnet/v1/swagger.json' },
+    { name: 'KubeVirt Networking API', url: 'apis/onos/kubevirtnetworking/swagger.json' },
+    { name: 'KubeVirt Node API', url: 'apis/onos/kubevirtnode/swagger.json' },
+    { name: 'kvnet API', url: 'apis/kvnet/v1/swagger.json' },
   ],
   validatorUrl: null,
   deepLinking: true,

@@ -1,6 +1,6 @@
 // Command lab runs a command beside kvnet servers with an empty store, and hosts with real
 // switches, all in network namespaces of their own. UI_LAB_URL is the address of the routes in
-// routes.go, through which the command reaches the servers and changes the lab.
+// routes.go, through which the command reaches the servers and changes the lab. UI_LAB_BINARY is kvnet.
 package main
 
 import (
@@ -59,7 +59,7 @@ func run(binary string, serverCount int, command []string) (err error) {
 
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.Env = append(os.Environ(), "UI_LAB_URL="+front.URL)
+	cmd.Env = append(os.Environ(), "UI_LAB_URL="+front.URL, "UI_LAB_BINARY="+binary)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
 	if err := cmd.Run(); err != nil {

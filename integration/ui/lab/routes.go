@@ -66,7 +66,12 @@ func routes(hosts *lab.Bare, servers []*server.Server) http.Handler {
 		action(name+"/kill", func(context.Context, *http.Request) error { return hosts.Node(name).KillSwitch() })
 		action(name+"/start", func(ctx context.Context, _ *http.Request) error { return hosts.Node(name).StartSwitch(ctx) })
 	}
+	action("vms/{name}/link-down", func(ctx context.Context, r *http.Request) error {
+		return hosts.Host(r.PathValue("name")).IP(ctx, "link", "set", "eth0", "down")
+	})
 	for _, name := range hosts.Workers {
+		action(name+"/unplug", func(ctx context.Context, _ *http.Request) error { return hosts.Node(name).Unplug(ctx) })
+		action(name+"/plug", func(ctx context.Context, _ *http.Request) error { return hosts.Node(name).Plug(ctx) })
 		action(name+"/vms", func(ctx context.Context, r *http.Request) error {
 			var v vm
 			if err := json.NewDecoder(r.Body).Decode(&v); err != nil {

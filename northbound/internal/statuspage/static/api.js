@@ -64,3 +64,9 @@ export async function get(path, signal, parameters = {}) {
   const response = await open(path + query(parameters), AbortSignal.any([signal, AbortSignal.timeout(requestTimeout)]));
   return response.json();
 }
+
+/** Reads one object from a route. A browser would remove the names "." and ".." from a path. */
+export function getObject(route, kind, key, signal) {
+  const isDots = key === '.' || key === '..';
+  return get(`kvnet/v1/${route}/${kind}/${isDots ? '-' : encodeURIComponent(key)}`, signal, { exactKey: isDots && key });
+}

@@ -30,3 +30,23 @@ export const objectURL = (kind, key) => `#/${kind}/${encodeURIComponent(key).rep
 export const viewURL = (view, parameters = {}) => `#/${view}${query(parameters)}`;
 
 export const objectLink = (kind, key, text = key) => h('a', { href: objectURL(kind, key) }, text);
+
+/** Turns the parts of a text that stand for objects into links. The links are in the order of the text. */
+export function linked(text, links = []) {
+  const parts = [];
+  let done = 0;
+  for (const link of links) {
+    const isWhole = (at) => /^ ?$/.test(text.charAt(at - 1)) && /^[ ,;:]?$/.test(text.charAt(at + link.text.length));
+    let at = text.indexOf(link.text, done);
+    while (at >= 0 && at < text.length && !isWhole(at)) at = text.indexOf(link.text, at + 1);
+    if (at < 0) continue;
+    parts.push(text.slice(done, at), objectLink(link.kind, link.key, link.text));
+    done = at + link.text.length;
+  }
+  return [parts, text.slice(done)];
+}
+
+/** The destination of a trace that stands for one object. A port's key is its MAC, and other names can be shared. */
+export const traceDestination = (kind, key) => (kind === 'port' ? key : `${kind}:${key}`);
+
+export const setTitle = (title) => { document.title = `${title} · kvnet`; };

@@ -5,8 +5,12 @@ import { h, update } from './dom.js';
 /** The server sends a keep-alive every 15 s. */
 const silenceLimit = 40_000;
 const retryDelay = 2_000;
-/** After a load, wait this many times its duration, so that a busy server is asked less often. */
+/**
+ * After a load, wait this many times the shortest duration of the last few, so that a busy server is asked less often.
+ * One slow load only says that the server has stalled, after which its response is the most likely to be outdated.
+ */
 const restFactor = 4;
+const timedLoads = 3;
 const shortestRest = 500;
 const longestRest = 60_000;
 /** Changes come in bursts, and the leader may learn of one a moment after this server. */
@@ -63,6 +67,7 @@ async function readStream(signal, connected) {
   try {
     const response = await open('kvnet/v1/events', AbortSignal.any([signal, stream.signal]));
     connected();
+    changes.dispatchEvent(new Event('connect'));
     announceChange(); // events may have been missed
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let partialLine = '';
@@ -108,18 +113,21 @@ export function live(signal, load, render, { period = 10_000, loading = 'Loading
   }
 
   (async () => {
+    const durations = Array(timedLoads).fill(0);
     while (!signal.aborted) {
       const [loadedVersion, began] = [version, performance.now()];
       let next = period;
       let rest = shortestRest;
       try {
         show(await load());
-        rest = Math.max(rest, restFactor * (performance.now() - began));
+        durations.shift();
+        durations.push(performance.now() - began);
+        rest = Math.max(rest, restFactor * Math.min(...durations));
       } catch (error) {
         if (!signal.aborted && !fail(error)) next = retryDelay;
       }
       content.removeAttribute('aria-busy');
-      await wait(signal, Math.min(rest, longestRest));
+      await wait(signal, Math.min(rest, longestRest), changes, 'connect');
       if (version === loadedVersion) await wait(signal, next, changes, 'change');
       await wait(signal, settleTime);
       await untilVisible(signal);

@@ -2,13 +2,16 @@
 import { session, signedIn, signIn, signOut } from './api.js';
 import { badge, clock, h, present } from './dom.js';
 import { eventsView } from './events.js';
-import { kinds, viewURL } from './kinds.js';
+import { kinds, setTitle, viewURL } from './kinds.js';
 import { followEvents } from './live.js';
 import { objectView } from './object.js';
 import { overviewView } from './overview.js';
 import { searchView } from './search.js';
+import { topView } from './top.js';
 import { topologyView } from './topology.js';
 import { traceView } from './trace.js';
+
+const scrollPause = 200;
 
 const $ = (selector) => document.querySelector(selector);
 const main = $('main');
@@ -16,7 +19,7 @@ const searchField = $('#search input');
 
 /** A view takes a route and a signal that ends it, and returns {title, content}. */
 const views = new Map([
-  ['', overviewView], ['topology', topologyView], ['search', searchView], ['events', eventsView], ['trace', traceView],
+  ['', overviewView], ['topology', topologyView], ['search', searchView], ['traffic', topView], ['events', eventsView], ['trace', traceView],
   ...[...kinds.keys()].map((kind) => [kind, objectView]),
 ]);
 
@@ -44,16 +47,38 @@ function showView() {
   viewLifetime = new AbortController();
   const route = currentRoute();
   const { title, content } = (views.get(route.view) ?? unknownView)(route, viewLifetime.signal);
-  document.title = `${title} · kvnet`;
+  setTitle(title);
   main.replaceChildren(...present(content));
   for (const link of document.querySelectorAll('header nav a')) {
-    link.ariaCurrent = link.hash === viewURL(kinds.has(route.view) ? 'search' : route.view) ? 'page' : null;
+    link.ariaCurrent = link.getAttribute('href') === viewURL(kinds.has(route.view) ? 'search' : route.view) ? 'page' : null;
   }
   if (document.activeElement !== searchField) {
     searchField.value = route.parameters.q ?? '';
     main.focus({ preventScroll: true });
   }
+  restoreScroll(viewLifetime.signal);
+}
+
+/** Goes to the top of a new view, or to where the user left one of the history, once that has its height again. */
+function restoreScroll(signal) {
+  const top = history.state?.top ?? 0;
   scrollTo(0, 0);
+  const remember = () => {
+    let timer;
+    addEventListener('scroll', () => { // browsers limit the rate of replaceState
+      clearTimeout(timer);
+      timer = setTimeout(() => signal.aborted || history.replaceState({ top: scrollY }, ''), scrollPause);
+    }, { signal });
+    main.addEventListener('click', () => history.replaceState({ top: scrollY }, ''), { signal });
+  };
+  const loading = new MutationObserver(() => {
+    if (main.querySelector('[aria-busy]')) return;
+    loading.disconnect();
+    if (top > 0) scrollTo(0, top);
+    remember();
+  });
+  loading.observe(main, { subtree: true, attributeFilter: ['aria-busy'] });
+  signal.addEventListener('abort', () => loading.disconnect());
 }
 
 function showConnection(connected) {
@@ -80,7 +105,7 @@ function showSignIn(message = '') {
   sessionLifetime.abort();
   viewLifetime.abort();
   main.replaceChildren();
-  document.title = 'Sign in · kvnet';
+  setTitle('Sign in');
   $('#app').hidden = true;
   $('#sign-in').hidden = false;
   $('#sign-in-error').textContent = message;
@@ -112,11 +137,9 @@ let typing;
 function search() {
   clearTimeout(typing);
   const { view, parameters } = currentRoute();
-  if (view === 'search') { // one history entry for a whole word
-    location.replace(viewURL('search', { ...parameters, q: searchField.value, offset: 0 }));
-  } else {
-    location.assign(viewURL('search', { q: searchField.value }));
-  }
+  const url = viewURL('search', { q: searchField.value }); // the field finds everything, whatever the list was filtered by
+  if (view === 'search' && parameters.q) location.replace(url); // one history entry for a whole word
+  else location.assign(url);
 }
 
 searchField.addEventListener('input', () => {
@@ -158,6 +181,7 @@ $('#theme').addEventListener('click', () => {
 });
 
 showTheme(localStorage.getItem('kvnet-theme') ?? 'auto');
+history.scrollRestoration = 'manual';
 addEventListener('hashchange', showView);
 if (signedIn()) showApp();
 else showSignIn();

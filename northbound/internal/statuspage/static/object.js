@@ -1,8 +1,9 @@
 // The page of one object: what kvnet describe prints.
-import { get } from './api.js';
+import { getObject } from './api.js';
 import { badge, card, counted, disclosure, empty, h, muted, number, table, update } from './dom.js';
 import { eventsTable } from './events.js';
-import { icon, kindLabel, kinds, objectLink, viewURL } from './kinds.js';
+import { finding } from './finding.js';
+import { icon, kindLabel, kinds, linked, objectLink, objectURL, setTitle, traceDestination, viewURL } from './kinds.js';
 import { live } from './live.js';
 import { trafficPanel } from './traffic.js';
 
@@ -13,8 +14,7 @@ const mostRows = 200;
 /** The kinds that fields and details refer to, by their names. */
 const references = new Map([
   ['networkId', 'network'], ['networkName', 'network'], ['internal', 'network'], ['external.network', 'network'],
-  ['routerName', 'router'], ['router', 'router'], ['external network of', 'router'],
-  ['securityGroups', 'security-group'], ['used as remote group by', 'security-group'],
+  ['routerName', 'router'], ['router', 'router'], ['external network of', 'router'], ['peerings.router', 'router'],
   ['firewall policies', 'firewall-policy'], ['quarantined by', 'firewall-policy'], ['networks', 'network'], ['ports', 'port'],
   ['load balancers', 'loadbalancer'], ['member of', 'loadbalancer'], ['forwards to load balancer', 'loadbalancer'],
   ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['migration target', 'node'], ['forwards to port', 'port'],
@@ -26,39 +26,57 @@ export function objectView({ view: kind, key }, signal) {
   const actions = h('div.actions');
   // Warnings go above the traffic, which has its own requests.
   const warnings = h('div.warnings');
+  let latest = {};
   async function load() {
     try {
-      return await get(`kvnet/v1/describe/${kind}/${encodeURIComponent(key)}`, signal);
+      return await getObject('describe', kind, key, signal);
     } catch (error) {
       if (error.status === 404) warnings.replaceChildren();
       throw error;
     }
   }
   function render(story) {
-    if (kind === 'port') heading.textContent = [story.object.vmNamespace, story.object.vmName || key].filter(Boolean).join('/');
-    label.textContent = kindLabel(kind, story.object.vmName);
-    if (!actions.hasChildNodes()) actions.append(...actionsOf(kind, key, story.object).map(([text, href]) => h('a.button', { href }, text)));
-    update(warnings, troubleCard(story));
-    const spec = { ...story.spec ?? story.object }; // the leader may be of an older version
+    const { object, groupNames = {} } = story;
+    latest = story;
+    // A VM's name leads here too, but only its MAC stays with the port.
+    const mac = kind === 'port' && object.macAddress.toLowerCase();
+    if (mac && mac !== key && !signal.aborted) location.replace(objectURL(kind, mac));
+    if (kind === 'port') heading.textContent = [object.vmNamespace, object.vmName || key].filter(Boolean).join('/');
+    if (kind === 'security-group') heading.textContent = groupName(key, groupNames);
+    label.textContent = kindLabel(kind, object.vmName);
+    if (!signal.aborted) setTitle(`${label.textContent} ${heading.textContent}`);
+    update(actions, actionsOf(kind, key, object).map(([text, href]) => h('a.button', { href }, text)));
+    update(warnings, findingsCard(story));
+    const spec = { ...story.spec ?? object }; // the leader may be of an older version
     if (story.securityRules || story.firewallRules) delete spec.rules;
-    const columns = h('div.columns', {}, card('Spec', muted(`From ${story.origin}`), fields(spec)), statusCard(story));
+    const columns = h('div.columns', {}, card('Spec', muted(`From ${story.origin}`), fields(spec, groupNames)), statusCard(story));
     const rules = [firewallRulesCard(kind, story), securityRulesCard(kind, story)];
     return [kind === 'port' ? [columns, rules] : [rules, columns], eventsCard(story), flowsCard(story)];
   }
+  const names = {
+    group: (id) => groupLink(id, latest.groupNames),
+    member(address) {
+      const port = latest.decided?.find((d) => d.name === `member ${address}`)?.links?.[0];
+      return port ? objectLink(port.kind, port.key, address) : address;
+    },
+  };
   return {
     title: `${kinds.get(kind).one} ${key}`,
     content: [
       h('div.title', {}, h('div', {}, h('p.label', {}, icon(kind), label), heading), actions),
       warnings,
-      trafficPanel(kind, key, signal),
+      trafficPanel(kind, key, names, signal),
       live(signal, load, render),
     ],
   };
 }
 
+const groupName = (id, groupNames = {}) => (Object.hasOwn(groupNames, id) ? groupNames[id] : id);
+const groupLink = (id, groupNames) => objectLink('security-group', id, groupName(id, groupNames));
+
 function actionsOf(kind, key, object) {
   const topology = (scope) => ['Topology', viewURL('topology', scope)];
-  const traceTo = ['Trace to here', viewURL('trace', { to: key })];
+  const traceTo = ['Trace to here', viewURL('trace', { to: traceDestination(kind, key) })];
   const ports = (scope) => ['VM ports', viewURL('search', { kind: 'port', ...scope })];
   switch (kind) {
     case 'router': return [topology({ router: key }), ports({ router: key })];
@@ -70,17 +88,7 @@ function actionsOf(kind, key, object) {
   }
 }
 
-function troubleCard({ problems = [], warnings = [], waiting = [] }) {
-  // Several owners of rules often wait for the same thing.
-  const waits = [...Map.groupBy(waiting, (w) => w.for)];
-  const items = [
-    ...problems.map((text) => ['problem', text, 'problem']),
-    ...warnings.map((text) => ['warning', text]),
-    ...waits.map(([what, list]) => ['waiting for', h('span', { title: `OpenFlow rules of ${list.map((w) => w.owner).join(', ')}` }, what)]),
-  ];
-  const item = ([label, text, tone = 'warning']) => h('article.finding', {}, badge(tone, label), h('p', {}, text));
-  return items.length > 0 && h('section.card', { 'aria-label': 'Warnings' }, shortened('warnings', items, item));
-}
+const findingsCard = ({ findings = [] }) => findings.length > 0 && h('section.card', { 'aria-label': 'Findings' }, shortened('findings', findings, finding));
 
 /** Renders the first items of a list, and the others on request. */
 function shortened(key, list, render) {
@@ -95,27 +103,28 @@ const omitted = (list) => list.length > mostRows && empty(h('code', {}, 'kvnet d
 
 const pairs = (list) => h('dl', {}, list.map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]));
 
-const fields = (object, prefix = '') => pairs(Object.entries(object).map(([name, value]) => [name, fieldValue(prefix + name, value)]));
+const fields = (object, groupNames, prefix = '') =>
+  pairs(Object.entries(object).map(([name, value]) => [name, fieldValue(prefix + name, value, groupNames)]));
 
-function fieldValue(name, value) {
+function fieldValue(name, value, groupNames) {
   if (Array.isArray(value)) {
-    return value.length ? value.map((item) => h('div.item', {}, fieldValue(name, item))) : muted('none');
+    return value.length ? value.map((item) => h('div.item', {}, fieldValue(name, item, groupNames))) : muted('none');
   }
-  if (value !== null && typeof value === 'object') return fields(value, `${name}.`);
+  if (value !== null && typeof value === 'object') return fields(value, groupNames, `${name}.`);
+  if (name === 'securityGroups') return h('code', {}, groupLink(value, groupNames));
   return h('code', {}, references.has(name) && value ? objectLink(references.get(name), value) : String(value));
 }
 
-function detailValue({ name, value, list }) {
-  if (!list) return value; // the leader is of an older version
+const detailName = ({ name, links }) => (name.startsWith('peering with ') ? linked(name, links) : name);
+
+function detailValue({ name, value, list, links }) {
+  if (links || !list) return linked(value, links);
   if (!list.items) return muted(value);
-  const link = (text) => {
-    if (references.has(name)) return objectLink(references.get(name), text);
-    return ['VMs', 'pods', 'floating IP', 'floating IPs'].includes(name) ? h('a', { href: viewURL('search', { q: text }) }, text) : text;
-  };
+  const link = (text) => (references.has(name) ? objectLink(references.get(name), text) : text);
   return [list.items.map((text, i) => [i > 0 && ', ', link(text)]), list.omitted > 0 && muted(`, and ${list.omitted} more`)];
 }
 
-const statusCard = ({ decided = [] }) => decided.length > 0 && card('Status', null, pairs(decided.map((d) => [d.name, detailValue(d)])));
+const statusCard = ({ decided = [] }) => decided.length > 0 && card('Status', null, pairs(decided.map((d) => [detailName(d), detailValue(d)])));
 
 function firewallRulesCard(kind, { firewallRules: rules = [] }) {
   if (rules.length === 0) return false;
@@ -132,17 +141,17 @@ function firewallRulesCard(kind, { firewallRules: rules = [] }) {
     rest.length > 0 && disclosure('firewall rules', `${number(rest.length)} more`, () => table(headings, rest.map(row))));
 }
 
-function securityRulesCard(kind, { securityRules: rules = [] }) {
+function securityRulesCard(kind, { securityRules: rules = [], groupNames }) {
   if (kind !== 'security-group' && rules.length === 0) return false;
   const headings = ['Direction', 'Family', 'Protocol', 'Ports', 'Remote', kind === 'port' ? 'Group' : 'Rule'];
   const row = (r) => [
     r.direction, r.family, r.protocol, r.ports ? h('code', {}, r.ports) : muted('all'),
     [
       muted(r.direction === 'egress' ? 'to ' : 'from '),
-      (r.cluster && 'the cluster') || (r.remoteGroup && ['group ', objectLink('security-group', r.remoteGroup)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
+      (r.cluster && 'the cluster') || (r.remoteGroup && ['group ', groupLink(r.remoteGroup, groupNames)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
       r.noEffect && h('p.reason', {}, badge('warning', 'no effect'), ' ', r.noEffect),
     ],
-    kind === 'port' ? objectLink('security-group', r.group) : muted(r.id),
+    kind === 'port' ? groupLink(r.group, groupNames) : muted(r.id),
   ];
   const sorted = rules.toSorted((a, b) => b.direction.localeCompare(a.direction)); // ingress first
   const rest = sorted.slice(firstSecurityRules);
@@ -151,13 +160,16 @@ function securityRulesCard(kind, { securityRules: rules = [] }) {
     rest.length > 0 && disclosure('security rules', `${number(rest.length)} more`, () => table(headings, rest.map(row))));
 }
 
-function flowsCard({ flows = [], switches = {} }) {
-  if (flows.length === 0) return false;
+function flowsCard({ flows = [], switches = {}, waiting = [], rulesError }) {
+  if (flows.length + waiting.length === 0 && !rulesError) return false;
+  // Several owners of rules often wait for the same thing.
+  const waits = shortened('waits', [...Map.groupBy(waiting, (w) => w.for)], ([what, list]) =>
+    h('p.wait', { title: list.map((w) => w.owner).join(', ') }, badge('neutral', 'waiting for'), ' ', what));
   const bridge = (flow) => switches[flow.switch] ?? flow.switch;
   const tones = { installed: 'ok', pending: 'neutral' };
   const groups = [...Map.groupBy(flows, (f) => `${bridge(f)} ${f.state} ${f.reason}`)]
     .sort(([a, [x]], [b, [y]]) => (x.state === 'installed') - (y.state === 'installed') || a.localeCompare(b));
-  return card('OpenFlow rules', muted(counted(flows.length, 'rule')), shortened('rules', groups, ([key, list]) => {
+  return card('OpenFlow rules', muted(counted(flows.length, 'rule')), rulesError && empty(`They are not known: ${rulesError}`), waits, shortened('rules', groups, ([key, list]) => {
     const { state, reason } = list[0];
     return disclosure(key, [h('code.bridge', {}, bridge(list[0])), ' ', badge(tones[state] ?? 'problem', `${number(list.length)} ${state}`), ' ', reason], () => [
       h('ul.rules', {}, list.slice(0, mostRows).map((f) => h('li', {}, muted(f.owner), h('code', {}, f.rule)))),

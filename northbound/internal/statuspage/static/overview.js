@@ -1,6 +1,7 @@
 // The overview: the findings of kvnet check, then servers, gateways and nodes.
 import { get } from './api.js';
 import { badge, card, clock, counted, disclosure, empty, h, muted, number, table } from './dom.js';
+import { finding } from './finding.js';
 import { icon, kinds, objectLink, viewURL } from './kinds.js';
 import { live } from './live.js';
 
@@ -59,15 +60,6 @@ function byCheck(findings) {
       ]),
     ];
   });
-}
-
-function finding({ severity, subject, found, affects, action, cure, kind, key }) {
-  const line = (label, text) => Boolean(text) && h('p.remedy', {}, h('span', {}, `${label}: `), text);
-  return h('article.finding', {},
-    badge(severity === 'skipped' ? 'neutral' : severity, severity),
-    h('div', {},
-      h('p', {}, h('strong', {}, kinds.has(kind) ? objectLink(kind, key, subject) : subject), ': ', found),
-      line('Affects', affects), line("kvnet's action", action), line('What to do', cure)));
 }
 
 /** A card with a table whose rows are {healthy, cells}. Unhealthy ones come first. */

@@ -64,7 +64,7 @@ function picker(choices, chosen) {
 }
 
 /** A small box has only the name and one address. The rest is in its tooltip. */
-function objectBox({ object, external, floatingIps = [] }, small, namespace) {
+function objectBox({ object, external, floatingIps = [], peeringWaits }, small, namespace) {
   const { kind, key, name, addresses = [], details = [], severity = '', reason } = object;
   const detail = kind === 'port' ? object.node && `on ${object.node}` : details[0];
   const ipv6 = addresses.slice(1).filter((address) => address.includes(':'));
@@ -79,6 +79,7 @@ function objectBox({ object, external, floatingIps = [] }, small, namespace) {
     facts.filter(Boolean).map((text) => muted(text)),
     floatingIps.length > 0 && h('span.floating', {}, icon('floating-ip'), floatingIps[0], floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
     reason && h('span.why', {}, reason),
+    !reason && peeringWaits && muted('a peering is Waiting'),
   ];
   const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floatingIps.map((ip) => `floating IP ${ip}`), reason];
   const title = description.filter(Boolean).join('\n');
@@ -123,7 +124,8 @@ function draw({ vertices, edges }) {
   const small = vertices.filter((v) => v.object?.kind === 'port').length > fewPorts;
   const boxes = [];
   const memberLanes = new Map(); // how far the lines of each load balancer are from those of the first in its network
-  const box = (i, ...style) => (boxes[i] = vertices[i].object ? objectBox(vertices[i], ...style) : omittedBox(vertices[i].omitted));
+  const waits = (i) => edges.some((e) => e.peering === 'Waiting' && (e.from === i || e.to === i));
+  const box = (i, ...style) => (boxes[i] = vertices[i].object ? objectBox({ ...vertices[i], peeringWaits: waits(i) }, ...style) : omittedBox(vertices[i].omitted));
   const band = ({ network, hosts }) => {
     const namespace = /^.*\//s.exec(vertices[network].object?.key)?.[0];
     const grid = h(`div.hosts.${small ? 'small' : ''}`, {}, hosts.map((i) => box(i, small, namespace)));

@@ -1,11 +1,13 @@
 // The trace of a packet and of its reply: what kvnet trace prints, drawn as a path. Nothing is sent.
 import { get } from './api.js';
 import { card, disclosure, empty, h, muted } from './dom.js';
-import { icon, viewURL } from './kinds.js';
+import { icon, traceDestination, viewURL } from './kinds.js';
 import { live } from './live.js';
 
 const suggestionCount = 12;
 const typingPause = 150;
+/** As a source, these are not the names of VMs. */
+const reservedWords = ['outside', 'cluster'];
 
 export function traceView({ parameters }, signal) {
   const { from, to, tcp, udp, ipv6 } = parameters;
@@ -31,7 +33,9 @@ function form({ from, to, tcp, udp, ipv6 }, signal) {
     event.preventDefault();
     const fields = event.target.elements;
     const ends = { from: fields.from.value.trim(), to: fields.to.value.trim() };
-    location.assign(viewURL('trace', { ...ends, [protocol.value]: !port.disabled && port.value, ipv6: family.value }));
+    const url = viewURL('trace', { ...ends, [protocol.value]: !port.disabled && port.value, ipv6: family.value });
+    if (url === location.hash) dispatchEvent(new HashChangeEvent('hashchange')); // the same trace again
+    else location.assign(url);
   }
   return h('form.card.trace-form', { onsubmit },
     endField('From', from, 'VM, MAC, address or “outside”', ['port'], ['outside'], signal),
@@ -51,8 +55,9 @@ function endField(label, value, placeholder, suggestedKinds, words, signal) {
     const pages = await Promise.all(suggestedKinds.map((kind) => get('kvnet/v1/search', signal, { q, kind, limit: suggestionCount }))).catch(() => []);
     if (input.value !== q) return;
     const objects = pages.flatMap((page) => page.objects);
-    // A name that several objects have would be refused.
-    const handle = (o) => (objects.filter((other) => other.name === o.name).length > 1 ? o.key : o.name);
+    // A VM's name is enough if no other port has it.
+    const isShared = (o) => reservedWords.includes(o.name) || objects.some((other) => other !== o && other.kind === 'port' && other.name === o.name);
+    const handle = (o) => (o.kind === 'port' && !isShared(o) ? o.name : traceDestination(o.kind, o.key));
     list.replaceChildren(
       ...words.map((word) => h('option', { value: word })),
       ...objects.map((o) => h('option', { value: handle(o) }, [o.name, ...o.addresses ?? [], ...o.details ?? []].join(' · '))));
@@ -66,15 +71,20 @@ function endField(label, value, placeholder, suggestedKinds, words, signal) {
   return h('label.wide', {}, label, input, list);
 }
 
-function result({ works, request, answer: reply, notes = [] }) {
+function result({ works, request, answer: reply, notes = [], unreachable = [] }) {
   const failed = [request, reply].find((way) => way && !way.arrives);
   let verdict = 'The rules let the packet and its reply pass';
   if (failed) verdict = failed === request ? 'The packet does not arrive' : 'The packet arrives, but its reply does not';
+  let tone = works ? 'ok' : 'problem';
+  if (unreachable.length > 0) {
+    verdict += `, ${failed ? 'and' : 'but'} ${unreachable.length === 1 ? `node ${unreachable[0]} is` : `the nodes ${unreachable.join(', ')} are`} unreachable`;
+    tone = 'problem';
+  }
   return [
     h('section.card', { 'aria-label': 'Result' },
-      h(`div.verdict.${works ? 'ok' : 'problem'}`, { role: 'status' }, h('div', {}, h('h2', {}, verdict), failed && h('p', {}, failed.end)))),
-    wayCard('Packet', request, reply),
-    reply && wayCard('Reply', reply, request),
+      h(`div.verdict.${tone}`, { role: 'status' }, h('div', {}, h('h2', {}, verdict), failed && h('p', {}, failed.end)))),
+    wayCard('Packet', request, reply, unreachable),
+    reply && wayCard('Reply', reply, request, unreachable),
     notes.length > 0 && card('Notes', null, h('ul.notes', {}, notes.map((note) => h('li', {}, note)))),
   ];
 }
@@ -91,10 +101,10 @@ function visitsOf(steps) {
 
 const isLink = (step) => step.table === undefined;
 
-function wayCard(title, way, opposite) {
+function wayCard(title, way, opposite, unreachable) {
   const visits = visitsOf(way.steps ?? []);
   return card(title, h('code.muted', {}, way.packet),
-    h('div.scroll.canvas', {}, path(way, visits, opposite)),
+    h('div.scroll.canvas', {}, path(way, visits, opposite, unreachable)),
     h('div.steps', {}, visits.map((visit, i) => stepList(visit, !way.arrives && i === visits.length - 1))),
     way.arrives && h('p.ending', {}, way.end),
     visits.length > 0 && disclosure(title, 'OpenFlow rules of all steps', () =>
@@ -102,23 +112,28 @@ function wayCard(title, way, opposite) {
 }
 
 /** The receiver is the sender of the opposite direction, which may be absent. */
-function path(way, visits, opposite) {
+function path(way, visits, opposite, unreachable) {
   const receiver = opposite?.sender;
   const endIcon = (direction) => (direction?.fromVm ? 'port' : 'outside');
   const hops = [
     { kind: endIcon(way), name: way.sender, detail: 'sender' },
     ...visits.map(({ node, steps }) => ({
       kind: 'node', name: node, detail: [...new Set(steps.map((s) => s.bridge))].join(' → '),
-      link: steps.at(-1).via,
+      link: steps.at(-1).via, isUnreachable: unreachable.includes(node),
     })),
   ];
-  if (way.arrives) hops.push({ kind: endIcon(opposite), name: receiver || way.destination, detail: receiver ? way.destination : 'receiver' });
+  if (way.responder) {
+    hops.push({ kind: way.responder.kind, name: way.responder.text, detail: `replies from ${way.source}` });
+  } else if (way.arrives) {
+    hops.push({ kind: endIcon(opposite), name: receiver || way.destination, detail: receiver ? way.destination : 'receiver' });
+  }
   const last = hops.at(-1);
   return h('ol.path', {}, hops.map((hop) => {
     const outcome = hop === last ? (way.arrives && 'ok') || 'problem' : '';
     return h('li', {},
-      h(`div.hop.${outcome}`, {},
+      h(`div.hop.${hop.isUnreachable ? 'problem' : outcome}`, {},
         h('strong', {}, icon(hop.kind), hop.name), muted(hop.detail),
+        hop.isUnreachable && h('span.why', {}, 'unreachable'),
         outcome === 'problem' && h('span.why', {}, way.end)),
       hop !== last && h('span.arrow', {}, hop.link));
   }));

@@ -1,12 +1,11 @@
 // The traffic of one object. The server has only totals, so the graphs begin when the view is opened.
-import { get } from './api.js';
+import { getObject } from './api.js';
 import { badge, card, h, muted, number, svg, table } from './dom.js';
-import { isPod, viewURL } from './kinds.js';
+import { isPod, objectLink } from './kinds.js';
 import { live } from './live.js';
+import { perSecond, rates, scaled, spanOf, spans, withSample } from './rates.js';
 
-/** In milliseconds. Switches update their counters twice a second, so closer samples would give erratic rates. */
 const period = 2_000;
-const shortestInterval = 1_500;
 const shownTime = 120_000;
 
 /** The counters that each kind has, with their labels. */
@@ -19,44 +18,24 @@ const counters = new Map([
 
 const podCounters = { sent: 'Sent by the pod', received: 'Received by the pod' };
 
-export function trafficPanel(kind, key, signal) {
+/** names has functions that show a security group by its id, and a member by its address. */
+export function trafficPanel(kind, key, names, signal) {
   if (!counters.has(kind)) return false;
   let samples = [];
   async function load() {
-    const sample = await get(`kvnet/v1/traffic/${kind}/${encodeURIComponent(key)}`, signal).catch((error) => {
+    const sample = await getObject('traffic', kind, key, signal).catch((error) => {
       if (error.status !== 404) throw error; // the rest of the view says that the object is gone
     });
     if (!sample) return [];
-    sample.at = Date.parse(sample.time);
-    samples = samples.filter(({ at }) => sample.at - shownTime <= at && at <= sample.at);
-    if (samples.length === 0 || sample.at - samples.at(-1).at >= shortestInterval) samples.push(sample);
+    samples = withSample(samples, { ...sample, at: Date.parse(sample.time) }, shownTime);
     return samples;
   }
   const labels = ({ name }) => (isPod(kind, name) ? podCounters : counters.get(kind));
-  const cards = (list) => list.length > 0 && [trafficCard(labels(list.at(-1)), list), connectionsCard(list.at(-1).connections)];
+  const cards = (list) => list.length > 0 && [trafficCard(labels(list.at(-1)), list, names), connectionsCard(list.at(-1).connections, names)];
   return live(signal, load, cards, { period, loading: 'Reading counters…' });
 }
 
-/** The rate per second in each interval. It is unknown if a counter has restarted or a switch was not read. */
-function rates(samples, counterOf) {
-  return samples.slice(1).map((sample, i) => {
-    const before = samples[i];
-    const growth = counterOf(sample) - counterOf(before);
-    const known = growth >= 0 && !sample.unread && !before.unread;
-    return { from: before.at, to: sample.at, rate: known ? (1000 * growth) / (sample.at - before.at) : null };
-  });
-}
-
-function scaled(value, unit) {
-  if (value == null) return '–';
-  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, value * 1.0005)) / 3));
-  return `${Number((value / 1000 ** power).toPrecision(3))} ${['', 'k', 'M', 'G', 'T'][power]}${unit}`;
-}
-
-const packetRate = (intervals) => {
-  const rate = intervals.at(-1)?.rate;
-  return `${rate == null ? '–' : rate.toLocaleString('en', { maximumFractionDigits: rate < 10 ? 1 : 0 })} packets/s`;
-};
+const packetRate = (intervals) => `${perSecond(intervals.at(-1)?.rate)} packets/s`;
 const peak = (intervals) => Math.max(0, ...intervals.map(({ rate }) => rate));
 
 /** A bar for each interval. The present is at the right edge. */
@@ -67,14 +46,14 @@ function graph(intervals, tone = '') {
   return svg('svg', { class: `rates ${tone}`, viewBox: '0 0 100 100', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, svg('path', { d: bars.join('') }));
 }
 
-const bitRates = (samples, counterOf) => rates(samples, (s) => 8 * counterOf(s)?.bytes);
+const bitRates = (samples, counterOf) => rates(samples, spanOf(samples[0].kind), (s) => 8 * counterOf(s)?.bytes);
 const totals = ({ bytes, packets }) => `${scaled(bytes, 'B')} in ${number(packets)} ${packets === 1 ? 'packet' : 'packets'}`;
 
 function tile(label, samples, counterOf) {
   const bits = bitRates(samples, counterOf);
   return h('div.tile', { role: 'group', 'aria-label': label },
     h('p.label', {}, label),
-    h('p', {}, h('strong', {}, scaled(bits.at(-1)?.rate, 'bit/s')), ' ', muted(packetRate(rates(samples, (s) => counterOf(s)?.packets)))),
+    h('p', {}, h('strong', {}, scaled(bits.at(-1)?.rate, 'bit/s')), ' ', muted(packetRate(rates(samples, spanOf(samples[0].kind), (s) => counterOf(s)?.packets)))),
     graph(bits),
     h('p.totals', {}, h('span', {}, 'Total ', totals(counterOf(samples.at(-1)))), h('span', {}, 'Peak ', scaled(peak(bits), 'bit/s'))));
 }
@@ -82,42 +61,42 @@ function tile(label, samples, counterOf) {
 const dropsTable = (samples) => h('div.drops', { role: 'group', 'aria-label': 'Dropped packets' },
   table(['Dropped by', 'Packets', 'Rate'], samples.at(-1).drops.map(({ reason, description, packets }) => {
     if (packets === 0) return [muted(description), muted('0'), ''];
-    const intervals = rates(samples, (s) => s.drops.find((d) => d.reason === reason)?.packets);
+    const intervals = rates(samples, spans.lagging, (s) => s.drops.find((d) => d.reason === reason)?.packets);
     // A healthy guest tries IPv6 in every network.
     if (reason === 'otherProtocol') return [muted(description), muted(number(packets)), [graph(intervals), muted(packetRate(intervals))]];
     return [h('strong.why.problem', {}, description), h('strong', {}, number(packets)), [graph(intervals, 'problem'), muted(packetRate(intervals))]];
   })));
 
-const membersTable = (samples) => table(['Member', 'To it', 'Total', 'From it', 'Total'], samples.at(-1).members.map((member) => [
-  h('a', { href: viewURL('search', { q: member.address, kind: 'port' }) }, h('code', {}, member.address)),
+const membersTable = (samples, names) => table(['Member', 'To it', 'Total', 'From it', 'Total'], samples.at(-1).members.map((member) => [
+  h('code', {}, names.member(member.address)),
   ...['received', 'sent'].flatMap((direction) => {
     const bits = bitRates(samples, (s) => s.members?.find((m) => m.address === member.address)?.[direction]);
     return [[graph(bits), scaled(bits.at(-1)?.rate, 'bit/s')], muted(totals(member[direction]))];
   }),
 ]));
 
-function decidedBy({ group, policy }) {
-  if (policy) return `Firewall policy ${policy}`;
-  return group ? `Security group ${group}` : muted('No security group allows it');
+function decidedBy({ group, policy }, names) {
+  if (policy) return ['Firewall policy ', objectLink('firewall-policy', policy)];
+  return group ? ['Security group ', names.group(group)] : muted('No security group allows it');
 }
 
-const connectionsCard = (connections) => connections && card('Denied and audited connections', muted('The latest for each service'),
+const connectionsCard = (connections, names) => connections && card('Denied and audited connections', muted('The latest for each service'),
   table(['Last seen', 'Verdict', 'Service', 'Peer', 'Decided by'], connections.map((c) => [
     new Date(c.time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' }),
     badge(c.verdict === 'deny' ? 'problem' : 'warning', c.verdict),
     c.port ? `${c.protocol}/${c.port}` : c.protocol,
     [c.direction === 'ingress' ? 'from ' : 'to ', h('code', {}, c.peer), c.peerName && muted(` ${c.peerName}`),
       c.peers && muted(`, all in ${c.peers.join(' ')}`)],
-    decidedBy(c),
+    decidedBy(c, names),
   ])));
 
-function trafficCard(labels, samples) {
+function trafficCard(labels, samples, names) {
   const latest = samples.at(-1);
   return card('Traffic', muted('Graphs show up to 2 minutes, since this view was opened'),
     latest.unread && h('p.footnote.why.warning', {}, `The counters are incomplete: no response from ${latest.unread.join(', ')}.`),
     h('div.traffic', {},
       Object.entries(labels).map(([name, label]) => Boolean(latest[name]) && tile(label, samples, (s) => s[name])),
       latest.drops && dropsTable(samples)),
-    latest.members && membersTable(samples),
+    latest.members && membersTable(samples, names),
     latest.members && h('p.footnote', {}, 'A member’s counters include its other traffic through the gateway, such as SNAT and health checks.'));
 }
