@@ -172,8 +172,7 @@ func (s *Server) all() []*Session {
 // same address is a connection that the switch has given up, and is replaced. It
 // is returned: ses has to wait until it is gone. See ServeAuthorized and Config.AtNode for the exceptions.
 func (s *Server) register(ses *Session) (replaced *Session, err error) {
-	if ses.Authorized() {
-		cert := ses.conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	if cert := ses.Certificate(); cert != nil {
 		if err := ses.authorize(cert, ses.dpid); err != nil {
 			if errors.Is(err, ErrUnknownNode) {
 				s.strays.addOrphan(ses, cert.Subject.CommonName)

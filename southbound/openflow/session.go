@@ -3,6 +3,7 @@ package openflow
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -91,6 +92,14 @@ func (s *Session) silentSince(now time.Time) time.Time {
 
 // Authorized reports whether the session came through ServeAuthorized.
 func (s *Session) Authorized() bool { return s.authorize != nil }
+
+// Certificate returns the verified certificate of an Authorized session, and nil for any other.
+func (s *Session) Certificate() *x509.Certificate {
+	if !s.Authorized() {
+		return nil
+	}
+	return s.conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+}
 
 // overTLS reports whether the connection is over TLS.
 func (s *Session) overTLS() bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -60,7 +61,7 @@ func (g *hostGate) close() {
 
 func (g *hostGate) masterUp(x *openflow.Session) {
 	db := g.s.db.Snapshot()
-	n := nodeOfSession(db, x)
+	n := nodeOfSwitch(db, x.DPID(), originOf(x))
 	// A node that was unread, or has yet to come up, may have been read so recently that the engine does not know.
 	if !g.s.readsHost(n) || wasRead(db, n) && !g.unread[n.Hostname] && db.NodeState(n.Hostname) != model.NodeInit {
 		g.engine.MasterUp(x)
@@ -133,7 +134,7 @@ func (g *hostGate) isProtected(ctx context.Context, n *model.Node, x *openflow.S
 	defer cancel()
 	perNetwork := !slices.Contains(state.NodeBridges(n), x.DPID())
 	for _, other := range g.s.of.Sessions() {
-		if other != x && other.DPID() != n.IntegrationDPID() && (perNetwork || !connectsFrom(remoteIP(other), n)) {
+		if other != x && other.DPID() != n.IntegrationDPID() && (perNetwork || !originOf(other).is(n)) {
 			continue
 		}
 		for _, table := range []uint8{flow.TableClassify, flow.TableServices} {
@@ -209,23 +210,38 @@ func (s *server) unreadHosts() (warnings []string) {
 	return warnings
 }
 
-// nodeOfSession finds the node of a per-network bridge by its address, because the store may not know that bridge yet.
-func nodeOfSession(db state.Snapshot, x *openflow.Session) *model.Node {
-	if n := db.NodeByBridge(x.DPID()); n != nil {
+// switchOrigin is the host from which a switch has connected.
+type switchOrigin struct {
+	address netip.Addr
+	// node is that of the agent's certificate, or empty. A host with both address families may connect from an address
+	// that its node does not have.
+	node string
+}
+
+func originOf(x *openflow.Session) switchOrigin {
+	address, _ := netip.ParseAddrPort(x.RemoteAddr()) // a Unix socket has none
+	origin := switchOrigin{address: address.Addr().Unmap()}
+	if cert := x.Certificate(); cert != nil {
+		origin.node = pki.IdentityOf(cert).Node
+	}
+	return origin
+}
+
+func (o switchOrigin) is(n *model.Node) bool {
+	return o.node == n.Hostname || connectsFrom(o.address, n)
+}
+
+// nodeOfSwitch finds the node of a per-network bridge by its origin, because the store may not know that bridge yet.
+func nodeOfSwitch(db state.Snapshot, d model.DPID, origin switchOrigin) *model.Node {
+	if n := db.NodeByBridge(d); n != nil {
 		return n
 	}
-	ip := remoteIP(x)
 	for n := range db.Nodes() {
-		if connectsFrom(ip, n) {
+		if origin.is(n) {
 			return n
 		}
 	}
 	return nil
-}
-
-func remoteIP(x *openflow.Session) netip.Addr {
-	address, _ := netip.ParseAddrPort(x.RemoteAddr()) // a Unix socket has none
-	return address.Addr().Unmap()
 }
 
 func connectsFrom(ip netip.Addr, n *model.Node) bool {
