@@ -3,7 +3,9 @@ package explain
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
+	"kvnet/handlers/loadbalancer"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -60,4 +62,25 @@ func (f *fabric) memberStep(s trace.Step, after trace.Packet) string {
 		return f.balanceStep(s, after)
 	}
 	return ""
+}
+
+// whyNotBalancedForPeer says why a load balancer does not take a packet that its router has accepted from a peer;
+// empty: something else has dropped it.
+func (f *fabric) whyNotBalancedForPeer(l leg) string {
+	p := l.path.Packet
+	lb := f.balancer(p)
+	_, to := f.peersOn(l.path)
+	if lb == nil || to == nil || p.EthDst != f.DB.ActiveRouterMAC(to) || l.path.Last().Table == flow.TableRoutePeer {
+		return ""
+	}
+	chooses := func(s trace.Step) bool { return s.Table == flow.TableBalance }
+	switch {
+	case !loadbalancer.Serves(viewOf(f.DB, p.Dst), lb.Name, p.Protocol, p.DstPort):
+		return fmt.Sprintf("load balancer %s has no rule for %s", lb.Name, p.Service())
+	case !slices.ContainsFunc(l.path.Steps, chooses):
+		return fmt.Sprintf("load balancer %s serves peers only while it is ready, and all its members are in the CIDR of network %s", lb.Name, lb.NetworkID)
+	case len(lb.SourceRanges) > 0 && !slices.ContainsFunc(lb.SourceRanges, func(r netip.Prefix) bool { return r.Contains(p.Src) }):
+		return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", p.Src, lb.Name)
+	}
+	return fmt.Sprintf("load balancer %s has no reachable member", lb.Name)
 }

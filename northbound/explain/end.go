@@ -68,7 +68,7 @@ func (f *fabric) whyDropped(l leg) string {
 	if last.Rule != nil && last.Rule.Owner == foreign {
 		return "it matches a rule that kvnet did not install: " + last.Rule.String()
 	}
-	if why := f.whyNotPeered(l); why != "" {
+	if why := cmp.Or(f.whyNotBalancedForPeer(l), f.whyNotPeered(l)); why != "" {
 		return why
 	}
 	switch {

@@ -66,6 +66,13 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))}}},
 			&model.LoadBalancerStatus{Name: "lb", Life: 1, GroupID: flow.GroupIDMin})
 	}
+	balancedWith := func(change func(*model.LoadBalancer)) func(*peeredSite) {
+		return func(s *peeredSite) {
+			balanced(s)
+			lb, _ := s.objects[len(s.objects)-2].(*model.LoadBalancer)
+			change(lb)
+		}
+	}
 	behindA := func(s *peeredSite) {
 		s.router.Routes = []model.Route{route("10.0.0.0/24", s.a.IP)}
 		s.a.AllowedAddresses = prefixes("10.0.0.0/24")
@@ -117,6 +124,10 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 			s.add(&model.FloatingIP{ID: "f", RouterName: "hub", FloatingIP: ip(172, 16, 0, 12), VMName: new("b"), FixedIP: s.b.IP})
 		}, to: "f", gateway: true, want: "it comes from the external network, but 10.0.1.11 is in an internal network of the router, or in the cidrs of its peerings"},
 		{name: "VIP", change: balanced, to: "lb", ipv6: true, works: true, want: "balance: routes it to member VM b, still with the VIP"},
+		{name: "VIP with other source ranges", change: balancedWith(func(lb *model.LoadBalancer) { lb.SourceRanges = prefixes("10.9.0.0/16") }),
+			to: "lb", ipv6: true, want: "is in none of the sourceRanges of load balancer lb"},
+		{name: "VIP with another protocol", change: balancedWith(func(lb *model.LoadBalancer) { lb.Rules[0].Protocol = "UDP" }),
+			to: "10.0.2.100", want: "load balancer lb has no rule for TCP"},
 		{name: "gateway address", change: healthy, to: "10.0.2.1", want: "10.0.2.1 is the gateway address of network m, which does not respond through a peering"},
 		{name: "IPv6 gateway address", change: healthy, to: "fd00:a:2::1", want: "fd00:a:2::1 is the gateway address of network m"},
 		{name: "unused address", change: healthy, to: "10.0.2.99", want: "the peering leads to router hub, but no port of network m has address 10.0.2.99"},
