@@ -25,6 +25,11 @@ const (
 // recallMember reads the member that a connection has.
 var recallMember = act.Move(flow.FieldCTMark, reg.Member.Field())
 
+// commitChoice stores it.
+func (w worker) commitChoice() flow.CT {
+	return flow.CT{Commit: true, Zone: w.zones.choice, MarkFrom: reg.Member.Field()}
+}
+
 // clientStages writes the rules of a client's worker that all load balancers of a router share.
 func (w worker) clientStages(d rule.Draft) {
 	d.In(flow.TableBalanceClient, 0).Do(handlers.ToGateway...)
@@ -33,7 +38,7 @@ func (w worker) clientStages(d rule.Draft) {
 	d.In(flow.TableBalance, 0).After(recallMember).Goto(flow.TableBalanceForward)
 	d.In(flow.TableGwMember, 0).Goto(flow.TableBalanceCommit)
 	d.In(flow.TableBalanceCommit, flow.PrioritySpecific).IP().ToMAC(w.mac).
-		After(flow.CT{Commit: true, Zone: w.zones.choice, MarkFrom: reg.Member.Field()}).Goto(flow.TableBalanceForward)
+		After(w.commitChoice()).Goto(flow.TableBalanceForward)
 	d.In(flow.TableBalanceForward, 0).Do(handlers.ToGateway...)
 	d.In(flow.TableArrival, priorityTranslatedReply).If(reg.Translated).Goto(flow.TableBalanceReply)
 	d.In(flow.TableBalanceReply, 0).Goto(flow.TableOutput)
@@ -79,14 +84,14 @@ func (w worker) availability(db state.View, d rule.Draft, ip netip.Addr) {
 	}
 }
 
-// forwarding writes the rules by which the workers of clients send a member's packets to its worker.
-func (w worker) forwarding(db state.View, set *rule.Set, p *model.Port) {
+// forwarding writes the rules of a table by which the workers of clients send a member's packets to its worker, for a MAC.
+func (w worker) forwarding(db state.View, set *rule.Set, table uint8, p *model.Port, mac model.MAC) {
 	places := handlers.PlacesOf(db, p)
 	to := *p
-	to.MAC = memberMAC(db, p)
+	to.MAC = mac
 	to.AllowedMACs = nil
 	for worker, d := range choosingTunnels.ToPort(set, w.choosers(), places) {
-		w.toMember(d, p.IP).In(flow.TableBalanceForward, flow.PrioritySpecific).
+		w.toMember(d, p.IP).In(table, flow.PrioritySpecific).
 			Do(handlers.RouteToPort(db, w.mac, &to, places, worker)...)
 	}
 }

@@ -85,8 +85,7 @@ func routerForPeers(db state.View, r *model.Router, out *rule.Output) {
 func (w worker) peerNetwork(db state.View, d rule.Draft, peer model.MAC, s handlers.Subnet) {
 	reply := d.In(flow.TableBalanceReply, flow.PrioritySpecific).If(tunnelSegment(handlers.TunnelOf(db, s.ID))).FromMAC(w.mac).To(s.Prefix)
 	reply.After(flow.CT{Zone: w.zones.choice}, act.SetEthSrc(peer)).Goto(flow.TableOutput)
-	commit := flow.CT{Commit: true, Zone: w.zones.choice, MarkFrom: reg.Member.Field()}
-	reply.Above().If(reg.RecoveredForPeer).After(commit, act.SetEthSrc(peer)).Goto(flow.TableOutput)
+	reply.Above().If(reg.RecoveredForPeer).After(w.commitChoice(), act.SetEthSrc(peer)).Goto(flow.TableOutput)
 }
 
 // vipMark is the mark of a peer's balanced connection in the arrival zone. It names the VIP, because rules do not see

@@ -57,24 +57,22 @@ func (w worker) recovery(db state.View, set *rule.Set, own rule.Draft, p *model.
 		return
 	}
 	marker := w.recoveryMAC(p.IP)
-	places := handlers.PlacesOf(db, p)
-	for worker, d := range choosingTunnels.ToPort(set, w.choosers(), places) {
-		w.toMember(d, p.IP).In(flow.TableBalanceProbe, flow.PrioritySpecific).
-			Do(handlers.RouteToPort(db, w.mac, &model.Port{MAC: marker, NetworkID: p.NetworkID}, places, worker)...)
-	}
+	w.forwarding(db, set, flow.TableBalanceProbe, p, marker)
 	choosingTunnels.On(set, w.choosers()).In(flow.TableArrival, priorityReply).FromMAC(marker).FromIP(w.vip).
 		After(act.SetEthSrc(w.mac), memberID(p.IP).Load(), reg.RecoveredForPeer.Load()).Goto(flow.TableBalanceReply)
 
 	own = own.If(w.segment)
+	// An existing NAT entry must see these segments. With a gap, Linux may take its data for unacknowledged, and expire it early.
+	keepEntry := flow.CT{Zone: w.zones.nat}
 	probe := own.In(flow.TableArrival, priorityLookUp).FromMAC(w.mac).ToMAC(marker).ToIP(w.vip).TCP().
-		After(act.SetEthDst(handlers.LinkAddress(db, p)), act.SetIPDst(p.IP))
+		After(keepEntry, act.SetEthDst(handlers.LinkAddress(db, p)), act.SetIPDst(p.IP))
 	for _, x := range w.servedTCP(db) {
 		mark := w.probeMark(x)
 		probe.ToPorts(x.ports).After(setPort(flow.FieldTCPDst, x.target)...).
 			After(reg.Arrival.Is(mark).Load(), w.recordArrival()).Goto(flow.TableOutput)
 
 		own.In(flow.TableRouteTracked, flow.PrioritySpecific).If(reg.MemberToPeer).Mark(mark).FromIP(p.IP).Midstream().
-			After(w.fromVIP(x.atMembers())...).Do(memberID(p.IP).Load(), reg.RecoveredForPeer.Load(), checkSource)
+			After(keepEntry).After(w.fromVIP(x.atMembers())...).Do(memberID(p.IP).Load(), reg.RecoveredForPeer.Load(), checkSource)
 	}
 	own.In(flow.TableRouteSource, flow.PrioritySpecific).If(reg.RecoveredForPeer).If(memberID(p.IP)).FromIP(w.vip).Do(act.SetEthSrc(marker))
 

@@ -80,13 +80,20 @@ func (s *site) newBalancerOracle(l layoutPair) *balancerOracle {
 		s.RouteExternal6(web.Tenant)
 	}
 	client, insider := s.AddVM("client", web.clients, w1, 11), s.AddVM("insider", web.members, w2, 12)
+	clients := hosts{client, insider}
+	if web.clients != web.members && l.second.IsTunnel() {
+		spoke := s.addTenantIn("spoke", l, spokeSubnets)
+		clients = append(clients, s.AddVM("peer", spoke.First, w1, 11))
+		s.peer(web.Tenant, spoke)
+	}
 	model := func(b *balancer, checkPort uint16) *modelledBalancer {
 		m := &modelledBalancer{balancer: b, checkPort: checkPort, healthy: map[*host]*probe.Service{}}
 		add := func(client *host, address netip.Addr) {
 			m.paths = append(m.paths, &balancedPath{client, address, map[*host]*probe.Connection{}})
 		}
-		add(client, b.vip)
-		add(insider, b.vip)
+		for _, c := range clients {
+			add(c, b.vip)
+		}
 		if s.IPv6 {
 			add(s.Upstream, b.vip)
 		} else {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"syscall"
 	"testing"
 
 	"kvnet/integration/harness"
@@ -41,6 +42,8 @@ func asForOwnClients(test func(*site, *balancer)) func(*site, peeredBalancer) {
 var peeredBalancerCases = []peeredBalancerCase{
 	{"packets cross one tunnel at most", peeredVIPPackets},
 	{"source ranges and security groups hold", asForOwnClients(balancedAccess)},
+	{"connections follow their member's state", asForOwnClients(balancedMembers)},
+	{"a hub without VMs refuses its clients", peeredVIPWithoutVMs},
 	{"a peer may list the VIP alone", peerListsVIP},
 	{"either side ends running connections", peeredVIPWithdrawal},
 	{"there is no transit", peeredVIPTransit},
@@ -121,6 +124,15 @@ func peeredVIPPackets(s *site, red peeredBalancer) {
 		s.NoError(held[i].Echo("ping", timeout))
 	}
 	s.ExpectDrop("to another tenant's router", s.request(red, blueClient).Send, member, blueMember)
+}
+
+func peeredVIPWithoutVMs(s *site, b peeredBalancer) {
+	client := s.AddVM("client", b.clients, w1, 11)
+	s.setMembers(b.balancer)
+	if _, err := probe.OpenTCP(s.Within(timeout), client.NS, b.at(testsite.TCPPort)); !errors.Is(err, syscall.ECONNREFUSED) {
+		s.T.Errorf("TCP: %v, want a refusal", err)
+	}
+	s.expectICMPError("UDP", s.request(b, client), portUnreachableAt(b.vip))
 }
 
 // listing returns the spoke's entry for the hub with only some addresses.
