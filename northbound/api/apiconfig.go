@@ -29,7 +29,7 @@ type APIConfig struct {
 	Token *string `json:"token,omitempty" example:""`
 	// The DNS name of ONOS's Service. It has no effect.
 	ServiceFQDN *string `json:"serviceFqdn,omitempty" example:"kubernetes.example.org"`
-	// The DNS name of the API server. It is resolved once, when the configuration is stored.
+	// The DNS name of the API server. It is resolved once, when the configuration is stored, to an address of the family of ipAddress.
 	APIServerFQDN *string `json:"apiServerFqdn,omitempty" example:""`
 	// ONOS's controller address. It has no effect: switches connect to the addresses that the servers advertise.
 	ControllerIP *string `json:"controllerIp,omitempty" validate:"omitempty,address" example:"192.0.2.251" format:"ip"`

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,9 +28,9 @@ const apiServerPort = 443
 // resolveTimeout bounds how long a POST waits for the address of a name.
 const resolveTimeout = 2 * time.Second
 
-// lookupIPv4 finds the IPv4 addresses of a name.
-func lookupIPv4(ctx context.Context, name string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, "ip4", name)
+// lookupIP finds the addresses of a name.
+func lookupIP(ctx context.Context, name string) ([]netip.Addr, error) {
+	return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 }
 
 func (s *Server) apiConfigRoutes() []route {
@@ -114,8 +115,8 @@ func (s *Server) createAPIConfig(c *gin.Context) error {
 }
 
 // resolveAPIServer puts the address of the API server's name in the place of the
-// written one. As in ONOS, a name without an IPv4 address changes nothing; the
-// sentence that it returns says so.
+// written one, whose family it has. As in ONOS, a name without such an address
+// changes nothing; the sentence that it returns says so.
 func (s *Server) resolveAPIServer(ctx context.Context, config *model.APIConfig) (warning string) {
 	if config.APIServerFQDN == nil || *config.APIServerFQDN == "" {
 		return ""
@@ -124,12 +125,14 @@ func (s *Server) resolveAPIServer(ctx context.Context, config *model.APIConfig) 
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	addresses, err := s.lookup(ctx, name)
-	if err != nil || len(addresses) == 0 {
-		s.log.Warn("the name of the Kubernetes API server has no IPv4 address; the written address is used",
+	family := model.FamilyOf(config.IPAddress.Unmap())
+	i := slices.IndexFunc(addresses, func(a netip.Addr) bool { return family.Has(a.Unmap()) })
+	if err != nil || i < 0 {
+		s.log.Warn("the name of the Kubernetes API server has no address of the written one's family; the written address is used",
 			"name", model.Shown(name), "endpoint", config.Endpoint(), "error", err)
-		return fmt.Sprintf("apiServerFqdn %q could not be resolved to an IPv4 address; ipAddress and port are used as written", model.Shown(name))
+		return fmt.Sprintf("apiServerFqdn %q could not be resolved to an %s address; ipAddress and port are used as written", model.Shown(name), family)
 	}
-	config.IPAddress, config.Port = addresses[0].Unmap(), apiServerPort
+	config.IPAddress, config.Port = addresses[i].Unmap(), apiServerPort
 	return ""
 }
 

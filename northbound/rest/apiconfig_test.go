@@ -160,7 +160,9 @@ func TestAPIServerNameIsResolved(t *testing.T) {
 		}
 		switch name {
 		case "api.example":
-			return []netip.Addr{netip.MustParseAddr("192.0.2.44")}, nil
+			return []netip.Addr{netip.MustParseAddr("2001:db8::44"), netip.MustParseAddr("192.0.2.44")}, nil
+		case "ipv6.example":
+			return []netip.Addr{netip.MustParseAddr("2001:db8::44")}, nil
 		case "empty.example":
 			return nil, nil
 		}
@@ -173,6 +175,7 @@ func TestAPIServerNameIsResolved(t *testing.T) {
 		{"api.example", "https://192.0.2.44:443", false},
 		{"nowhere.example", "https://192.0.2.7:6443", true},
 		{"empty.example", "https://192.0.2.7:6443", true},
+		{"ipv6.example", "https://192.0.2.7:6443", true},
 		{"", "https://192.0.2.7:6443", false},
 	} {
 		r := l.must(201, "POST", apiConfigPath, strings.Replace(wholeAPIConfig, `"port"`, `"apiServerFqdn":"`+c.name+`","port"`, 1))
@@ -185,6 +188,10 @@ func TestAPIServerNameIsResolved(t *testing.T) {
 		}
 		l.must(204, "DELETE", apiConfigPath+"/"+c.endpoint, "")
 		l.must(404, "GET", apiConfigPath, "")
+	}
+	l.must(201, "POST", apiConfigPath, `{"scheme":"HTTP","ipAddress":"2001:db8::7","port":1,"apiServerFqdn":"api.example"}`)
+	if got := l.db.Snapshot().APIConfig().IPAddress.String(); got != "2001:db8::44" {
+		t.Errorf("beside an IPv6 ipAddress, the name becomes %s", got)
 	}
 }
 

@@ -44,6 +44,9 @@ type Config struct {
 	MetricsListen string
 	// MetricsTraffic enables /metrics/traffic, whose series name tenants' objects.
 	MetricsTraffic bool
+	// TunnelFamily and EncryptTunnels are the server's flags, which decide the default MTU of files.
+	TunnelFamily   model.Family
+	EncryptTunnels bool
 
 	Store     Store
 	DB        *state.DB

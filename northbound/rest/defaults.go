@@ -6,7 +6,6 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // getDefaults is what `kvnet apply` completes a file with.
@@ -20,5 +19,5 @@ import (
 // @x-added     true
 // @Router      /kvnet/v1/defaults [get]
 func (s *Server) getDefaults(c *gin.Context) error {
-	return s.answer(c, http.StatusOK, api.Defaults{TunnelMTU: defaults.Tunnels{}.WithStored(s.db.Snapshot().View).MTU()})
+	return s.answer(c, http.StatusOK, api.Defaults{TunnelMTU: s.tunnels.WithStored(s.db.Snapshot().View).MTU()})
 }

@@ -20,6 +20,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/check"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"
@@ -58,6 +59,7 @@ type Server struct {
 	bodies         *gate.Budget
 	outbox         *gate.Outbox
 	lists          *listCache
+	tunnels        defaults.Tunnels
 	// readers and writers are the places of requests that are worked on.
 	readers, writers chan struct{}
 	// costly are those of requests that read all rules of switches.
@@ -133,7 +135,8 @@ func New(c Config) (*Server, error) {
 		outbox:         gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
 		readers:        make(chan struct{}, c.Limits.Concurrent),
 		writers:        make(chan struct{}, c.Limits.Concurrent),
-		lookup:         lookupIPv4,
+		lookup:         lookupIP,
+		tunnels:        defaults.Tunnels{Family: c.TunnelFamily, Encrypted: c.EncryptTunnels},
 		reach:          connects,
 	}
 	s.handler = s.engine()

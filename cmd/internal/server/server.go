@@ -128,6 +128,8 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		Diagnoser: diagnoser{s}, Traffic: diagnoser{s}.traffic, Session: diagnoser{s}.session, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
 		MetricsTraffic: c.MetricsTraffic,
+		TunnelFamily:   c.TunnelFamily,
+		EncryptTunnels: c.Encryption.Enabled,
 		CheckSources:   diagnoser{s}.objectSources,
 		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AdminPasswordFile: c.AdminPasswordFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
