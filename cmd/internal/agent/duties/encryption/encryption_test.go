@@ -8,6 +8,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/testns"
@@ -74,7 +75,7 @@ func TestAChangeAmong1000NodesTouchesOnlyItsPeer(t *testing.T) {
 			if got := len(peerChanges(device.Peers, endpoints(self, e), nil)); got != want {
 				t.Fatalf("%s: %d peers change, want %d", what, got, want)
 			}
-			must(t, new(Duty).configureDevice(key, self, e))
+			must(t, New(duty.Env{}, nil).configureDevice(key, self, e))
 		}
 	}
 	next := self.Next()
