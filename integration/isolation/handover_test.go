@@ -10,6 +10,7 @@ import (
 	"kvnet/integration/server"
 	"kvnet/internal/testenv"
 	"kvnet/internal/testseed"
+	"kvnet/model"
 )
 
 // handover deletes some VMs or tenants, and creates their next holders. A next holder has the interface of the former VM,
@@ -64,7 +65,7 @@ func TestNextHoldersInheritNoFlow(t *testing.T) {
 	seed := testseed.Get(t)
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	drawn := drawForHandovers(d)
-	w := build(t, drawn)
+	w := build(t, drawn, drawn.hosts(model.IPv4, false))
 	for i, h := range handovers {
 		w.checkHandover(d, drawn, h, i)
 		if t.Failed() {

@@ -9,6 +9,7 @@ import (
 
 	"kvnet/internal/testenv"
 	"kvnet/internal/testseed"
+	"kvnet/model"
 )
 
 var frames = flag.Int("frames", 2000, "number of frames to send")
@@ -25,6 +26,15 @@ const (
 
 func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	testenv.Alone(t)
+	checkTopologies(t, model.IPv4)
+}
+
+func TestFramesReachExactlyThoseAlsoOnHostsWithoutIPv4(t *testing.T) {
+	testenv.Alone(t)
+	checkTopologies(t, model.IPv6)
+}
+
+func checkTopologies(t *testing.T, tunnels model.Family) {
 	seed := testseed.Get(t)
 	total, total6 := tally{}, tally{}
 	gaps := func() []string {
@@ -39,7 +49,7 @@ func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 			left = *frames
 		}
 		t.Run(fmt.Sprint("topology ", i), func(t *testing.T) {
-			checkTopology(t, seed, i, min(left, framesPerTopology), total, total6)
+			checkTopology(t, tunnels, seed, i, min(left, framesPerTopology), total, total6)
 		})
 	}
 	t.Logf("IPv4:\n%s\nIPv6:\n%s", total, total6)
@@ -50,7 +60,7 @@ func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	}
 }
 
-func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally) {
+func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int, total, total6 tally) {
 	d := dice{rand.New(rand.NewPCG(seed, uint64(i)))}
 	gateways := gatewaySets[i%len(gatewaySets)]
 	drawn := drawTopology(d, gateways)
@@ -64,7 +74,8 @@ func checkTopology(t *testing.T, seed uint64, i, count int, total, total6 tally)
 			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
 		}
 	}()
-	w := build(t, drawn)
+	w := build(t, drawn, drawn.hosts(tunnels, i%2 == 1))
+	w.checkTunnelSources()
 	forPlain := dice{rand.New(rand.NewPCG(^seed, ^uint64(i)))}
 	w.checkPlain(forPlain, drawn) // These come first, so that the plain networks have learned the other tenants' MACs.
 	w.checkPlain(forPlain, drawn.inIPv6())

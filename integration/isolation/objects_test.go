@@ -18,6 +18,9 @@ func (w *world) createNodes() {
 	body := w.NodeBody()
 	for i := range body.Nodes {
 		n := &body.Nodes[i]
+		if n.Hostname == foreignNode {
+			n.DataIP = lab.DataIP(1-w.Tunnels, w.HostNumber(foreignNode)).String()
+		}
 		uplink := n.PhysIntfs[0]
 		n.PhysIntfs = nil
 		for _, lan := range w.topology.physicalNetworks(n.Hostname) {

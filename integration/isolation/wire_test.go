@@ -87,10 +87,15 @@ func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
 
 func (w *wire) close() error { return unix.Close(w.socket) }
 
+// newID returns the id of the next frame.
+func (w *wire) newID() int {
+	w.arrivals = append(w.arrivals, nil)
+	return len(w.arrivals) - 1
+}
+
 // send sends a frame from its origin and returns its id.
 func (w *wire) send(f frame) (int, error) {
-	id := len(w.arrivals)
-	w.arrivals = append(w.arrivals, nil)
+	id := w.newID()
 	if f.pod != nil {
 		return id, w.write(f.encode(id), f.pod.podName())
 	}

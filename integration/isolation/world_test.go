@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
+	"kvnet/model"
 )
 
 // world is a topology built in a lab. Its VMs are veth pairs without an IP stack.
@@ -32,12 +33,20 @@ type world struct {
 	lostFragments []string
 }
 
-func (t *topology) hosts() lab.BareConfig {
+// hosts has one more worker than the topology, which is foreignNode. If mixed is set, managementIps have the other family.
+func (t *topology) hosts(tunnels model.Family, mixed bool) lab.BareConfig {
 	combined := len(where(t.gateways, func(g string) bool { return g != dedicatedGateway }))
-	return lab.BareConfig{Gateways: len(t.gateways) - combined, Workers: len(workers), Combined: combined}
+	c := lab.BareConfig{Gateways: len(t.gateways) - combined, Workers: len(workers) + 1, Combined: combined, Management: tunnels, Tunnels: tunnels}
+	if mixed {
+		c.Management = 1 - tunnels
+	}
+	return c
 }
 
 func (t *topology) physicalNetworks(node string) []string {
+	if node == foreignNode {
+		return nil
+	}
 	if slices.Contains(t.gateways, node) {
 		return append([]string{external}, lans...)
 	}
@@ -45,17 +54,18 @@ func (t *topology) physicalNetworks(node string) []string {
 }
 
 // build returns when the topology is in force.
-func build(t *testing.T, drawn *topology) *world {
+func build(t *testing.T, drawn *topology, hosts lab.BareConfig) *world {
 	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(20*time.Minute))}
 	w.topology, w.markers = drawn.withMarkers()
-	w.Bare = harness.StartBare(t, w.ctx, drawn.hosts(), harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
+	w.Bare = harness.StartBare(t, w.ctx, hosts, harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
 	w.create = func(kind string, body object) { w.Create(w.ctx, kind, body) }
 	w.addCables()
 	w.createNodes()
 	w.createNetworksAndGroups()
-	for _, node := range w.Nodes() {
+	for _, node := range without(w.Nodes(), []string{foreignNode}) {
 		w.configureSwitch(node)
 	}
+	w.addForeignPorts()
 	w.storePortsAndRouters()
 	w.waitForBindings()
 	w.waitForRules()
@@ -109,7 +119,7 @@ func (w *world) addCables() {
 	far, err := w.AddNamespace(w.ctx, "wire")
 	w.must(err)
 	hubs := map[string][]string{}
-	for _, node := range w.Nodes() {
+	for _, node := range without(w.Nodes(), []string{foreignNode}) {
 		var names []string
 		for _, lan := range w.topology.physicalNetworks(node) {
 			names, hubs[lan] = append(names, uplinkName(node, lan)), append(hubs[lan], uplinkName(node, lan))
