@@ -10,7 +10,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/integration/probe"
 	"kvnet/model"
 )
 
@@ -81,17 +80,7 @@ func BenchmarkEncryptedFailover(b *testing.B) {
 	measure := func() time.Duration {
 		var gaps []time.Duration
 		for range 3 {
-			time.Sleep(30 * time.Second) // both gateways are eligible again
-			router, err := s.Router(s.Ctx, "router")
-			s.NoError(err)
-			pings, err := probe.StartPing(red.vm1.NS, internet, 10*time.Millisecond)
-			s.NoError(err)
-			time.Sleep(100 * time.Millisecond)
-			s.NoError(s.Node(router.Gateway).Unplug(s.Ctx))
-			s.NoError(probe.Ping(s.Within(timeout), red.vm1.NS, internet))
-			time.Sleep(100 * time.Millisecond)
-			gaps = append(gaps, pings.Stop().LongestGap)
-			s.NoError(s.Node(router.Gateway).Plug(s.Ctx))
+			gaps = append(gaps, s.failoverGap(red, s.unplug))
 		}
 		b.Log(gaps)
 		return medianDuration(gaps)

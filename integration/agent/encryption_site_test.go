@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -105,7 +106,7 @@ type cables struct {
 }
 
 // cableRules count the frames on all cables. An ICMP error quotes a packet, and key 0 has only BFD and probes.
-// Apart from WireGuard, the network for tunnels carries no IPv4 unicast.
+// Apart from WireGuard, the network for tunnels carries no unicast but neighbour discovery.
 const cableRules = `table bridge cables {
 	counter encrypted {}
 	counter readable {}
@@ -113,11 +114,15 @@ const cableRules = `table bridge cables {
 	chain count {
 		type filter hook prerouting priority -300
 		ip frag-off & 0x1fff != 0 accept
+		frag frag-off != 0 accept
+		icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept
+		icmpv6 type destination-unreachable @th,400,16 8186 accept
 		udp dport 8186 counter name encrypted accept
 		ip protocol icmp @th,240,16 8186 accept
 		udp dport { 4789, 6081 } @th,96,24 0 counter name bfd accept
 		udp dport { 4789, 6081 } counter name readable accept
 		ip daddr 10.0.0.0/24 counter name readable
+		ip6 daddr 2001:db8:f1::/64 counter name readable
 	}
 }`
 
@@ -208,15 +213,23 @@ func (w *wiretap) expect(plaintext bool) {
 		w.recorded = read[0].Data
 	}
 
-	const outerUDPChecksum = 14 + 20 + 6
-	frame := bytes.Replace(w.recorded, []byte(secret), []byte(forged), 1)
-	clear(frame[outerUDPChecksum:][:2])
+	frame := w.withOuterChecksum(bytes.Replace(w.recorded, []byte(secret), []byte(forged), 1))
 	fabric, port := underlay(w.toNode)
 	s.NoError(probe.SendFrame(fabric, port, frame))
 	ovs.WaitForUpcalls()
 	if arrived := slices.Contains(exchange(), forged); arrived != plaintext {
 		s.T.Errorf("a forged frame arrives at %s: %t, want %t", w.destination, arrived, plaintext)
 	}
+}
+
+// withOuterChecksum returns a tunnel's frame with a valid UDP checksum.
+func (w *wiretap) withOuterChecksum(frame []byte) []byte {
+	p := gopacket.NewPacket(frame, layers.LayerTypeEthernet, gopacket.Default)
+	ethernet, ip, udp := p.LinkLayer().(*layers.Ethernet), p.NetworkLayer(), p.TransportLayer().(*layers.UDP)
+	w.s.NoError(udp.SetNetworkLayerForChecksum(ip))
+	frame, err := probe.Serialize(ethernet, ip.(gopacket.SerializableLayer), udp, gopacket.Payload(udp.Payload))
+	w.s.NoError(err)
+	return frame
 }
 
 // send leaves out the checksum, so that the datagram stays valid with another text.

@@ -1,0 +1,62 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"github.com/gopacket/gopacket/layers"
+
+	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/internal/testenv"
+)
+
+func TestEncryptionRepeatsAtOnceAHandshakeThatBothEndsHaveStarted(t *testing.T) {
+	if !ovs.VirtualClock() {
+		t.Skip("it asserts a time, which needs the virtual clock: run make test-shipped")
+	}
+	testenv.Alone(t)
+	s := newWireGuardSite(t, lab.BareConfig{Workers: 2}.IPv6Only(), encryptTunnels)
+	s.StartAgentsOn(s.Nodes())
+	for _, node := range s.Nodes() {
+		s.WaitOutput(node, "wg show kvnet-wg || true", "latest handshake")
+	}
+	for _, node := range s.Nodes() {
+		s.Agents[node].Kill()
+		s.Shell(node, loseLink+"; tc qdisc add dev eth0 root netem delay 50ms") // each initiation leaves before the other arrives
+	}
+	cable, err := probe.StartCapture(s.Bare.Bare.Flat().Underlay(w1))
+	s.NoError(err)
+	for _, node := range s.Nodes() {
+		s.Agents[node].Start()
+	}
+	time.Sleep(7 * time.Second)
+	frames, err := cable.Stop()
+	s.NoError(err)
+
+	// The first byte of a message of WireGuard is its type.
+	const initiation, response, data = 1, 2, 4
+	first, responders := map[byte]time.Time{}, map[string]bool{}
+	for _, f := range frames {
+		udp, ok := f.Packet().TransportLayer().(*layers.UDP)
+		if !ok || udp.DstPort != 8186 {
+			continue
+		}
+		kind := udp.Payload[0]
+		if first[kind].IsZero() {
+			first[kind] = f.Time
+		}
+		if kind == response && first[data].IsZero() {
+			responders[f.Packet().NetworkLayer().NetworkFlow().Src().String()] = true
+		}
+	}
+	if len(responders) != 2 {
+		t.Fatalf("the initiations have not crossed: only %v have responded", responders)
+	}
+	stall := first[data].Sub(first[initiation])
+	t.Logf("the first data follow the first initiation after %s", stall)
+	if stall < 0 || stall > time.Second {
+		t.Error("the nodes have waited for WireGuard to repeat the handshake")
+	}
+}
