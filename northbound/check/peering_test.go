@@ -81,24 +81,24 @@ func TestARoutersOwnFindingsDoNotTellWhyAPeeringWaits(t *testing.T) {
 }
 
 func TestAnActivePeeringHasFindingsOnlyIfAPartDoesNotWork(t *testing.T) {
+	const unaccepted = "router hub: peerings[0] with edge passes no IPv4,"
+	withoutPrefixes := []string{"router edge: peerings[0] with hub has no prefixes", unaccepted}
 	for _, c := range []struct {
 		name   string
 		change func(*peers)
 		want   []string
 	}{
 		{"healthy", func(*peers) {}, nil},
-		{"unlisted network", func(p *peers) { p.shared.CIDR = "192.168.0.0/24" }, []string{"router edge: peerings[0] with hub has no prefixes"}},
-		{"VLAN network", func(p *peers) { p.shared.Type = model.NetworkVLAN }, []string{"router edge: peerings[0] with hub has no prefixes"}},
+		{"unlisted network", func(p *peers) { p.shared.CIDR = "192.168.0.0/24" }, withoutPrefixes},
+		{"VLAN network", func(p *peers) { p.shared.Type = model.NetworkVLAN }, withoutPrefixes},
 		{"equal networks", func(p *peers) { p.shared.CIDR = p.app.CIDR }, []string{
 			"router edge: peerings[0] with hub leaves out what overlaps this router's own networks or static routes: 10.1.0.0/24",
 			"router hub: peerings[0] with edge leaves out",
 		}},
 		{"static route", func(p *peers) {
 			p.edge.Routes = []model.Route{{Destination: netip.MustParsePrefix("10.2.0.128/25"), Nexthop: netip.MustParseAddr("10.1.0.5")}}
-		}, []string{"router edge: peerings[0] with hub leaves out what overlaps this router's own networks or static routes: 10.2.0.0/24"}},
-		{"MTUs", func(p *peers) { p.shared.MTU = 9000 }, []string{
-			"router edge: peerings[0] with hub joins networks with different MTUs", "router hub: peerings[0] with edge joins",
-		}},
+		}, []string{"router edge: peerings[0] with hub leaves out what overlaps this router's own networks or static routes: 10.2.0.0/24", unaccepted}},
+		{"MTUs", func(p *peers) { p.shared.MTU = 9000 }, nil},
 	} {
 		found := peeringFindings(t, c.change)
 		if !slices.EqualFunc(found, c.want, strings.HasPrefix) {

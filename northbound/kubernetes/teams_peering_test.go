@@ -444,8 +444,37 @@ func TestAPeerShowsOnlyItsPrefixesInsideTheCIDRs(t *testing.T) {
 		teamYAML(team.KindNetwork, "secret-3", "{cidr: 172.16.0.0/24}"), instanceYAML("secret-vm", "secret-1", macOf(1), true, webLabel),
 		strings.Replace(edgeYAML("", toBlue), "[app]", "[secret-1, secret-2, secret-3]", 1))
 	shown := l.shownToBlue()
-	l.refused(shown, `"type":"Ready","status":"True"`, `"prefixes":["10.50.0.0/24"]`, "PeeringOverlap", "PeeringMTUsDiffer")
+	l.refused(shown, `"type":"Ready","status":"True"`, `"prefixes":["10.50.0.0/24"]`, "PeeringOverlap")
 	if strings.Contains(shown, "secret") || strings.Contains(shown, "172.16.") || strings.Contains(shown, "1311") {
 		t.Error(shown)
+	}
+}
+
+func TestARouterIsDegradedIfItsPeerAcceptsNoNetworkOfAFamily(t *testing.T) {
+	const red4, red6, blue4, blue6 = "10.50.0.0/16", "fd00:50::/48", "10.10.0.0/16", "fd00:10::/48"
+	entry := func(namespace string, cidrs []string) string {
+		return fmt.Sprintf(`{namespace: %s, router: edge, key: 4f9c27d1, cidrs: ["%s"]}`, namespace, strings.Join(cidrs, `", "`))
+	}
+	l := newTeamLab(t)
+	l.peerBlueAndRed()
+	for _, c := range []struct {
+		name                string
+		redLists, blueLists []string
+		red, blue           string // what the Router is Degraded for
+	}{
+		{"blue leaves out a family", []string{blue4, blue6}, []string{red4}, "passes no IPv6,", ""},
+		{"no family is common", []string{blue6}, []string{red4}, "passes no IPv6,", "passes no IPv4,"},
+		{"blue lists a wrong prefix", []string{blue4, blue6}, []string{"10.51.0.0/16"}, "passes no IPv4 or IPv6,", "has no prefixes"},
+		{"both leave out a family", []string{blue4}, []string{red4}, "", ""},
+		{"blue accepts only a part", []string{blue4}, []string{"10.50.0.0/28"}, "", ""},
+	} {
+		l.apply("red", edgeYAML("", entry("blue", c.redLists)))
+		l.apply("blue", edgeYAML("", entry("red", c.blueLists)))
+		for router, want := range map[string]string{"red/edge": c.red, "blue/edge": c.blue} {
+			status := l.status(team.KindRouter, router)
+			if isDegraded := strings.Contains(status, `"type":"Degraded","status":"True"`); isDegraded != (want != "") || !strings.Contains(status, want) {
+				t.Errorf("%s: want %s to be Degraded for %q, got %s", c.name, router, want, status)
+			}
+		}
 	}
 }

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"strings"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -49,11 +50,16 @@ func overlappingPeering(status handlers.PeeringStatus) string {
 	return "leaves out what overlaps this router's own networks or static routes: " + joinFirst(prefixes, lint.MaxShown, ", ")
 }
 
-func peeringOfDifferentMTUs(status handlers.PeeringStatus) string {
-	if !status.MTUsDiffer {
+func unacceptedPeering(status handlers.PeeringStatus) string {
+	if len(status.Unaccepted) == 0 {
 		return ""
 	}
-	return "joins networks with different MTUs: TCP works, but a datagram that exceeds the receiver's MTU is lost without an error; give both routers' networks one mtu"
+	var families []string
+	for _, f := range status.Unaccepted {
+		families = append(families, f.String())
+	}
+	return fmt.Sprintf("passes no %[1]s, because that router accepts none of this router's %[1]s networks: its cidrs must list one that overlaps none of its own",
+		strings.Join(families, " or "))
 }
 
 const endedPeering = "the entry of router %s has ended, because its object is invalid or deleted"

@@ -188,9 +188,13 @@ examples:
 - check: PeeringOverlap
   says: 'own networks or static routes: 10.10.0.0/25'
   objects: [{<<: *app, metadata: {name: shared}, spec: {cidr: 10.10.0.0/25}}, *app, *hub, *peered]
-- check: PeeringMTUsDiffer
-  says: 'joins networks with different MTUs'
-  objects: [{<<: *app, metadata: {name: shared}, spec: {cidr: 10.50.0.0/24, mtu: 1300}}, *app, *hub, *peered]
+- check: PeeringNotAccepted
+  says: 'passes no IPv4'
+  objects:
+  - {<<: *app, metadata: {name: shared}, spec: {cidr: 10.50.0.0/24}}
+  - *app
+  - {<<: *hub, spec: {networks: [shared], peerings: [{router: edge, key: 4f9c27d1, cidrs: [10.11.0.0/24]}]}}
+  - *peered
 - check: NotRouted
   says: 'routeExternal6 has no effect'
   objects: [*app, {<<: *router, spec: {networks: [app], external: outside, routeExternal6: true}}]
