@@ -28,6 +28,7 @@ const (
 	PuntUnresolved                            // 1 if it has gone to a stale MAC, else 0; the next hop is in the address register
 	PuntStale                                 // the conntrack zone whose entry for the packet is to be deleted
 	PuntNoRoute                               // nothing: it is IPv6 from an internal network
+	PuntTooLargeForPeer                       // the MTU of the peer's network; it is from a worker's br-tun
 )
 
 // Punt is what the rules tell the controller about a packet. It replaces the packet's MAC addresses, which
@@ -72,8 +73,11 @@ func (p Punt) MTU() (mtu, tag uint16) {
 // Actions write p into a packet, which then goes on in flow.TableGwMetered.
 func (p Punt) Actions() []flow.Action {
 	flag := reg.Punt
-	if p.Reason == PuntTooLargeInside || p.Reason == PuntTooLargeOutside || p.Reason == PuntStale {
+	switch p.Reason {
+	case PuntTooLargeInside, PuntTooLargeOutside, PuntStale:
 		flag = reg.PuntBulk
+	case PuntTooLargeForPeer:
+		flag = reg.PuntPeered
 	}
 	a := p.Argument
 	actions := []flow.Action{
@@ -82,7 +86,7 @@ func (p Punt) Actions() []flow.Action {
 		flag.Only().Load(),
 	}
 	switch p.Reason {
-	case PuntTooLargeInside, PuntTooLargeOutside, PuntErrorInbound, PuntErrorOutbound, PuntUnresolved: // these need no state
+	case PuntTooLargeInside, PuntTooLargeOutside, PuntTooLargeForPeer, PuntErrorInbound, PuntErrorOutbound, PuntUnresolved: // these need no state
 		return append(actions, flow.Resubmit{Table: flow.TableAgentLease})
 	}
 	return actions

@@ -120,7 +120,9 @@ var features = []feature{
 			s := icmp.NewService(e.DB, e.Sender, e.Logger)
 			s.AddTemporary = e.AddTemporary
 			return service{
-				receive: s.HandlePacket, alsoFrom: []string{loadbalancer.RoutersName, routerarp.Name}, loops: []Loop{{"send ICMP errors and fragments", s.Run}},
+				receive:  s.HandlePacket,
+				alsoFrom: []string{loadbalancer.RoutersName, routerarp.Name, routing.New().Name},
+				loops:    []Loop{{"send ICMP errors and fragments", s.Run}},
 			}
 		},
 	},

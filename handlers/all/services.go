@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/dhcp"
 	"kvnet/handlers/dns"
 	"kvnet/handlers/health"
+	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/virtualip"
 	"kvnet/handlers/liveness"
 	"kvnet/handlers/moving"
@@ -27,6 +28,7 @@ type Sender interface {
 	liveness.Sender
 	asker.Sender
 	health.Sender
+	icmp.Sender
 }
 
 // Recorder stores what services learn, under the leader's term.

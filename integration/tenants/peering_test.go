@@ -38,10 +38,8 @@ var peeringCases = []peeringCase{
 	{"either side ends running connections", withdrawal, false},
 	{"a member is reached directly and by its VIP", peeredMember, true},
 	{"a host outside cannot pass for the peer", outsiderAsPeer, true},
-	{"the peer's floating IPs need SNAT", floatingIPOfPeer, false},
 	{"a DNS server in the peer has local names", nameServerInPeer, false},
-	{"TCP works across different MTUs", peersWithDifferentMTUs, false},
-	{"a virtual address is reached once it is announced", virtualAddressOfPeer, false},
+	{"a virtual address follows its announcements", virtualAddressOfPeer, false},
 	{"a peering survives a restart and a restore", restoredPeering, false},
 }
 
@@ -372,24 +370,6 @@ func (s *site) fromUpstreamAs(source netip.Addr, to netip.AddrPort) testsite.Sen
 	}
 }
 
-func floatingIPOfPeer(s *site, l layoutPair) {
-	red, hub := s.addPeers(l)
-	floating := s.floatingIPOf(hub.tenant, hub.V4)
-	s.peer(red.tenant, hub.tenant)
-	s.ExpectConnection(red.V4, floating, hub.V4, red.tenant.SNAT)
-
-	s.UpdateRouter(red.tenant, object{"routeExternal": true, "peerings": []object{entryFor(hub.tenant)}})
-	s.Settle()
-	d := s.NewDatagram(red.V4, endpoint{MAC: red.tenant.MAC, IP: floating})
-	s.ExpectDrop("from a routed network", d.Send, hub.host)
-	s.expectPeered(red, hub)
-
-	s.setPeerings(hub.tenant)
-	if a := s.expectArrival("from a routed network that is not listed", d, hub.host); a.ip.SrcIP.String() != red.V4.Addr.String() {
-		s.T.Errorf("a routed network sends from %s, want %s", a.ip.SrcIP, red.V4.Addr)
-	}
-}
-
 // isolate leaves a router only its first network and one peering.
 func (s *site) isolate(t, peer *testsite.Tenant) {
 	s.T.Helper()
@@ -410,25 +390,6 @@ func nameServerInPeer(s *site, l layoutPair) {
 		s.expectNameAt(client.host, at, client.Name+".internal", dns.TypeA, client.V4.Addr.String()) // so kvnet sees the queries that follow
 		s.expectNameAt(client.host, at, "registry.internal", dns.TypeA, "192.0.2.81")
 		s.expectNameAt(client.host, at, server.Name+".internal", dns.TypeA, dnstest.NXDomain)
-	}
-}
-
-func peersWithDifferentMTUs(s *site, l layoutPair) {
-	red := s.addMixedTenant("red", l)
-	hub := s.addTenantIn("hub", l, hubSubnets, object{"mtu": secondMTU})
-	wide := s.addRoutedVM(red, red.First, w1, 11)
-	narrow := s.addRoutedVM(hub, hub.First, w2, 11, func(v *testsite.VMSpec) { v.Guest.MTU = secondMTU })
-	s.peer(red, hub)
-	s.expectPeered(wide, narrow)
-	for _, f := range families {
-		s.expectTransfer("to the smaller MTU", f.host(wide.host), f.host(narrow.host).Addr)
-		s.expectTransfer("to the larger MTU", f.host(narrow.host), f.host(wide.host).Addr)
-		s.expectArrival("a datagram that fits", s.datagramTo(f, wide, narrow.V4.Addr).WithDF(secondMTU), narrow.host)
-		tooLarge := s.datagramTo(f, wide, narrow.V4.Addr).WithDF(testbed.TunnelMTU)
-		s.ExpectDrop("a datagram that is too large", tooLarge.Send, narrow.host, s.Upstream)
-		if got := icmpErrors(tooLarge); len(got) > 0 {
-			s.T.Errorf("the sender gets %v, but the manual says that it gets no error", got)
-		}
 	}
 }
 

@@ -13,7 +13,8 @@ import (
 // withNeighbours corrects a path by what neighbour discovery does, which rules do not show.
 func (f *fabric) withNeighbours(p trace.Path) trace.Path {
 	last := p.Last()
-	if p.End == trace.Controller && last.Rule != nil && f.routes(last.Bridge) && strings.HasPrefix(string(last.Rule.Owner), "virtualip/") {
+	hasRouters := f.routes(last.Bridge) || last.Bridge.Name == model.BridgeTunnel
+	if p.End == trace.Controller && last.Rule != nil && hasRouters && strings.HasPrefix(string(last.Rule.Owner), "virtualip/") {
 		// The server gets a copy, to look for the holder of the address.
 		p.Steps, p.End = p.Steps[:len(p.Steps)-1], trace.Dropped
 		return p

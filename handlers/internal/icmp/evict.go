@@ -28,7 +28,7 @@ func Evict(router model.MAC, zone uint16) []flow.Action {
 func evict(db state.View, site handlers.Site, p punted) []output {
 	zone, first := binary.BigEndian.Uint16(p.Argument[:]), site.Zone
 	if p.sw != site.Integration {
-		if n := db.NodeByBridge(p.sw); n == nil || n.TunnelDPID() != p.sw {
+		if !handlers.IsTunnelBridge(db, p.sw) {
 			return nil
 		}
 		first = site.WorkerZone

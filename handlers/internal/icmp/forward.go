@@ -24,6 +24,8 @@ type punted struct {
 	ip ipPacket
 	// nextHop is set for handlers.PuntUnresolved.
 	nextHop netip.Addr
+	// register is desired.Packet.Register.
+	register [16]byte
 
 	// The leader takes the rest from the state, and the agent from the rules.
 	record
@@ -41,7 +43,7 @@ func puntedIn(in desired.Packet) (p punted, ok bool) {
 	if !ok {
 		return p, false
 	}
-	return punted{Punt: punt, sw: in.Switch, ip: ip, nextHop: in.Address(ip.family())}, true
+	return punted{Punt: punt, sw: in.Switch, ip: ip, nextHop: in.Address(ip.family()), register: in.Register}, true
 }
 
 // needsMTUError reports whether the packet exceeds an MTU, and must not be fragmented.
@@ -50,7 +52,7 @@ func (p punted) needsMTUError() bool {
 	return (p.Reason == handlers.PuntTooLargeInside || p.Reason == handlers.PuntTooLargeOutside) && !p.ip.mayFragment() && len(p.ip) > int(mtu)
 }
 
-// forwarder does for one gateway what needs no state. The leader and the agent both use it. Its zero value is ready.
+// forwarder does for one bridge what needs no state. The leader and the agent both use it. Its zero value is ready.
 type forwarder struct {
 	partial  reassembly
 	resolver resolver
@@ -64,6 +66,8 @@ func (f *forwarder) forward(p punted, now time.Time) (r offload.Reaction, ok boo
 		r = f.resolver.resolve(p, now)
 	case p.Reason == handlers.PuntTooLargeInside, p.Reason == handlers.PuntTooLargeOutside:
 		r.Outputs = f.tooLarge(p, now)
+	case p.Reason == handlers.PuntTooLargeForPeer:
+		r.Outputs = f.tooLargeForPeer(p, now)
 	case p.Reason == handlers.PuntErrorInbound && isIPv4:
 		r.Outputs = inward(p, translateInbound(header.IPv4(p.ip), p.Address()))
 	case p.Reason == handlers.PuntErrorOutbound && isIPv4:

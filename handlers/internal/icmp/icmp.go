@@ -45,19 +45,30 @@ func router(db state.View, r *model.Router, out *rule.Output) {
 	arpReplies(gateway, site)
 }
 
+// priorityMeters is above the other rules of flow.TableGwMetered.
+const priorityMeters = 50000
+
 // meters send the router's punts to the agent or the leader, and bound them.
 func meters(gateway rule.Draft, site handlers.Site) {
-	const aboveOthers = 50000
-	meter := func(first uint32) flow.Action { return flow.Meter{ID: first + uint32(model.ZoneNumber(site.Zone))} }
-	toLeader := gateway.In(flow.TableGwMetered, aboveOthers).FromMAC(site.MAC)
-	toLeader.If(reg.Punt.Only()).Do(meter(flow.MeterIDErrors), act.ToLeader)
-	toLeader.If(reg.PuntBulk.Only()).Do(meter(flow.MeterIDFragments), act.ToLeader)
+	errorMeter := routerMeter(flow.MeterIDErrors, site.Zone)
+	toLeader := gateway.In(flow.TableGwMetered, priorityMeters).FromMAC(site.MAC)
+	toLeader.If(reg.Punt.Only()).Do(errorMeter, act.ToLeader)
+	toLeader.If(reg.PuntBulk.Only()).Do(routerMeter(flow.MeterIDFragments, site.Zone), act.ToLeader)
 
 	toAgent := offload.WhileLeased(toLeader).IP() // each family has its record
-	toAgent.If(reg.Punt.Only()).Do(meter(flow.MeterIDErrors), offload.Send(offload.RoutersID, recordOf(site)))
-	toAgent.If(reg.PuntBulk.Only()).
-		Do(meter(flow.MeterIDAgentFragments), act.Resubmit(flow.TableGwFragmentLimit), offload.Send(offload.FragmentsID, recordOf(site)))
-	gateway.In(flow.TableGwFragmentLimit, 0).Do(flow.Meter{ID: flow.MeterIDGatewayFragments})
+	toAgent.If(reg.Punt.Only()).Do(errorMeter, offload.Send(offload.RoutersID, recordOf(site)))
+	fragmentsToAgent(gateway, toAgent.If(reg.PuntBulk.Only()), site.Zone, recordOf(site))
+}
+
+// routerMeter returns a router's meter from the range that begins at first.
+func routerMeter(first uint32, zone uint16) flow.Action {
+	return flow.Meter{ID: first + uint32(model.ZoneNumber(zone))}
+}
+
+// fragmentsToAgent sends some oversized packets to the agent, through the meters of their router and of the whole bridge.
+func fragmentsToAgent(bridge, packets rule.Draft, zone uint16, r record) {
+	packets.Do(routerMeter(flow.MeterIDAgentFragments, zone), act.Resubmit(flow.TableGwFragmentLimit), offload.Send(offload.FragmentsID, r))
+	bridge.In(flow.TableGwFragmentLimit, 0).Do(flow.Meter{ID: flow.MeterIDGatewayFragments})
 }
 
 // expiry finds the packets from inside whose TTL runs out. Those for the router itself are not forwarded.

@@ -65,7 +65,7 @@ func FromAgent(d rule.Draft) rule.Draft {
 	return d.InPort(flow.Controller).ICMPType(unreachable)
 }
 
-// NewAgentResponder makes what a gateway's agent runs in place of a Service.
+// NewAgentResponder makes what a node's agent runs in place of a Service.
 func NewAgentResponder() offload.Responder { return &agentResponder{} }
 
 type agentResponder struct{ forwarder }

@@ -20,6 +20,8 @@ import (
 // Sender does actions with a frame on a switch. It must not block.
 type Sender interface {
 	PacketThrough(ctx context.Context, sw model.DPID, actions []flow.Action, frame []byte) error
+	// PacketFrom does so as if the frame had arrived on a port.
+	PacketFrom(ctx context.Context, sw model.DPID, inPort uint32, actions []flow.Action, frame []byte) error
 }
 
 // queueLen bounds the packets that wait. The switches meter each router's share.
@@ -95,10 +97,17 @@ func (s *Service) Run(ctx context.Context) error {
 
 func (s *Service) send(ctx context.Context, sw model.DPID, outputs []output) {
 	for _, out := range outputs {
-		if err := s.sender.PacketThrough(ctx, sw, out.Actions, out.Frame); err != nil {
+		if err := s.sendOne(ctx, sw, out); err != nil {
 			s.failures.Do(func() { s.log.Warn("a router's packet was not sent", "switch", sw, "error", err) })
 		}
 	}
+}
+
+func (s *Service) sendOne(ctx context.Context, sw model.DPID, out output) error {
+	if out.InPort != 0 {
+		return s.sender.PacketFrom(ctx, sw, out.InPort, out.Actions, out.Frame)
+	}
+	return s.sender.PacketThrough(ctx, sw, out.Actions, out.Frame)
 }
 
 func (s *Service) add(ctx context.Context, rules []flow.TemporaryRule) {
@@ -139,7 +148,10 @@ func (s *Service) handle(db state.View, p punted, now time.Time) offload.Reactio
 	if p.Reason == handlers.PuntStale {
 		return offload.Reaction{Outputs: evict(db, site, p)}
 	}
-	if site.Integration != p.sw {
+	if p.Reason == handlers.PuntTooLargeForPeer && handlers.IsTunnelBridge(db, p.sw) {
+		return s.forward(p, now)
+	}
+	if site.Integration != p.sw || p.Reason == handlers.PuntTooLargeForPeer {
 		return offload.Reaction{} // the router has moved on
 	}
 	p.record = recordOf(site)
@@ -155,6 +167,11 @@ func (s *Service) handle(db state.View, p punted, now time.Time) offload.Reactio
 	default:
 		p.sourceMAC = externalMAC(db, site, src)
 	}
+	return s.forward(p, now)
+}
+
+// forward passes a packet to the forwarder of its switch.
+func (s *Service) forward(p punted, now time.Time) offload.Reaction {
 	if s.gateways[p.sw] == nil {
 		s.gateways[p.sw] = &forwarder{}
 	}

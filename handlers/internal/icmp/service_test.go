@@ -181,6 +181,10 @@ func (c channelSender) PacketThrough(_ context.Context, _ model.DPID, _ []flow.A
 	return nil
 }
 
+func (c channelSender) PacketFrom(ctx context.Context, sw model.DPID, _ uint32, actions []flow.Action, frame []byte) error {
+	return c.PacketThrough(ctx, sw, actions, frame)
+}
+
 func TestAFloodNeitherBlocksTheSwitchNorChangesWaitingPackets(t *testing.T) {
 	t.Parallel()
 	sent, about := make(channelSender, queueLen), datagram(vm, remote, 60, 0)

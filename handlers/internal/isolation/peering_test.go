@@ -15,7 +15,7 @@ var peerings = []scenario{
 		x.stops("from there with a listed source", x.tcp("red/appliance", "203.0.113.41").from(f.Src))
 		x.stops("from an address of the receiver's network", f.from(x.ip("203.0.113.44")))
 		x.stops("from a VLAN", x.tcp("red/vlan1", "203.0.113.41"), lan)
-		x.stops("to an address that no port has", x.tcp("red/public", "203.0.113.99"))
+		x.stops("to an address that no port holds, which is reported", x.tcp("red/public", "203.0.113.99"), leader)
 		x.delivers(x.tcp("red/client", "10.0.2.21"), "red/server")
 	}},
 	{name: "sources behind a peer's static route", with: withPeeringAndRoute, run: func(x *exchange) {

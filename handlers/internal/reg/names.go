@@ -110,6 +110,11 @@ var (
 	NotForGateway = central.Bits(0, 1)
 	// ExceedsMTU says that the packet is too large for the next network.
 	ExceedsMTU = LengthCheck.Is(1)
+	FitsMTU    = LengthCheck.Is(0)
+
+	// The stages of the length check towards a peer replace the rank.
+	Measured = MTURank.Is(1 << 16)
+	FitsPeer = MTURank.Is(2 << 16)
 )
 
 // Values on a worker's br-tun for the packets between peers.
@@ -122,6 +127,9 @@ var (
 	BalancedForPeer  = peering.Is(5)
 	RecoveredForPeer = peering.Is(6) // it is the reply to a probe, and Member has its sender
 )
+
+// LengthStages are the bits of Measured and FitsPeer, which no rank has.
+const LengthStages = 3 << 16
 
 // Registers of a load balancer's choice, on br-tun and on gateways.
 const (
@@ -183,6 +191,7 @@ const (
 	PuntBulk                             // likewise, by its meter for packets that are to be fragmented
 	ForceSNAT                            // it passes SNAT although its router has routeExternal
 	Unheld                               // it goes to the controller because no port holds its destination
+	PuntPeered                           // on br-tun: it goes to the controller because it exceeds a peer's MTU
 )
 
 // Set matches the packets with the flag.

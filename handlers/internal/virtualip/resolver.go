@@ -56,7 +56,7 @@ func NewResolver(db *state.DB, s Sender, log *slog.Logger) *Resolver {
 func (r *Resolver) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	db := r.db.Snapshot().View
 	if d, ok := packet.ParseIP(frame); ok {
-		if router := db.RouterByMAC(d.Link.Src); router != nil && handlers.SiteOf(db, router.Name).Integration == sw {
+		if router := reporter(db, sw, d.Link); router != nil {
 			r.report(router.Name, d.Dst)
 			return
 		}
@@ -74,6 +74,17 @@ func (r *Resolver) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 			r.confirm(router.Name, address{network, claim.ip})
 		}
 	}
+}
+
+// reporter returns the router that has reported a packet, or nil. A gateway has routed the packet already, and a worker has not.
+func reporter(db state.View, sw model.DPID, link packet.Ethernet) *model.Router {
+	if handlers.IsTunnelBridge(db, sw) {
+		return db.RouterByMAC(link.Dst)
+	}
+	if router := db.RouterByMAC(link.Src); router != nil && handlers.SiteOf(db, router.Name).Integration == sw {
+		return router
+	}
+	return nil
 }
 
 func (r *Resolver) report(router string, ip netip.Addr) {

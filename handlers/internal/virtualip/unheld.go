@@ -2,11 +2,13 @@ package virtualip
 
 import (
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/routing"
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -35,20 +37,9 @@ func blocksOf(db state.View, network string, p *model.Port) (blocks []netip.Pref
 	return dedup.List(blocks)
 }
 
-// unheld reports a router's packets for allowed addresses without a holder to the Resolver. The router still drops them.
-func unheld(db state.View, r *model.Router, out *rule.Output) {
-	const belowPunts = 49000
-	const aboveRoutes = 129 // longer than any prefix
-	site := handlers.SiteOf(db, r.Name)
-	if len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) != 0 {
-		return
-	}
-	set := out.Owner(db, name, "router", r.Name)
-	set.OmitIfEmpty = true
-	reported := reg.Unheld.Only()
-	report := []flow.Action{flow.Clone{handlers.SubjectOf(site.MAC).Load(), reported.Load(), act.Resubmit(flow.TableGwMetered)}}
-	routed := set.On(site.Integration).FromMAC(site.MAC).IP()
-	for _, subnet := range handlers.RoutingTableOf(db, r.Name).Internal {
+// allowedBehind returns the blocks of allowed addresses in some networks.
+func allowedBehind(db state.View, subnets []handlers.Subnet) (blocks []netip.Prefix) {
+	for _, subnet := range subnets {
 		for _, a := range allowedIn.Of(db, subnet.ID) {
 			if !a.Overlaps(subnet.Prefix) {
 				continue
@@ -56,12 +47,58 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 			if a.Bits() < subnet.Prefix.Bits() {
 				a = subnet.Prefix
 			}
-			routed.In(flow.TableGwDrop, flow.PriorityRoute(aboveRoutes)).To(a).After(report...).Goto(flow.TableDrops)
+			blocks = append(blocks, a)
 		}
 	}
-	if len(set.Rules) == 0 {
+	return dedup.List(blocks)
+}
+
+// unheld reports a router's packets for allowed addresses without a holder to the Resolver. The router still drops them.
+func unheld(db state.View, r *model.Router, out *rule.Output) {
+	set := out.Owner(db, name, "router", r.Name)
+	set.OmitIfEmpty = true
+	table := handlers.RoutingTableOf(db, r.Name)
+	if site := handlers.SiteOf(db, r.Name); len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) == 0 {
+		unheldOnGateway(set.On(site.Integration), site.MAC, allowedBehind(db, table.Internal))
+	}
+	if table.Peered || handlers.WorksWithoutGateway(db, r.Name) { // these packets pass no gateway
+		tunnels := slices.DeleteFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.Prefix.IsSingleIP() })
+		unheldOnWorkers(set, r.Name, table.MAC, allowedBehind(db, tunnels))
+	}
+}
+
+func unheldOnGateway(gateway rule.Draft, router model.MAC, blocks []netip.Prefix) {
+	const aboveRoutes = 129 // longer than any prefix
+	if len(blocks) == 0 {
 		return
 	}
-	set.Distinct()
-	routed.In(flow.TableMetered, belowPunts).About(site.MAC).If(reported).Do(act.PortMeter(site.MAC), act.ToLeader)
+	routed := gateway.FromMAC(router).IP()
+	for _, block := range blocks {
+		routed.In(flow.TableGwDrop, flow.PriorityRoute(aboveRoutes)).To(block).After(report(router)).Goto(flow.TableDrops)
+	}
+	sendReports(routed, router)
+}
+
+// unheldOnWorkers reports what passes below the routes to ports. The packet goes on first, because a meter that refuses the
+// report ends what follows.
+func unheldOnWorkers(set *rule.Set, name string, router model.MAC, blocks []netip.Prefix) {
+	if len(blocks) == 0 {
+		return
+	}
+	toRouter := routing.OnWorkersAndPeers(set, name).ToMAC(router).IP()
+	for _, block := range blocks {
+		belowPorts := flow.PriorityRoute(block.Addr().BitLen())
+		toRouter.In(flow.TableRoute, belowPorts).To(block).After(handlers.ToGateway...).Do(report(router))
+	}
+	sendReports(toRouter, router)
+}
+
+// report returns the action that passes a copy to the rule of sendReports.
+func report(router model.MAC) flow.Action {
+	return flow.Clone{handlers.SubjectOf(router).Load(), reg.Unheld.Only().Load(), act.Resubmit(flow.TableMetered)}
+}
+
+func sendReports(packets rule.Draft, router model.MAC) {
+	const belowPunts = 49000
+	packets.In(flow.TableMetered, belowPunts).About(router).If(reg.Unheld.Only()).Do(act.PortMeter(router), act.ToLeader)
 }

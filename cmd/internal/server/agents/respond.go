@@ -15,5 +15,8 @@ func respondOn(db state.View, n *model.Node) (r agentapi.Respond) {
 	if n.IsGateway() {
 		r.RouterBridges = []string{n.GatewayBridge()}
 	}
+	if handlers.FragmentsForPeers(db, n.Hostname) {
+		r.RouterBridges = append(r.RouterBridges, model.BridgeTunnel)
+	}
 	return r
 }
