@@ -44,6 +44,13 @@ func (t *topology) lists(r *router, ip netip.Addr) bool {
 	return slices.ContainsFunc(t.peeringsOf(r), func(x peering) bool { return anyContains(x.cidrs, ip) })
 }
 
+// isListedByPeer reports whether two routers consent to a peering, and the second lists an address for the first.
+func (t *topology) isListedByPeer(r, peer *router, ip netip.Addr) bool {
+	ours, lists := t.entry(r.name, peer.name)
+	theirs, consents := t.entry(peer.name, r.name)
+	return lists && consents && ours.key == theirs.key && anyContains(theirs.cidrs, ip)
+}
+
 // prefixes returns the intersections of an entry's cidrs with the peer's tunnel networks, while both consent. One is left out
 // if it overlaps a network of the router, or its static route inside cidrs.
 func (t *topology) prefixes(x peering) (prefixes []netip.Prefix) {

@@ -25,6 +25,9 @@ func (t *topology) keepsSource(f frame, source *network) bool {
 	}
 	sender, receiver := t.owner(source, f.srcIP), t.withFloatingIP(f.dstIP)
 	hasFloatingIP := sender != nil && sender.mac == f.src && sender.floating.IsValid()
+	if receiver != nil && t.isListedByPeer(source.router, receiver.network.router, f.srcIP) {
+		return false
+	}
 	return !hasFloatingIP && t.routerWith(f.dstIP) != source.router && (receiver == nil || receiver.network.router != source.router)
 }
 

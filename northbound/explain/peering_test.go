@@ -77,6 +77,11 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 		s.router.Routes = []model.Route{route("10.0.0.0/24", s.a.IP)}
 		s.a.AllowedAddresses = prefixes("10.0.0.0/24")
 	}
+	routedToFloatingIP := func(s *peeredSite) {
+		s.router.RouteExternal = true
+		s.status.Routed = prefixes("10.0.1.0/24")
+		s.add(&model.FloatingIP{ID: "f", RouterName: "hub", FloatingIP: ip(172, 16, 0, 12), VMName: new("b"), FixedIP: s.b.IP})
+	}
 	type traceCase struct {
 		name     string
 		change   func(*peeredSite)
@@ -118,10 +123,13 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 		{name: "transit from behind a route", change: behindA, from: "10.0.0.5", to: "b",
 			want: "does not accept the source 10.0.0.5: no working internal network of router r has 10.0.0.5, and a peering gives no transit"},
 		{name: "transit to behind a route", change: func(s *peeredSite) { s.hub.Routes = []model.Route{route("10.0.3.0/24", s.b.IP)} }, to: "10.0.3.5", want: "a peering gives no transit"},
+		{name: "the peer's floating IP", change: routedToFloatingIP, to: "f", works: true, gateway: true, want: "or across a peering, so SNAT applies"},
+		{name: "a smaller MTU", change: func(s *peeredSite) { s.network.MTU, s.m.MTU = 1450, 1390 }, to: "b", works: true, ipv6: true, want: "MTU of 1390"},
+		{name: "an allowed address without a holder", change: func(s *peeredSite) { s.b.AllowedAddresses = prefixes("10.0.2.128/26") }, to: "10.0.2.158",
+			want: "VM b has it in allowedAddresses, but has not announced it"},
 		{name: "the peer's address from outside", change: func(s *peeredSite) {
-			s.router.RouteExternal = true
-			s.status.Routed = prefixes("10.0.1.0/24")
-			s.add(&model.FloatingIP{ID: "f", RouterName: "hub", FloatingIP: ip(172, 16, 0, 12), VMName: new("b"), FixedIP: s.b.IP})
+			routedToFloatingIP(s)
+			s.router.Peerings = nil
 		}, to: "f", gateway: true, want: "it comes from the external network, but 10.0.1.11 is in an internal network of the router, or in the cidrs of its peerings"},
 		{name: "VIP", change: balanced, to: "lb", ipv6: true, works: true, want: "balance: routes it to member VM b, still with the VIP"},
 		{name: "VIP with other source ranges", change: balancedWith(func(lb *model.LoadBalancer) { lb.SourceRanges = prefixes("10.9.0.0/16") }),

@@ -15,7 +15,7 @@ import (
 
 // A router with routeExternal forwards its routed prefixes without NAT and without state, so their connections
 // survive a gateway change. For IPv4 it keeps the rules of SNAT: they answer ARP for its address, deliver to its VMs, and
-// translate what those send to the router's own floating IPs.
+// translate what those send to the floating IPs of the router and its peers.
 
 // routed writes the rules for the prefixes that a router routes.
 func (w *writer) routed(db state.View, r *model.Router, table handlers.RoutingTable) {
@@ -51,8 +51,11 @@ func (w *writer) inbound(prefix netip.Prefix) {
 
 // hairpin marks what the router's VMs send to the floating IP of one of them for SNAT. That VM would otherwise
 // reply directly, from an address that the client has not asked.
-func (w *writer) hairpin(floating netip.Addr) {
-	w.gateway.In(flow.TableGwEntry, flow.PriorityRoutedHairpin).ToMAC(w.MAC).If(reg.ForceSNAT.Unset()).ToIP(floating).
+func (w *writer) hairpin(floating netip.Addr) { w.forceSNAT(netip.Prefix{}, floating) }
+
+// forceSNAT marks what some sources send to a floating IP for SNAT. The zero prefix stands for all.
+func (w *writer) forceSNAT(sources netip.Prefix, floating netip.Addr) {
+	w.gateway.In(flow.TableGwEntry, flow.PriorityRoutedHairpin).ToMAC(w.MAC).If(reg.ForceSNAT.Unset()).From(sources).ToIP(floating).
 		Do(reg.ForceSNAT.Only().Load(), act.Resubmit(flow.TableGwEntry))
 }
 
