@@ -110,6 +110,8 @@ func siteKinds() []kind {
 		{"uplink/external", 1, (*site).moveExternalUplink},
 		{"uplink/gateway", 1, (*site).moveGatewayUplink},
 		{"uplink/worker", 1, (*site).moveWorkerUplink},
+		{"tunnels/together", 1, (*site).moveTunnelsTogether},
+		{"tunnels/in-turn", 1, (*site).moveTunnelsInTurn},
 		{"plain/flood", 1, unlessQuarantined((*site).floodPlain)},
 		{"plain/bystander", 1, unlessQuarantined((*site).restartBystander)},
 	}

@@ -40,7 +40,9 @@ func newPlainNetwork(t *tenant) *plainNetwork {
 
 // addObjects includes two policies, which decide before all drawn ones.
 func (n *plainNetwork) addObjects(add func(kind, key string, body object)) {
-	add("network", n.id, testbed.PlainBody(n.id, n.segment))
+	body := testbed.PlainBody(n.id, n.segment)
+	body["mtu"] = testbed.TunnelMTU // it must also fit into IPv6 tunnels
+	add("network", n.id, body)
 	add("port", n.bystander.portMAC, testbed.PlainPortBody(n.bystander.name, n.id, n.bystander.portMAC))
 	for i, g := range n.guests {
 		add("port", g.portMAC, testbed.PlainPortBody(g.name, n.id, g.portMAC))

@@ -76,6 +76,7 @@ func planSite(t *testing.T, seed uint64) *site {
 func newSite(t *testing.T, seed uint64) *site {
 	s := planSite(t, seed)
 	s.Bare = harness.StartBare(t, s.ctx, lab.BareConfig{Gateways: 2, Workers: len(workers)}, harness.Options{SecurityGroups: server.Default})
+	s.must(s.AddDataAddresses(s.ctx, model.IPv6))
 	s.setUpOutside()
 	s.WriteNodes(s.ctx)
 	for _, v := range s.vms() {
