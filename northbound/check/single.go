@@ -31,17 +31,13 @@ func Objects(s Sources) func(model.Object) []api.Finding {
 type objectChecker struct {
 	Sources
 	waitsOf waitsByObject
-	// These two read the whole site, so they are called only if a switch has a fault.
-	bridges      func() map[model.DPID]handlers.Bridge
-	uncontrolled func() map[string][]model.DPID
+	// bridges reads the whole site, so it is called only to name a faulty switch.
+	bridges func() map[model.DPID]handlers.Bridge
 }
 
 func newObjectChecker(s Sources, waitsOf waitsByObject) *objectChecker {
 	x := &objectChecker{Sources: s, waitsOf: waitsOf}
 	x.bridges = sync.OnceValue(func() map[model.DPID]handlers.Bridge { return handlers.Bridges(s.DB.View) })
-	x.uncontrolled = sync.OnceValue(func() map[string][]model.DPID {
-		return (&checker{Sources: s, bridges: x.bridges()}).uncontrolledBridges()
-	})
 	return x
 }
 
@@ -92,17 +88,29 @@ func (x *objectChecker) node(c *checker, hostname string) {
 	if n == nil {
 		return
 	}
-	var uncontrolled []model.DPID
-	if x.DB.NodeState(hostname) != model.NodeComplete || !c.controls(n.IntegrationDPID()) {
+	c.bridges = mainBridges(n)
+	if c.only == model.Object(n) && x.DB.NodeState(hostname) != model.NodeComplete {
 		c.bridges = x.bridges()
-		uncontrolled = x.uncontrolled()[hostname]
 	}
-	c.node(n, uncontrolled)
+	c.node(n, c.uncontrolledBridges()[hostname])
 	for _, f := range c.list {
 		if slices.Contains(f.faults, faultControl.on(hostname)) || slices.Contains(f.faults, faultNotReady.on(hostname)) {
 			f.concerns(model.RefOf(c.only))
 		}
 	}
+}
+
+// mainBridges returns the bridges that a node has whatever runs on it.
+func mainBridges(n *model.Node) map[model.DPID]handlers.Bridge {
+	bridges := map[model.DPID]handlers.Bridge{
+		n.IntegrationDPID(): {Node: n.Hostname, Name: model.BridgeIntegration},
+		n.TunnelDPID():      {Node: n.Hostname, Name: model.BridgeTunnel},
+	}
+	if n.IsCombined() {
+		bridges[n.GatewayDPID()] = handlers.Bridge{Node: n.Hostname, Name: model.BridgeGateway}
+	}
+	delete(bridges, 0)
+	return bridges
 }
 
 // nodesOf returns the nodes that carry an object's traffic. A name is empty if none has been chosen.

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -97,5 +98,25 @@ func TestAFindingLinksToTheObjectsThatItNames(t *testing.T) {
 	got := c.rootCauses()[0]
 	if want := (api.Link{Text: "VM vm3", Kind: model.KindPort, Key: "02:00:00:00:00:03"}); len(got.Links) != 4 || got.Links[3] != want {
 		t.Errorf("%q has the links %+v, want four that end with %+v", got.Affects, got.Links, want)
+	}
+}
+
+func TestTheCheckOfAPortDoesNotGrowWithTheSite(t *testing.T) {
+	allocations := func(networks int) float64 {
+		var objects []model.Object
+		for n := range networks {
+			id, device := fmt.Sprint("net", n), model.DeviceID(fmt.Sprintf("of:%016x", 1+n))
+			objects = append(objects, &model.Network{ID: id, Type: model.NetworkVXLAN, SegmentID: fmt.Sprint(1 + n)},
+				&model.Node{Hostname: fmt.Sprint("w", n), Type: model.NodeWorker, IntegrationBridge: device})
+			for i := range byte(20) {
+				objects = append(objects, &model.Port{NetworkID: id, MAC: model.MAC{2, 0, 0, 0, byte(n), i}, DeviceID: device})
+			}
+		}
+		c := checkerOf(t, objects...)
+		port := c.DB.Port(model.MAC{2, 0, 0, 0, 0, 1})
+		return testing.AllocsPerRun(5, func() { Object(c.Sources, port) })
+	}
+	if small, large := allocations(10), allocations(100); large > 1.5*small {
+		t.Errorf("it takes %.0f allocations among 200 ports, and %.0f among 2,000", small, large)
 	}
 }
