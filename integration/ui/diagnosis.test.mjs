@@ -300,7 +300,7 @@ test('the verdict of a trace names a node that is cut off', async (t) => {
     await act('w2/plug');
     await nodesComplete();
   });
-  await link('node w2', status.region('Findings')).waitFor();
+  await status.sees(/^node w2: .*no OpenFlow response/, status.region('Findings'));
   assert.match((await kvnet('trace', '--from', 'web-1', '--to', 'web-2', '--tcp', '80')).stdout, /Result: .*node w2 on the path is unreachable/);
   await status.go('#/trace?from=web-1&to=web-2&tcp=80');
   await status.sees('node w2 is unreachable', page.locator('.verdict.problem'));
