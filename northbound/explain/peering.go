@@ -155,11 +155,6 @@ func (f *fabric) whySourceRefused(l leg, from, to *model.Router) string {
 func (f *fabric) whyNoPeerPort(r *model.Router, dst netip.Addr) string {
 	db := viewOf(f.DB, dst)
 	s, _ := handlers.RoutingTableOf(db, r.Name).SubnetWith(dst)
-	for lb := range db.LoadBalancersByNetwork(s.ID) {
-		if lb.VIP == dst {
-			return fmt.Sprintf("%s is the VIP of load balancer %s, and a peering does not lead to VIPs: use a floating IP or the members' addresses", dst, lb.Name)
-		}
-	}
 	if dst == s.Gateway {
 		return fmt.Sprintf("%s is the gateway address of network %s, which does not respond through a peering", dst, s.ID)
 	}
