@@ -102,17 +102,22 @@ func (t *topology) withVIP(router string, ip netip.Addr) *network {
 	return nil
 }
 
+// receiverBehind returns the port of a router that a peer's frame is for: the one with its address, or a member. It is nil if there is none.
+func (t *topology) receiverBehind(router string, f frame) *port {
+	if n := t.withVIP(router, f.dstIP); n != nil && f.udpPort == udpPorts[0] {
+		return n.member
+	}
+	return t.portBehind(router, f.dstIP)
+}
+
 // peered follows a frame whose destination a router lists. It passes if its destination is in its own router's prefixes, and
 // its source in the peer's. Otherwise it goes nowhere, not even by the default route.
 func (t *topology) peered(f frame, r *router) []string {
 	for _, x := range t.peeringsOf(r) {
 		reverse, found := t.entry(x.peer, x.router)
 		if found && anyContains(t.prefixes(x), f.dstIP) && anyContains(t.prefixes(reverse), f.srcIP) {
-			if n := t.withVIP(x.peer, f.dstIP); n != nil {
-				return t.balanced(f, n)
-			}
 			f.src = t.routerNamed(x.peer).mac
-			return t.deliver(t.portBehind(x.peer, f.dstIP), f.afterHop())
+			return t.deliver(t.receiverBehind(x.peer, f), f.afterHop())
 		}
 	}
 	return nil

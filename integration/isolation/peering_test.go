@@ -239,13 +239,14 @@ func (d *draft) peeringClass() string {
 		return ""
 	}
 	for _, x := range d.peeringsOf(r) {
-		to := d.portBehind(x.peer, d.dstIP)
+		to := d.receiverBehind(x.peer, d.frame)
 		isForOtherPeer := d.lists(r, d.dstIP) && !anyContains(x.cidrs, d.dstIP)
-		if to != nil && !isForOtherPeer && d.admits(to, ingress, d.frame, d.srcIP) {
+		switch {
+		case to == nil || isForOtherPeer || d.withVIP(r.name, d.dstIP) != nil || !d.admits(to, ingress, d.frame, d.srcIP):
+		case to.network.isVIP(d.dstIP):
+			return vipClasses[d.classBetween(x, from, to)]
+		default:
 			return d.classBetween(x, from, to)
-		}
-		if n := d.withVIP(x.peer, d.dstIP); n != nil && !isForOtherPeer && d.withVIP(r.name, d.dstIP) == nil && len(d.balanced(d.frame, n)) > 0 {
-			return vipClasses[d.classBetween(x, from, n.member)]
 		}
 	}
 	return ""
