@@ -4,6 +4,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -12,7 +13,7 @@ import (
 // Two VMs may have the same source port to the same port of a server. SNAT gives the second
 // connection another port, which the next gateway can't know. So the gateway tells the leader
 // about the beginning and the end of each such connection, and the next gateway gets a rule for
-// those that it doesn't know.
+// those that it doesn't know. A UDP flow shows neither, so its datagrams are reported until the leader marks it.
 
 // withMark returns actions that commit a connection as ct does, with a mark.
 func withMark(ct flow.CT, mark uint32) []flow.Action {
@@ -54,6 +55,36 @@ func (g gateway) portChecks() {
 		Do(reportOrigin...)
 }
 
+// Priorities of UDP in flow.TableGwEntry, above the rules that take its fragments.
+const (
+	priorityUDP = flow.PriorityStatefulSNAT + 2 + iota
+	priorityStoredUDP
+	priorityHelperUDP
+)
+
+// datagrams starts a rule for the UDP that leaves by SNAT. Fragments show no ports, and are not checked.
+func (g gateway) datagrams(priority uint16) rule.Draft {
+	return g.fromVMs.In(flow.TableGwEntry, priority).UDP().Fragment(flow.FragmentNo)
+}
+
+// udpPortChecks is portChecks for UDP. Any datagram may be the first, so only the mark says whether a flow is checked.
+func (g gateway) udpPortChecks() {
+	udp := g.toRouter.UDP()
+	lookup := act.Clone(act.Move(flow.FieldCTIPSrc, flow.FieldIPSrc), untrack, act.Translate(g.Zone, flow.TableGwOtherPort))
+	unchecked := udp.Tracked(flow.CTSNAT).Not(flow.CTInv | flow.CTRel | flow.CTRpl).Mark(0)
+
+	udp.In(flow.TableGwSNATPort, flow.PriorityGeneral).Do(g.leave()...)
+	unchecked.In(flow.TableGwSNATPort, flow.PrioritySpecific).After(lookup).Do(g.leave()...)
+	// A DNS query has a flow of its own. Those that SNAT remaps would displace the flows that last.
+	const dnsPort = 53
+	udp.In(flow.TableGwSNATPort, flow.PriorityException).ToPorts(flow.ExactPort(dnsPort)).Do(g.leave()...)
+
+	unchecked.In(flow.TableGwOtherPort, flow.PrioritySpecific).After(act.Move(flow.FieldCTIPSrc, flow.FieldIPSrc), untrack).
+		Do(withMark(g.translate(), handlers.MarkPortKept)...)
+	udp.In(flow.TableGwOtherPort, flow.PriorityGeneral).Goto(flow.TableGwMetered)
+	udp.In(flow.TableGwMetered, flow.PriorityBeginningEnd).Do(g.meter(), act.SetEthSrc(model.MAC{}), handlers.HeadersToController)
+}
+
 // reportOrigin sends the leader a packet with the address and port that opened its connection in the address register.
 var reportOrigin = []flow.Action{
 	flow.Move{From: flow.FieldCTIPSrc, To: flow.FieldReg11},
@@ -70,8 +101,10 @@ func (g gateway) remappedPorts(db state.View) {
 	outbound := g.fromVMs.In(flow.TableGwEntry, flow.PriorityBeginningEnd)
 	outbound.Opening().Do(withMark(translate, handlers.MarkUnchecked)...)
 	outbound.Flags(flow.TCPFin, flow.TCPSyn).Do(translate)
+	g.datagrams(priorityUDP).Do(translate)
 	if g.hasNetworks {
 		g.portChecks()
+		g.udpPortChecks()
 	}
 
 	// The leader gets the end of a connection as it leaves.
@@ -83,19 +116,25 @@ func (g gateway) remappedPorts(db state.View) {
 	// free. The rule comes before those of load balancers, which take all that a member sends.
 	for _, p := range earlierPorts.Of(db, g.Router) {
 		restore := flow.CT{Commit: true, Zone: g.Zone, NAT: act.SNAT(g.SNATIP, p.Port)}
-		g.toRouter.In(flow.TableGwMembers, flow.PriorityLBAnswer).Flags(0, flow.TCPSyn).
-			FromIP(p.VM.Addr()).FromPorts(flow.ExactPort(p.VM.Port())).
-			ToIP(p.Far.Addr()).ToPorts(flow.ExactPort(p.Far.Port())).
+		withEnds := func(d rule.Draft) rule.Draft {
+			return d.FromIP(p.VM.Addr()).FromPorts(flow.ExactPort(p.VM.Port())).ToIP(p.Far.Addr()).ToPorts(flow.ExactPort(p.Far.Port()))
+		}
+		if p.UDP { // its entry outlasts the flow, so it must not take a member's later response
+			withEnds(g.datagrams(priorityStoredUDP)).Do(act.Clone(restore), translate)
+			continue
+		}
+		withEnds(g.toRouter.In(flow.TableGwMembers, flow.PriorityLBAnswer).Flags(0, flow.TCPSyn)).
 			After(act.Clone(restore)).Goto(flow.TableGwEntry)
 	}
 }
 
 // earlierPorts are the connections of a router with another port than the VM's that began on an
-// earlier gateway.
+// earlier gateway. Those of UDP count on every gateway: a later flow between the same ends must get the stored port at
+// once, or it would change its port at the next move.
 var earlierPorts = state.NewFact(func(db state.View, router string) (out []model.OtherPort) {
 	if st := db.RouterStatus(router); st != nil {
 		for _, p := range st.OtherPorts {
-			if p.Moves != st.Moves {
+			if p.UDP || p.Moves != st.Moves {
 				out = append(out, p)
 			}
 		}

@@ -266,3 +266,10 @@ func TestS22ConnectionsWithAnotherPortAreMadeKnownOnTheNextGateway(t *testing.T)
 	l.Decide("r1", func(s *model.RouterStatus) { s.Gateway, s.Moves = "gw1", 2 })
 	l.Has("the first one has forgotten it", "a1 table=30,priority=41700,tcp,dl_dst=fa:00:00:00:00:0a,nw_src=192.168.10.31")
 }
+
+func TestAStoredUDPPortCountsOnItsOwnGatewayToo(t *testing.T) {
+	l := newLab(t)
+	port := model.OtherPort{VM: netip.MustParseAddrPort("192.168.10.31:5060"), Far: netip.MustParseAddrPort("203.0.113.5:5060"), Port: 40001, UDP: true}
+	l.Decide("r1", func(s *model.RouterStatus) { s.OtherPorts = []model.OtherPort{port} })
+	l.Has("before any move", "clone(ct(commit,zone=1,nat(src=172.16.0.100:40001))),ct(commit,table=36,")
+}

@@ -93,8 +93,8 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		return ownerOfResponder(r, known)
 	case 0, 1, // defaults
 		40000, 40001, // ARP of next hops
-		1129,                // allowed addresses without a holder
-		40450, 40590, 40600, // unknown connections
+		1129,                       // allowed addresses without a holder
+		40450, 40502, 40590, 40600, // unknown connections, and remapped ports
 		40700, 40800, // floating IPs of VMs
 		43000, 40950, 40499: // networks
 		return handlerOther
@@ -102,7 +102,7 @@ func ownerInGatewayTable(r ovs.Flow, known addresses) handler {
 		return handlerOther
 	case 40701, 40702, 40801, 40802, 40803: // ICMP errors and fragments of floating IPs (row F-9)
 		return handlerOther
-	case 40501, 40591, 40660: // FTP and TFTP (row S-23)
+	case 40501, 40504, 40591, 40660: // FTP and TFTP (row S-23)
 		if r.Table == 32 && r.Has("ct_state=+new+rel+trk") || strings.Contains(r.Actions, "alg=") {
 			return handlerOther
 		}

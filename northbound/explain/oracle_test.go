@@ -301,6 +301,12 @@ func (o *oracle) resume(f fields, table string, in trace.Port, x *outcome) {
 			if next["ct_mark"] = f["ct_mark"]; f["tp_src"] != f["ct_tp_src"] { // unless it is a forwarded one
 				next["ct_mark"] = "0"
 			}
+			if strings.Contains(fork[1], ",nat)") { // UDP has no mark yet, and its lookup translates
+				if next["ct_mark"] = "0"; f["tp_src"] == f["ct_tp_src"] {
+					original = maps.Clone(next)
+					next["ct_state"], next["nw_src"] = f["ct_state"], f["nw_src"]
+				}
+			}
 		}
 		next["ct_nw_src"], next["ct_nw_dst"], next["ct_nw_proto"] = original["nw_src"], original["nw_dst"], original["nw_proto"]
 		next["ct_tp_src"], next["ct_tp_dst"] = original["tp_src"]+original["icmp_type"], original["tp_dst"]+original["icmp_code"]

@@ -255,7 +255,7 @@ var translation = []scenario{
 		x.stops("to a port that is not forwarded", in.asUDP().ports(40000, 8081))
 		for _, got := range []trace.Packet{
 			x.stops("TCP from the forwarded port, whose new port is reported", out, external, leader),
-			x.stops("UDP from the forwarded port", out.asUDP(), external),
+			x.stops("UDP from there, likewise", out.asUDP(), external, leader),
 		} {
 			expect(x, "that it keeps the forwarded port", got.SrcPort == 8080, false)
 			x.delivers(x.response(external, got), "red/client")
