@@ -2,6 +2,8 @@ package tenants
 
 import (
 	"errors"
+	"fmt"
+	"net/http"
 	"net/netip"
 	"testing"
 
@@ -20,6 +22,7 @@ func TestBalancerMembers(t *testing.T) {
 		}
 		s.run(family, !s.IPv6, func(s *site) {
 			s.run("a new one waits for its first check", true, func(s *site) { newMemberWaits(s, s.newBalancer("red", l)) })
+			s.run("trace and check name a stopped one", true, func(s *site) { stoppedMemberIsReported(s, s.newBalancer("red", l)) })
 			s.run("a migration resets nothing", true, func(s *site) { formerMemberMigrates(s, s.newBalancer("red", l)) })
 			s.run("a restart of a switch resets nothing", true, func(s *site) { membersSwitchRestarts(s, s.newBalancer("red", l)) })
 		})
@@ -43,6 +46,25 @@ func newMemberWaits(s *site, b *balancer) {
 	s.awaitMemberState(b, "DOWN")
 	s.Settle()
 	s.memberOf(s.hold(client, 0, b.at(testsite.TCPPort)), booting)
+}
+
+func stoppedMemberIsReported(s *site, b *balancer) {
+	clients, member := s.clientsOnEachPath(b), s.addMember(b, w2, 21)
+	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)})
+	s.setMembers(b, member)
+	s.Unplug(member)
+	s.Eventually("check names the member", func() error {
+		out, _ := s.Client(s.Server, "check", "--passive").CombinedOutput() // it exits with 1 for a problem
+		return testsite.Contains(string(out), member.Addr.String(), fmt.Sprint(b.body["name"]))
+	})
+	for _, client := range clients {
+		for _, service := range []string{fmt.Sprint("tcp=", testsite.TCPPort), fmt.Sprint("udp=", testsite.UDPPort)} {
+			s.Eventually("trace shows the refusal", func() error {
+				r := s.Request(http.MethodGet, fmt.Sprintf("/kvnet/v1/trace?from=%s&to=%s&%s", client.MAC, b.vip, service), nil)
+				return testsite.Contains(r.Body, "rejected on", "has no reachable member")
+			})
+		}
+	}
 }
 
 // clientsOnEachPath returns clients that the workers and the gateway balance.
