@@ -240,16 +240,14 @@ func (o *balancerOracle) verify(when string) {
 	for _, node := range o.Nodes() {
 		o.NoError(o.Node(node).PurgeIfMegaflowsGoStale(o.Ctx))
 	}
-	var errs []error
 	for _, b := range o.balancers() {
 		for _, p := range b.paths {
-			if err := errors.Join(o.checkHeld(b, p), o.checkNewTCP(b, p), o.checkNewUDP(b, p)); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", p, err))
+			for _, check := range []func(*modelledBalancer, *balancedPath) error{o.checkHeld, o.checkNewTCP, o.checkNewUDP} {
+				if err := check(b, p); err != nil {
+					o.T.Fatalf("%s: %s: %v", when, p, err)
+				}
 			}
 		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		o.T.Fatalf("%s:\n%v", when, err)
 	}
 }
 
