@@ -132,3 +132,26 @@ func TestANetworksFirstPortOnAWorkerComputesNoFloodListOfAnotherNetwork(t *testi
 		t.Errorf("it computes %q, want %q", got, want)
 	}
 }
+
+func TestAnEditOfAPolicyComputesOnlyRulesThatDependOnIt(t *testing.T) {
+	l := wholeState(t)
+	deny := func(prefixes ...string) *model.FirewallPolicy {
+		p := &model.FirewallPolicy{Name: "all", Action: model.FirewallDeny}
+		for _, prefix := range prefixes {
+			p.Rules = append(p.Rules, model.FirewallRule{Direction: "egress", RemoteIPPrefix: netip.MustParsePrefix(prefix)})
+		}
+		return p
+	}
+	l.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn}, deny("192.0.2.0/24"))
+	const entry = "securitygroup/port/fa:16:3e:00:00:11/policies"
+	before := l.Lines(entry)
+	for _, owner := range l.Computes(func() { l.Put(deny("192.0.2.0/24", "198.51.100.0/24")) }) {
+		if name := string(owner); !strings.Contains(name, "/policies") && !strings.Contains(name, "/firewall") {
+			t.Errorf("the edit computes %s", owner)
+		}
+	}
+	// That makes the port pass nothing while its switch has only the former version.
+	if after := l.Lines(entry); len(before) == 0 || slices.Equal(before, after) {
+		t.Errorf("the port does not name the new version of its policy: %q", after)
+	}
+}

@@ -43,6 +43,14 @@ func OwnersOf(kind model.Kind, key string) func(flow.Owner) bool {
 	}
 }
 
+// CommonNamePart returns a part that the names of all owners of an object have.
+func CommonNamePart(kind model.Kind, key string) string {
+	if kind == model.KindFirewallPolicy {
+		return "firewall" // all policies share their owners
+	}
+	return key
+}
+
 func begins(owner, pattern, key string) bool {
 	for want := range strings.SplitSeq(pattern, "/") {
 		var part string

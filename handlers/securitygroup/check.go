@@ -42,7 +42,7 @@ func check(db state.View, lb string, ip netip.Addr, out *rule.Output) {
 	requests.Goto(flow.TableGroupAllowed)
 	replies.Goto(flow.TableGroupAllowed)
 
-	if profileOf(db, p).denies() && db.QuarantinedBy(p) == "" {
+	if summaryOf(db, p).denies && db.QuarantinedBy(p) == "" {
 		checksPastPolicies(checks.In(firewallTable(db.Family()), priorityHealthCheck), source.Router)
 	}
 }

@@ -120,7 +120,7 @@ func (v *vm) ownConnections(port rule.Draft) {
 
 	ingress := allowed.If(reg.Ingress)
 	ingress.Tracked(flow.CTRpl).Mark(mark).Goto(flow.TableOutput)
-	ingress.Priority(priorityOtherMark).State(plainReply).ToIP(v.ip).Do(v.profile.track(flow.ZoneEmpty, reg.Stateless.Load())...)
+	ingress.Priority(priorityOtherMark).State(plainReply).ToIP(v.ip).Do(v.policies.track(flow.ZoneEmpty, reg.Stateless.Load())...)
 }
 
 // commitAtIngress leaves the commit to the ingress stage of a port, for what its neighbours send to it.

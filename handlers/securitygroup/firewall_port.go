@@ -48,10 +48,30 @@ func (f profile) denies() bool {
 	return len(f.missing) > 0 || slices.ContainsFunc(f.policies, func(p *firewallPolicy) bool { return p.denies })
 }
 
-func (f profile) allowsIngress() bool {
-	return slices.ContainsFunc(f.policies, func(p *firewallPolicy) bool {
-		return !p.denies && !p.passes && slices.ContainsFunc(p.lists, func(l firewallList) bool { return !l.egress })
-	})
+// policySummary is all that a port's rules outside the tables of policies depend on. Most edits of a policy leave it as it is.
+type policySummary struct {
+	hasPolicies, denies, allowsIngress bool
+	missing                            []string
+}
+
+var summaryOfPolicy = state.NewFact(func(db state.View, name string) policySummary {
+	p := firewallPolicyOf.Of(db, name)
+	if p == nil {
+		return policySummary{denies: true, missing: []string{name}}
+	}
+	hasIngress := slices.ContainsFunc(p.lists, func(l firewallList) bool { return !l.egress })
+	return policySummary{denies: p.denies, allowsIngress: hasIngress && !p.denies && !p.passes}
+})
+
+func summaryOf(db state.View, p *model.Port) (all policySummary) {
+	for _, name := range policyNamesOf(db, p) {
+		one := summaryOfPolicy.Of(db, name)
+		all.hasPolicies = true
+		all.denies = all.denies || one.denies
+		all.allowsIngress = all.allowsIngress || one.allowsIngress
+		all.missing = append(all.missing, one.missing...)
+	}
+	return all
 }
 
 // id stands for the profile in flow.FieldAddress. It changes with every rule of the policies, so a port passes nothing
@@ -69,8 +89,8 @@ var pending = netip.IPv6Loopback()
 
 // track leads a packet through conntrack. It resumes in the table of the groups even with policies, so that it is not
 // lost if the port's last policy goes meanwhile.
-func (f profile) track(zone uint16, before ...flow.Action) []flow.Action {
-	if !f.isEmpty() {
+func (s policySummary) track(zone uint16, before ...flow.Action) []flow.Action {
+	if s.hasPolicies {
 		before = append(before, flow.SetIP{Field: flow.FieldAddress, IP: pending})
 	}
 	return append(before, flow.CT{Zone: zone, Table: flow.TableGroupRules})
@@ -78,7 +98,7 @@ func (f profile) track(zone uint16, before ...flow.Action) []flow.Action {
 
 // Track returns the actions that lead a port's packet through conntrack to its firewall policies and groups.
 func Track(db state.View, p *model.Port, zone uint16) []flow.Action {
-	return profileOf(db, p).track(zone, reg.Zone.Is(uint32(zone)).Load())
+	return summaryOf(db, p).track(zone, reg.Zone.Is(uint32(zone)).Load())
 }
 
 // awaitingPolicies starts a rule for the tracked packets of a port that have yet to meet its policies.
@@ -89,7 +109,7 @@ func awaitingPolicies(bridges rule.Draft, mac model.MAC) rule.Draft {
 // FailClosed returns the rules by which a port with a Deny passes nothing without its policies. They belong to the
 // owner that connects the port, so that no switch accepts that one's rules without them.
 func FailClosed(db state.View, p *model.Port) []flow.Rule {
-	if _, on := policyOf(db); !on || !profileOf(db, p).denies() {
+	if _, on := policyOf(db); !on || !summaryOf(db, p).denies {
 		return nil
 	}
 	set := rule.NewSet(db)
@@ -127,10 +147,21 @@ func (f profile) enter(db state.View, packets rule.Draft) {
 	}
 }
 
-// firewall writes the port's own rules in the tables of policies.
-func (v *vm) firewall(bridges rule.Draft) {
+// portPolicies computes those rules of a port that depend on the content of its policies. They have an owner of their own, so that
+// an edit computes no others. Without them, flow.TableFirewallPort drops the port's packets.
+func portPolicies(db state.View, p *model.Port, out *rule.Output) {
+	f := profileOf(db, p)
+	if f.isEmpty() || !Tracks(db, p) {
+		return
+	}
+	attachments, _ := handlers.Attachments(db, p)
+	if len(attachments) == 0 {
+		return
+	}
+	v := vm{Port: p, db: db, ip: handlers.OwnAddress(db, p)}
+	bridges := out.Owner(db, name, "port", p.Key(), "policies").On(bridgesOf(attachments)...)
 	clauses := rule.NewSet(v.db)
-	for _, p := range v.profile.policies {
+	for _, p := range f.policies {
 		for _, l := range p.listsIn(v.db.Family()) {
 			if !l.coversHelper() {
 				continue
@@ -142,6 +173,5 @@ func (v *vm) firewall(bridges rule.Draft) {
 	}
 	clauses.Distinct()
 	bridges.Add(clauses.Rules...)
-	v.profile.enter(v.db, bridges.Matching(flow.Match{Metadata: withCluster(v.MAC)}).IP())
-	awaitingPolicies(bridges, v.MAC).IP().Do(toFirewall)
+	f.enter(v.db, bridges.Matching(flow.Match{Metadata: withCluster(v.MAC)}).IP())
 }

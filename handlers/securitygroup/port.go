@@ -29,10 +29,10 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 // vm is a port with what its rules depend on, in one family.
 type vm struct {
 	*model.Port
-	db      state.View
-	zone    uint16
-	ip      netip.Addr // invalid if it has no address that it can use
-	profile profile
+	db       state.View
+	zone     uint16
+	ip       netip.Addr // invalid if it has no address that it can use
+	policies policySummary
 }
 
 // usualRules is room for the rules of a VM whose groups have one priority.
@@ -45,18 +45,15 @@ func ofVM(db state.View, p *model.Port, out *rule.Output) {
 	if len(attachments) == 0 {
 		return // the VM doesn't run
 	}
-	v := vm{Port: p, db: db, zone: handlers.ZoneOf(db, p.NetworkID), profile: profileOf(db, p)}
+	v := vm{Port: p, db: db, zone: handlers.ZoneOf(db, p.NetworkID), policies: summaryOf(db, p)}
 	v.ip = handlers.OwnAddress(db, p)
 	set.WaitFor(v.problems()...)
 	set.Rules = make([]flow.Rule, 0, usualRules*len(attachments))
-	var bridges []model.DPID
-	for _, a := range attachments {
-		bridges = append(bridges, a.DPID)
-	}
+	bridges := bridgesOf(attachments)
 	v.connections(set.On(bridges...), len(attachments) == 1 && !handlers.MayBeAnywhere(db, p))
 	ofGroups := set
-	if !v.profile.isEmpty() {
-		v.firewall(set.On(bridges...))
+	if v.policies.hasPolicies {
+		awaitingPolicies(set.On(bridges...), v.MAC).IP().Do(toFirewall)
 		// A team can make these too large for a switch, which must not hold up a policy.
 		ofGroups = out.Owner(db, name, "port", p.Key(), "groups")
 		ofGroups.OmitIfEmpty = true
@@ -69,6 +66,13 @@ func ofVM(db state.View, p *model.Port, out *rule.Output) {
 	}
 }
 
+func bridgesOf(attachments []handlers.Attachment) (bridges []model.DPID) {
+	for _, a := range attachments {
+		bridges = append(bridges, a.DPID)
+	}
+	return bridges
+}
+
 func (v *vm) problems() (waiting []*model.Problem) {
 	if v.zone == 0 {
 		waiting = append(waiting, waitfor.Decision(model.KindNetwork, v.NetworkID, "the leader to assign a conntrack zone to network %s", v.NetworkID))
@@ -78,7 +82,7 @@ func (v *vm) problems() (waiting []*model.Problem) {
 			waiting = append(waiting, model.NotFound(model.KindSecurityGroup, id))
 		}
 	}
-	for _, policy := range v.profile.missing {
+	for _, policy := range v.policies.missing {
 		waiting = append(waiting, model.NotFound(model.KindFirewallPolicy, policy))
 	}
 	return waiting
@@ -98,9 +102,9 @@ func (v *vm) connections(bridges rule.Draft, settled bool) {
 		for _, servers := range dedup.List(append(shared.PrefixesOf(v.db, v.NetworkID), broadcast)) {
 			bypassEgress(bridges.Matching(handlers.DHCPRequest).About(v.MAC).To(servers))
 		}
-		v.admitDHCP(bridges.Matching(handlers.DHCPResponse).About(v.MAC), !v.profile.isEmpty())
+		v.admitDHCP(bridges.Matching(handlers.DHCPResponse).About(v.MAC), v.policies.hasPolicies)
 	}
-	if !v.profile.denies() && allowsEverything(v.db, v.Port) {
+	if !v.policies.denies && allowsEverything(v.db, v.Port) {
 		port.In(flow.TableGroupRules, priorityWithoutGroups).IP().Tracked(flow.CTInv).Goto(flow.TableGroupAllowed) // for asymmetric paths
 	}
 }
@@ -128,7 +132,7 @@ func (v *vm) groups(port rule.Draft) {
 			replies.Do(e.cluster...)
 		}
 	}
-	if v.profile.allowsIngress() || slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
+	if v.policies.allowsIngress || slices.ContainsFunc(byPriority, func(e vmEnds) bool { return len(e.ingress) > 0 }) {
 		v.errorsAboutReplies(port)
 	}
 }
@@ -196,14 +200,14 @@ func (v *vm) tracked(port rule.Draft) {
 	ip := port.IP()
 	floods := ip.If(reg.Stateless)
 	priority := priorityTrack
-	if v.profile.isEmpty() {
+	if !v.policies.hasPolicies {
 		floods.In(flow.TableIngress, priorityStateless).After(setZone).Goto(flow.TableGroupRules)
 	} else {
 		priority = priorityFirewall
 		floods.In(flow.TableIngress, priorityFirewallStateless).Do(setZone, toFirewall)
 	}
-	ip.In(flow.TableEgress, priority).Do(v.profile.track(v.zone, setZone)...)
-	ip.In(flow.TableIngress, priority).Do(v.profile.track(v.zone, setZone, reg.Ingress.Load())...)
+	ip.In(flow.TableEgress, priority).Do(v.policies.track(v.zone, setZone)...)
+	ip.In(flow.TableIngress, priority).Do(v.policies.track(v.zone, setZone, reg.Ingress.Load())...)
 }
 
 func dropAll(port rule.Draft, priority uint16) {

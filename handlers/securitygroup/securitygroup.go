@@ -13,14 +13,14 @@ import (
 const name = "securitygroup"
 
 // New makes the handler. It has owners for the bridges of each worker, for each group, and
-// for each port: one for its VM, and one for the groups whose rules are about its address. And one
+// for each port: one for its VM, one for its firewall policies, and one for the groups whose rules are about its address. And one
 // for each member of a balancer that is checked. A worker has two more: for firewall policies, and for the connection log.
 // The prefixes of long policies have one for the whole cluster.
 func New() handlers.Handler {
 	return handlers.Handler{Name: name, Each: []handlers.Each{
 		rule.ForFamilies(node), rule.ForFamilies(group), rule.ForFamilies(port),
 		shared.ForMembers(check), rule.For(network),
-		rule.ForFamilies(firewall), rule.For(longLists), rule.For(connectionLog),
+		shared.Separately(rule.ForFamilies(portPolicies)), rule.ForFamilies(firewall), rule.For(longLists), rule.For(connectionLog),
 	}}
 }
 

@@ -47,8 +47,8 @@ var tunnelWorkers = state.DerivedParts(model.KindNetwork, func(db state.View, ne
 	return slices.Compact(workers)
 })
 
-// OnGateway keeps a function for ports out of the unit that the others share, so that a failover reruns it alone.
-func OnGateway(e handlers.Each) handlers.Each {
+// Separately keeps a function for ports out of the unit that the others share, so that a failover or a policy's edit reruns it alone.
+func Separately(e handlers.Each) handlers.Each {
 	e.Subjects = state.Parts(func(*model.Port) []struct{} { return []struct{}{{}} })
 	return e
 }
