@@ -10,7 +10,12 @@ import (
 type FlowsReport struct {
 	Flows   []FlowView    `json:"flows" validate:"required"`
 	Waiting []WaitingView `json:"waiting" validate:"required"`
+	// Set on each page but the last: pass it as the parameter continue. Only the last page has waiting owners.
+	Continue string `json:"continue,omitempty"`
 } // @name Flows
+
+// MaxFlowsPage is the largest limit of a page of rules. Such a page fits into a message between servers.
+const MaxFlowsPage = 10_000
 
 // FlowView is a rule that an owner wants on a switch.
 type FlowView struct {

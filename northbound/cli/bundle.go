@@ -26,8 +26,7 @@ func (s Session) SupportBundle(ctx context.Context, w io.Writer) error {
 			b.addJSON(k.Plural+".json", map[string]any{k.wrapper: values(rows)}, err)
 		}
 	}
-	rules, err := s.Client.Flows(ctx, "", "")
-	b.addJSON("flows.json", rules, err)
+	b.addFlows(ctx)
 	kubernetes, err := s.Client.Kubernetes(ctx)
 	b.addJSON("kubernetes.json", kubernetes, err)
 	checkup, err := s.checkup(ctx, true, false)
@@ -59,6 +58,19 @@ type bundle struct {
 	archive *tar.Writer
 	missing page
 	failure error // of the archive
+}
+
+// addFlows adds a file for each page of rules: flows.json, flows-002.json and so on.
+func (b *bundle) addFlows(ctx context.Context) {
+	name, number := "flows.json", 1
+	for page, err := range b.Client.FlowPages(ctx, "", "") {
+		page.Continue = ""
+		if b.addJSON(name, page, err); b.failure != nil {
+			return
+		}
+		number++
+		name = fmt.Sprintf("flows-%03d.json", number)
+	}
 }
 
 // addServers adds the server that is asked, and the leader if that is another one.

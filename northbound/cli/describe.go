@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
@@ -27,15 +28,16 @@ func (s Session) Describe(ctx context.Context, k *Kind, names []string) error {
 	if len(rows) == 0 {
 		s.notef("No %s found.\n", k.Plural)
 	}
+	known := sync.OnceValues(func() (switchesByID, error) { return s.knownSwitches(ctx) })
 	for i, r := range rows {
-		if err := s.describe(ctx, k, r, i == 0); err != nil {
+		if err := s.describe(ctx, k, r, i == 0, known); err != nil {
 			return fmt.Errorf("describe %s %q: %w", k.Singular, r.key, err)
 		}
 	}
 	return nil
 }
 
-func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error {
+func (s Session) describe(ctx context.Context, k *Kind, r row, first bool, knownSwitches func() (switchesByID, error)) error {
 	story, err := s.story(ctx, k, r)
 	if err != nil {
 		return err
@@ -70,11 +72,11 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool) error
 	p.sentences("Warnings", story.Warnings)
 	p.section("Waiting for", waitingRows(story))
 	s.describeTraffic(ctx, &p, k, r.key)
-	rules, err := s.flowRows(ctx, story.Flows)
+	known, err := knownSwitches()
 	if err != nil {
 		return err
 	}
-	p.rules(rules, s.Format)
+	p.rules(known.flowRows(story.Flows), s.Format)
 	if len(story.Events) > 0 {
 		p.section("Events", events.lines(Table, eventRows(story.Events)))
 	}

@@ -31,7 +31,7 @@ func TestDescribePrintsTheKeysInOwnersAsTheyWereWritten(t *testing.T) {
 			`"flows":[{"owner":"routing/red%2Fedge/peer/blue%2Fhub","rule":"drop"}]}`)
 	})
 	s.Format = Wide
-	if err := s.describe(t.Context(), securityGroups, row{key: "g"}, true); err != nil {
+	if err := s.describe(t.Context(), securityGroups, row{key: "g"}, true, noSwitches); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"(snat/red/edge 1%)", " routing/red/edge/peer/blue/hub "} {
@@ -54,11 +54,13 @@ func TestDescribeCountsALongListUnlessItPrintsYAML(t *testing.T) {
 		_, _ = fmt.Fprintf(w, `{"spec":{"name":"p","networks":["app"],"rules":[%s],"log":"All"}}`, strings.Repeat(rule+",", 9999)+rule)
 	})
 	const want = "  name: p\n  networks:\n    - app\n  rules: 10000 entries (-o yaml lists them)\n  log: All\n"
-	if err := s.describe(t.Context(), firewallPolicies, row{key: "p"}, true); err != nil || !strings.Contains(out.String(), want) {
+	if err := s.describe(t.Context(), firewallPolicies, row{key: "p"}, true, noSwitches); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("%v\n%.300s", err, out)
 	}
 	s.Format = YAML
-	if err := s.describe(t.Context(), firewallPolicies, row{key: "p"}, true); err != nil || strings.Count(out.String(), "192.0.2.7") != 10000 {
+	if err := s.describe(t.Context(), firewallPolicies, row{key: "p"}, true, noSwitches); err != nil || strings.Count(out.String(), "192.0.2.7") != 10000 {
 		t.Errorf("YAML lacks entries: %v", err)
 	}
 }
+
+func noSwitches() (switchesByID, error) { return nil, nil }

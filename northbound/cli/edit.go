@@ -89,7 +89,7 @@ func (e *edit) open(ctx context.Context, names []string) (string, error) {
 }
 
 func (e *edit) warnOfNamesakes(ctx context.Context, names []string) error {
-	all, err := e.rows(ctx, e.kind)
+	all, err := e.rows(ctx, e.kind, names...)
 	if err != nil {
 		return err
 	}

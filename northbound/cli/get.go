@@ -47,13 +47,21 @@ func (s Session) keyOf(ctx context.Context, k *Kind, name string) (string, error
 
 // Get prints the things of a kind that some names mean, or all.
 func (s Session) Get(ctx context.Context, k *Kind, names []string) error {
+	if k.batches != nil && len(names) == 0 && s.SortBy == nil && s.Format != JSONPath {
+		return s.printBatches(ctx, k)
+	}
 	rows, err := s.find(ctx, k, names)
 	if err == nil {
 		err = s.sort(k, rows)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	return s.printRows(k, names, rows)
+}
+
+func (s Session) printRows(k *Kind, names []string, rows []row) error {
+	switch {
 	case s.Format.structured() && len(names) == 1 && len(rows) == 1:
 		return s.printValue(rows[0].value)
 	case len(rows) == 0 && len(names) > 0: // they are ignored
@@ -69,6 +77,64 @@ func (s Session) Get(ctx context.Context, k *Kind, names []string) error {
 		return nil
 	}
 	return s.print(s.table(k, rows))
+}
+
+// printBatches prints all rows of a kind as one list, and holds only a batch of them at a time.
+func (s Session) printBatches(ctx context.Context, k *Kind) error {
+	list := batchedList{Session: s, kind: k}
+	for rows, err := range k.batches(ctx, s) {
+		if err != nil {
+			return fmt.Errorf("list %s: %w", k.Plural, err)
+		}
+		if err := list.add(rows); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !list.begun:
+		return s.printRows(k, nil, nil)
+	case s.Format == JSON:
+		return s.print(endOfJSONList)
+	}
+	return nil
+}
+
+const endOfJSONList = "\n  ]\n}\n"
+
+type batchedList struct {
+	Session
+	kind  *Kind
+	table table
+	begun bool
+}
+
+func (l *batchedList) add(rows []row) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	continues := l.begun
+	l.begun = true
+	if l.Format == Name {
+		return l.print(l.kind.names(rows))
+	}
+	if !l.Format.structured() {
+		lines := l.lines(l.kind, rows)
+		if continues || l.NoHeaders {
+			lines = lines[1:]
+		}
+		return l.print(l.table.format(lines))
+	}
+	encoded, err := l.Format.encode(map[string]any{l.kind.wrapper: values(rows)})
+	if err != nil {
+		return fmt.Errorf("write %s: %w", l.Format, err)
+	}
+	text := strings.TrimSuffix(string(encoded), endOfJSONList)
+	if continues && l.Format == JSON {
+		text = "," + text[strings.IndexByte(text, '[')+1:]
+	} else if continues {
+		_, text, _ = strings.Cut(text, "\n") // the name of the list
+	}
+	return l.print(text)
 }
 
 func (s Session) table(k *Kind, rows []row) string {

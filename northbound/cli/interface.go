@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -15,12 +16,22 @@ import (
 
 // rowsFor lists a kind in which some names are to be found. A port gets an alias for a name of the form VM.INTERFACE.
 func (s Session) rowsFor(ctx context.Context, k *Kind, names []string) ([]row, error) {
-	rows, err := s.rows(ctx, k)
-	if err != nil || k != ports {
+	if k != ports {
+		return s.rows(ctx, k, names...)
+	}
+	wanted := slices.Clone(names)
+	for _, name := range names {
+		if dot := strings.LastIndexByte(name, '.'); dot >= 0 {
+			wanted = append(wanted, name[:dot])
+		}
+	}
+	rows, err := s.rows(ctx, k, dedup.List(wanted)...)
+	if err != nil || len(names) == 0 {
 		return rows, err
 	}
+	index := indexOf(rows)
 	for _, name := range names {
-		found, err := s.portsOfInterface(ctx, rows, name)
+		found, err := s.portsOfInterface(ctx, index, name)
 		if err != nil {
 			return nil, fmt.Errorf("find %s: %w", objectID{ports, name}, err)
 		}
@@ -35,13 +46,13 @@ func (s Session) rowsFor(ctx context.Context, k *Kind, names []string) ([]row, e
 
 // portsOfInterface returns NAMESPACE/VM.INTERFACE by key for the ports that a name means in that form, unless it means
 // one of the rows already. Only the server knows the names of interfaces.
-func (s Session) portsOfInterface(ctx context.Context, rows []row, name string) (map[string]string, error) {
+func (s Session) portsOfInterface(ctx context.Context, index rowIndex, name string) (map[string]string, error) {
 	dot := strings.LastIndexByte(name, '.')
-	if dot < 0 || len(named(rows, name)) > 0 {
+	if dot < 0 || len(index.named(name)) > 0 {
 		return nil, nil
 	}
 	var vms []string
-	for _, r := range named(rows, name[:dot]) {
+	for _, r := range index.named(name[:dot]) {
 		if p := r.value.(api.Port); p.VMNamespace != nil && !slices.Contains(vms, p.QualifiedVMName()) {
 			vms = append(vms, p.QualifiedVMName())
 		}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -37,6 +39,9 @@ type Session struct {
 	Force bool
 	// Terminal shows the progress of long commands. It may be nil.
 	Terminal io.Writer
+
+	// selection is what a list must contain at least. Session.rows sets it.
+	selection client.Selection
 }
 
 // Filter narrows lists. Empty fields match all.
@@ -53,6 +58,8 @@ type Kind struct {
 	// columns are the headings. Those behind the empty one are for the format wide, as are the fields with the tag wide.
 	columns []string
 	list    func(context.Context, Session) ([]row, error)
+	// batches, if set, yields the rows of list in parts, which can be printed one after the other.
+	batches func(context.Context, Session) iter.Seq2[[]row, error]
 	// observed says that it changes without events.
 	observed bool
 	// log says that a row never changes, and that nothing is deleted when it goes.
@@ -109,8 +116,18 @@ func kindNamed(word string) *Kind {
 	return nil
 }
 
-// rows lists a kind.
-func (s Session) rows(ctx context.Context, k *Kind) ([]row, error) {
+// rows lists a kind. With names, it may leave out the rows that have none of them in any namespace.
+func (s Session) rows(ctx context.Context, k *Kind, names ...string) ([]row, error) {
+	s.selection = client.Selection{Names: slices.Clone(names)}
+	if k.Singular == string(model.KindFloatingIP) {
+		for _, name := range names {
+			s.selection.Names = append(s.selection.Names, qualifiedID("", name)) // a namesake
+		}
+	}
+	s.selection.Namespace = s.Namespace
+	if slices.Contains(k.Filters, "network") {
+		s.selection.Network = s.Filter.Network
+	}
 	rows, err := k.list(ctx, s)
 	if err == nil && (s.Namespace != "" || s.AllNamespaces) {
 		err = s.inheritNamespaces(ctx, rows)
@@ -121,22 +138,39 @@ func (s Session) rows(ctx context.Context, k *Kind) ([]row, error) {
 	return s.inNamespace(k, rows), nil
 }
 
+// rowIndex has the rows with each key, local key and alias.
+type rowIndex map[string][]*row
+
+func indexOf(rows []row) rowIndex {
+	index := rowIndex{}
+	for i := range rows {
+		r := &rows[i]
+		for _, name := range append([]string{r.key, r.local}, r.aliases...) {
+			if list := index[name]; len(list) == 0 || list[len(list)-1] != r {
+				index[name] = append(list, r)
+			}
+		}
+	}
+	return index
+}
+
 // named returns the rows that a name means. A key goes before all aliases, and one with the session's namespace
 // before one without. A MAC may have any form that files accept.
-func named(rows []row, name string) (out []row) {
-	if i := slices.IndexFunc(rows, func(r row) bool { return r.local == name }); i >= 0 && name != "" {
-		return []row{rows[i]}
+func (x rowIndex) named(name string) (out []row) {
+	rows := x[name]
+	if i := slices.IndexFunc(rows, func(r *row) bool { return r.local == name }); i >= 0 && name != "" {
+		return []row{*rows[i]}
 	}
 	for _, r := range rows {
 		if r.key == name {
-			return []row{r}
+			return []row{*r}
 		}
 		if slices.Contains(r.aliases, name) {
-			out = append(out, r)
+			out = append(out, *r)
 		}
 	}
 	if mac, err := net.ParseMAC(name); out == nil && err == nil && mac.String() != name {
-		return named(rows, mac.String())
+		return x.named(mac.String())
 	}
 	return out
 }
@@ -147,8 +181,9 @@ func (s Session) find(ctx context.Context, k *Kind, names []string) (out []row, 
 	if err != nil || len(names) == 0 {
 		return rows, err
 	}
+	index := indexOf(rows)
 	for _, name := range names {
-		found := named(rows, name)
+		found := index.named(name)
 		if len(found) == 0 && !s.IgnoreNotFound {
 			return nil, s.notFound(k, name, rows)
 		}
@@ -179,8 +214,9 @@ func (s Session) notFound(k *Kind, name string, rows []row) error {
 }
 
 func ambiguous(k *Kind, name string, rows []row) error {
+	index := indexOf(rows)
 	keys := joined(rows, func(r row) string {
-		if qualified := r.namespace() + "/" + name; slices.Contains(r.aliases, qualified) && len(named(rows, qualified)) == 1 {
+		if qualified := r.namespace() + "/" + name; slices.Contains(r.aliases, qualified) && len(index.named(qualified)) == 1 {
 			return printable(model.Shown(qualified))
 		}
 		return printable(model.Shown(r.key))
@@ -201,8 +237,25 @@ func (s Session) Names(ctx context.Context, k *Kind) (names []string, err error)
 
 // listOf makes the function that lists a collection, sorted by the first column. keep may be nil.
 func listOf[T any](c client.Collection[T], rowOf func(T) row, keep func(T, Filter) bool) func(context.Context, Session) ([]row, error) {
+	return rowsOf(func(ctx context.Context, s Session) ([]T, error) { return c.List(ctx, s.Client) }, rowOf, keep)
+}
+
+// selectionOf is listOf for a kind of which the server can select some objects.
+func selectionOf[T any](kind model.Kind, c client.Collection[T], rowOf func(T) row, keep func(T, Filter) bool) func(context.Context, Session) ([]row, error) {
+	return rowsOf(func(ctx context.Context, s Session) ([]T, error) {
+		if !s.selection.IsZero() {
+			list, err := client.Select[T](ctx, s.Client, kind, s.selection)
+			if !client.Refused(err, http.StatusNotFound) { // as during an upgrade
+				return list, err
+			}
+		}
+		return c.List(ctx, s.Client)
+	}, rowOf, keep)
+}
+
+func rowsOf[T any](fetch func(context.Context, Session) ([]T, error), rowOf func(T) row, keep func(T, Filter) bool) func(context.Context, Session) ([]row, error) {
 	return func(ctx context.Context, s Session) (rows []row, err error) {
-		list, err := c.List(ctx, s.Client)
+		list, err := fetch(ctx, s)
 		for _, o := range list {
 			if keep == nil || keep(o, s.Filter) {
 				r := rowOf(o)

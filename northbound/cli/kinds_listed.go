@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
@@ -41,43 +38,6 @@ func switchName(s api.SwitchView) string {
 		return s.ID
 	}
 	return s.Node + "/" + s.Bridge
-}
-
-var flows = &Kind{
-	Singular: "flow", Plural: "flows", aliases: []string{"rule", "rules"}, wrapper: "flows", observed: true, Filters: []string{"node", "switch", "owner"},
-	columns: []string{"SWITCH", "OWNER", "STATE", "RULE", "", "REASON"},
-	list: func(ctx context.Context, s Session) ([]row, error) {
-		id := s.Filter.Switch
-		if id != "" && !strings.HasPrefix(id, "of:") {
-			s.IgnoreNotFound = false
-			found, err := s.find(ctx, switches, []string{id})
-			if err != nil {
-				return nil, err
-			}
-			id = found[0].key
-		}
-		report, err := s.Client.Flows(ctx, id, s.Filter.Owner)
-		if err != nil {
-			return nil, err
-		}
-		return s.flowRows(ctx, report.Flows)
-	},
-}
-
-func (s Session) flowRows(ctx context.Context, list []api.FlowView) (rows []row, err error) {
-	all, err := client.Switches.List(ctx, s.Client)
-	known := map[string]api.SwitchView{}
-	for _, sw := range all {
-		known[sw.ID] = sw
-	}
-	for _, f := range list {
-		if sw := known[f.Switch]; picks(s.Filter.Node, sw.Node) {
-			name := cmp.Or(switchName(sw), f.Switch)
-			rows = append(rows, row{key: f.Switch + " " + f.Owner + " " + f.Rule, aliases: []string{f.Owner, name, f.Switch}, value: f, cells: []string{name, f.Owner, f.State, f.Rule, f.Reason}})
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b row) int { return strings.Compare(a.cells[0], b.cells[0]) })
-	return rows, err
 }
 
 var members = &Kind{

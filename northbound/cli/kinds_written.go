@@ -20,7 +20,7 @@ var networks = &Kind{
 	Singular: "network", Plural: "networks", aliases: []string{"net", "nets"}, wrapper: client.Networks.Wrapper,
 	store:   typedStore[api.Network]{client.Networks, []string{"cidr"}, fillNetwork, api.Read[api.Network], previewNetwork},
 	columns: []string{"ID", "NAME", "TYPE", "SEGMENT", "CIDR", "GATEWAY", "", "MTU", "POOL", "DNS"},
-	list: listOf(client.Networks, func(n api.Network) row {
+	list: selectionOf(model.KindNetwork, client.Networks, func(n api.Network) row {
 		if n.IsPlain() {
 			return row{key: text(n.NetworkID), aliases: []string{text(n.Name)}, cells: []string{
 				text(n.NetworkID), text(n.Name), text(n.Type), text(n.SegmentID), "plain", "", text(n.MTU), "", ""}}
@@ -40,7 +40,7 @@ var ports = &Kind{
 	store:   typedStore[api.Port]{client.Ports, []string{"macAddress"}, noDefaults[api.Port], api.Read[api.Port], previewPort},
 	Filters: []string{"network"},
 	columns: []string{"VM", "NETWORK", "MAC", "IP", "SECURITY-GROUPS", "", "DEVICE", "ALLOWED-ADDRESSES", "NODE", "STATE"},
-	list: withBindings(withPodNames(listOf(client.Ports, func(p api.Port) row {
+	list: withBindings(withPodNames(selectionOf(model.KindPort, client.Ports, func(p api.Port) row {
 		mac := strings.ToLower(text(p.MAC))
 		path := defaults.VMPath(text(p.VMNamespace), text(p.VMName), text(p.NetworkID))
 		return row{key: mac, aliases: []string{path, text(p.VMName), text(p.IP), text(p.IP6), strings.ToUpper(mac)}, cells: []string{
@@ -76,7 +76,7 @@ func withBindings(list func(context.Context, Session) ([]row, error)) func(conte
 		if err != nil || s.Format != Wide {
 			return rows, err
 		}
-		bindings, err := client.PortBindings.List(ctx, s.Client)
+		bindings, err := s.Client.SelectBindings(ctx, s.selection)
 		if err != nil && !client.Refused(err, http.StatusNotFound) { // an older server has none
 			return nil, err
 		}
@@ -95,7 +95,7 @@ var routers = &Kind{
 	Singular: "router", Plural: "routers", wrapper: client.Routers.Wrapper,
 	store:   typedStore[api.Router]{client.Routers, []string{"mac", "internal", "external"}, fillRouter, api.Read[api.Router], previewRouter},
 	columns: []string{"NAME", "SNAT", "INTERNAL", "EXTERNAL", "EXTERNAL-IP", "GATEWAY", "", "MAC", "PEER-IP", "PEER-MAC", "ROUTES"},
-	list: listOf(client.Routers, func(r api.Router) row {
+	list: selectionOf(model.KindRouter, client.Routers, func(r api.Router) row {
 		external, peer := externalOf(r), cmp.Or(r.Peer, &api.PeerRouter{})
 		return row{key: text(r.Name), cells: []string{text(r.Name), text(r.EnableSNAT), commas(r.Internal), text(external.Network), bothFamilies(external.IP, external.IP6), runningGateway(r),
 			strings.ToLower(text(r.MAC)), bothFamilies(peer.IP, peer.IP6), strings.ToLower(text(peer.MAC)), routesText(r.Routes)}}
@@ -140,7 +140,7 @@ var floatingIPs = &Kind{
 	Singular: "floating-ip", Plural: "floating-ips", aliases: []string{"fip", "fips"}, wrapper: client.FloatingIPs.Wrapper,
 	store:   typedStore[api.FloatingIP]{client.FloatingIPs, []string{"floatingIp", "routerName"}, fillFloatingIP, api.Read[api.FloatingIP], previewFloatingIP},
 	columns: []string{"ID", "NETWORK", "FLOATING-IP", "FIXED-IP", "VM", "ROUTER"},
-	list: listOf(client.FloatingIPs, func(f api.FloatingIP) row {
+	list: selectionOf(model.KindFloatingIP, client.FloatingIPs, func(f api.FloatingIP) row {
 		return row{key: text(f.ID), aliases: []string{text(f.FloatingIP)}, cells: []string{
 			text(f.ID), text(f.NetworkName), text(f.FloatingIP), text(f.FixedIP), text(f.VMName), text(f.RouterName)}}
 	}, nil),
@@ -151,7 +151,7 @@ var loadBalancers = &Kind{
 	store:   typedStore[api.LoadBalancer]{client.LoadBalancers, []string{"vip", "members"}, noDefaults[api.LoadBalancer], api.Read[api.LoadBalancer], previewLoadBalancer},
 	Filters: []string{"network"},
 	columns: []string{"NAME", "NETWORK", "VIP", "PORTS", "MEMBERS", "", "HEALTH-CHECK"},
-	list: listOf(client.LoadBalancers, func(l api.LoadBalancer) row {
+	list: selectionOf(model.KindLoadBalancer, client.LoadBalancers, func(l api.LoadBalancer) row {
 		served := joined(l.Rules, func(r api.LoadBalancerRule) string {
 			return strings.TrimSuffix(service(r.Protocol, r.PortMin, r.PortMax)+">"+text(r.TargetPort), ">")
 		})
@@ -197,7 +197,7 @@ var securityGroups = &Kind{
 	Singular: "security-group", Plural: "security-groups", aliases: []string{"sg", "sgs"}, wrapper: client.SecurityGroups.Wrapper,
 	store:   typedStore[api.SecurityGroup]{client.SecurityGroups, []string{"id name"}, fillSecurityGroup, api.ReadSecurityGroupUpdateWith, previewSecurityGroup},
 	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS"},
-	list: listOf(client.SecurityGroups, func(g api.SecurityGroup) row {
+	list: selectionOf(model.KindSecurityGroup, client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
 			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
 			if r.Cluster != nil && *r.Cluster {

@@ -72,9 +72,17 @@ func (s Session) namesakeWarnings(ctx context.Context, k *Kind, rows []row, name
 	if s.Namespace != "" || !k.Namespaced() {
 		return nil, nil
 	}
+	index, byLocalName := indexOf(rows), map[string][]row{}
+	for _, r := range rows {
+		namespace := defaults.Namespace(r.key)
+		for _, local := range []string{strings.TrimPrefix(r.key, namespace+"/"), strings.TrimSuffix(r.key, qualifiedID("", ""))} {
+			if r.key == qualifiedID(namespace, local) {
+				byLocalName[local] = append(byLocalName[local], r)
+			}
+		}
+	}
 	for _, name := range dedup.List(names) {
-		meant := named(rows, name)
-		others := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.key != qualifiedID(defaults.Namespace(r.key), name) })
+		meant, others := index.named(name), byLocalName[name]
 		if len(meant) != 1 || meant[0].key != name || len(others) == 0 {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/client"
 )
 
 // TopOrders are the orders that Top knows. The first is the default.
@@ -48,7 +49,7 @@ func (s Session) Top(ctx context.Context, k *Kind, names []string, interval time
 		if i > 0 && !pause.For(ctx, interval) {
 			return ctx.Err()
 		}
-		if samples[i], err = s.sample(ctx, k, rows); err != nil {
+		if samples[i], err = s.sample(ctx, k, rows, len(names) > 0); err != nil {
 			return fmt.Errorf("read the traffic of %s: %w", k.Plural, err)
 		}
 	}
@@ -73,12 +74,18 @@ func (s Session) Top(ctx context.Context, k *Kind, names []string, interval time
 }
 
 // sample reads the counters of at least some rows, by key.
-func (s Session) sample(ctx context.Context, k *Kind, rows []row) (map[string]api.Traffic, error) {
+func (s Session) sample(ctx context.Context, k *Kind, rows []row, named bool) (map[string]api.Traffic, error) {
 	if len(rows) == 1 {
 		t, err := s.Client.Traffic(ctx, model.Kind(k.Singular), rows[0].key)
 		return map[string]api.Traffic{t.Key: t}, err
 	}
-	list, err := s.Client.ListTraffic(ctx, model.Kind(k.Singular))
+	selection := client.Selection{Namespace: s.Namespace}
+	if named {
+		for _, r := range rows {
+			selection.Names = append(selection.Names, r.key)
+		}
+	}
+	list, err := s.Client.SelectTraffic(ctx, model.Kind(k.Singular), selection)
 	byKey := make(map[string]api.Traffic, len(list))
 	for _, t := range list {
 		byKey[t.Key] = t

@@ -112,7 +112,7 @@ func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err e
 	if err != nil {
 		return nil, err
 	}
-	byKey := map[string][]row{}
+	index, byKey := indexOf(rows), map[string][]row{}
 	for i, r := range rows {
 		byKey[r.key] = rows[i : i+1]
 	}
@@ -127,7 +127,7 @@ func (s Session) look(ctx context.Context, t *target, c Condition) (unmet, err e
 	for ; len(t.names) > 0; t.names = t.names[1:] {
 		id, found := objectID{t.kind, t.names[0]}, byKey[t.names[0]]
 		if found == nil {
-			found = named(rows, id.key)
+			found = index.named(id.key)
 		}
 		if len(found) == 0 && c.State != Deleted {
 			return s.notFound(id.kind, id.key, rows), nil

@@ -77,10 +77,11 @@ func (w *watcher) look(ctx context.Context) error {
 	if w.failing = err != nil; w.failing {
 		return nil
 	}
-	if all := rows; len(w.names) > 0 {
+	if len(w.names) > 0 {
+		index := indexOf(rows)
 		rows = nil
 		for _, name := range w.names {
-			rows = append(rows, named(all, name)...)
+			rows = append(rows, index.named(name)...)
 		}
 	}
 	if !w.begun {

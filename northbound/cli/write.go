@@ -156,8 +156,9 @@ func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 		return err
 	}
 	var ids []objectID
+	index := indexOf(all)
 	for _, name := range names {
-		switch rows := named(all, name); {
+		switch rows := index.named(name); {
 		case len(rows) > 1:
 			return ambiguous(k, name, rows)
 		case len(rows) == 0 && !s.IgnoreNotFound:

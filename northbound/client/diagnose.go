@@ -3,8 +3,10 @@ package client
 import (
 	"context"
 	"fmt"
+	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"kvnet/model"
@@ -13,8 +15,29 @@ import (
 
 // Flows returns the wanted rules of a switch and an owner. Empty arguments mean all.
 func (c Client) Flows(ctx context.Context, switchID, owner string) (out api.FlowsReport, err error) {
-	err = c.Get(ctx, ownPath+"/flows?"+url.Values{"switch": {switchID}, "owner": {owner}}.Encode(), &out)
-	return out, err
+	out.Flows = []api.FlowView{}
+	for page, err := range c.FlowPages(ctx, switchID, owner) {
+		if err != nil {
+			return api.FlowsReport{}, err
+		}
+		out.Flows, out.Waiting = append(out.Flows, page.Flows...), page.Waiting
+	}
+	return out, nil
+}
+
+// FlowPages is Flows in pages, for sites whose rules do not fit into memory. It ends after an error.
+func (c Client) FlowPages(ctx context.Context, switchID, owner string) iter.Seq2[api.FlowsReport, error] {
+	return func(yield func(api.FlowsReport, error) bool) {
+		query := url.Values{"switch": {switchID}, "owner": {owner}, "limit": {strconv.Itoa(api.MaxFlowsPage)}}
+		for {
+			var page api.FlowsReport
+			err := c.Get(ctx, ownPath+"/flows?"+query.Encode(), &page)
+			if !yield(page, err) || err != nil || page.Continue == "" {
+				return
+			}
+			query.Set("continue", page.Continue)
+		}
+	}
 }
 
 // Kubernetes returns how the leader gets on with Kubernetes.

@@ -17,7 +17,10 @@ func (c Client) Traffic(ctx context.Context, kind model.Kind, key string) (out a
 
 // ListTraffic reads the counters of all objects of one of api.TrafficKinds.
 func (c Client) ListTraffic(ctx context.Context, kind model.Kind) ([]api.Traffic, error) {
-	var out api.TrafficList
-	err := c.Get(ctx, fmt.Sprintf("%s/traffic/%s", ownPath, kind), &out)
-	return out.Items, err
+	return c.SelectTraffic(ctx, kind, Selection{})
+}
+
+// SelectTraffic is ListTraffic for some objects.
+func (c Client) SelectTraffic(ctx context.Context, kind model.Kind, s Selection) ([]api.Traffic, error) {
+	return selectFrom(ctx, c, Collection[api.Traffic]{fmt.Sprintf("%s/traffic/%s?", ownPath, kind), "items"}, s)
 }

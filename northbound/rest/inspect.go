@@ -5,60 +5,17 @@ import (
 	"strconv"
 
 	"github.com/gin-gonic/gin"
-
-	"kvnet/model"
 )
 
 func (s *Server) inspectRoutes() []route {
 	return []route{
-		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, by: leaderOnly, readsRules: true, handle: s.flows},
+		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, readsRules: true, handle: s.flows},
 		{method: http.MethodGet, path: ownPath + "/switches", output: true, stateless: true, by: leaderIfAsked, handle: s.switches},
 		{method: http.MethodGet, path: ownPath + "/hold-downs", output: true, stateless: true, by: leaderOnly, handle: s.listHoldDowns},
 		{method: http.MethodGet, path: ownPath + "/bindings", output: true, handle: s.portBindings},
 		{method: http.MethodGet, path: ownPath + "/kubernetes", output: true, stateless: true, by: leaderOnly, handle: s.kubernetes},
 		{method: http.MethodGet, path: "/onos/v1/cluster", output: true, stateless: true, handle: s.cluster},
 	}
-}
-
-// flows lists the rules that kvnet wants on the switches, and who waits for what.
-//
-// @ID          listFlows
-// @Summary     List OpenFlow rules
-// @Description The desired OpenFlow rules by owner, with their state on each switch, and the owners with missing dependencies. The request is forwarded to the leader.
-// @Tags        inspection
-// @Produce     json
-// @Param       switch query string false "only the switch of this datapath id, such as of:0000000000000001"
-// @Param       owner  query string false "only the rules of this owner and of those below it; snat/r1 means snat/r1/port/1, too"
-// @Success     200 {object} api.FlowsReport "the rules"
-// @Failure     400
-// @x-added     true
-// @x-rules     true
-// @Router      /kvnet/v1/flows [get]
-func (s *Server) flows(c *gin.Context) error {
-	owner, sw := c.Query("owner"), c.Query("switch")
-	if sw != "" {
-		d, err := model.ParseDPID(sw)
-		if err != nil {
-			return badRequest("switch: %s", model.Shown(err.Error()))
-		}
-		sw = d.String()
-	}
-	report, err := s.inspector.Flows(sw, owner)
-	if err != nil {
-		return unavailable("only the leader knows the rules", err)
-	}
-	out := FlowsReport{Flows: []FlowView{}, Waiting: []WaitingView{}}
-	for _, f := range report.Flows {
-		if OwnerMatches(owner, f.Owner) && (sw == "" || sw == f.Switch) {
-			out.Flows = append(out.Flows, f)
-		}
-	}
-	for _, w := range report.Waiting {
-		if OwnerMatches(owner, w.Owner) {
-			out.Waiting = append(out.Waiting, w)
-		}
-	}
-	return s.answer(c, http.StatusOK, out)
 }
 
 // switches lists the switches that have been connected, and those that should be.

@@ -2,28 +2,40 @@ package rest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"kvnet/model"
+	"kvnet/northbound/client"
 )
 
 // watching is an Inspector with something to tell.
 type watching struct{}
 
-func (watching) Flows(string, string) (FlowsReport, error) {
-	return FlowsReport{
-		Flows: []FlowView{
-			{Switch: "of:0000000000000001", Owner: "snat/r1", Rule: "table=31,actions=drop", State: "installed"},
-			{Switch: "of:0000000000000002", Owner: "snat/r1/port/a", Rule: "table=31,actions=drop", State: "refused", Reason: "a<b"},
-			{Switch: "of:0000000000000001", Owner: "snat/r10", Rule: "table=32,actions=drop", State: "pending"},
-		},
-		Waiting: []WaitingView{{Owner: "snat/r1", For: "network n"}, {Owner: "lb/web", For: "port"}},
-	}, nil
+var watchedFlows = []FlowView{
+	{Switch: "of:0000000000000001", Owner: "snat/r1", Rule: "table=31,actions=drop", State: "installed"},
+	{Switch: "of:0000000000000001", Owner: "snat/r10", Rule: "table=32,actions=drop", State: "pending"},
+	{Switch: "of:0000000000000002", Owner: "snat/r1/port/a", Rule: "table=31,actions=drop", State: "refused", Reason: "a<b"},
+}
+
+// Flows has one rule on each page, unless the filter excludes it.
+func (watching) Flows(q FlowsQuery) (page FlowsReport, err error) {
+	i := max(0, slices.IndexFunc(watchedFlows, func(f FlowView) bool { return f.Owner == q.From.Owner }))
+	if f := watchedFlows[i]; (q.Switch == 0 || q.Switch.String() == f.Switch) && (q.Owner == "" || q.Owner == f.Owner) {
+		page.Flows = []FlowView{f}
+	}
+	if i+1 < len(watchedFlows) {
+		page.Continue = FlowsCursor{Switch: 1, Owner: watchedFlows[i+1].Owner}.Token()
+	} else if q.Owner == "" {
+		page.Waiting = []WaitingView{{Owner: "lb/web", For: "port"}}
+	}
+	return page, nil
 }
 
 func (watching) Switches() []SwitchView {
@@ -40,7 +52,7 @@ func (watching) Cluster() []MemberView {
 // elsewhere is an Inspector of a server that doesn't lead.
 type elsewhere struct{ watching }
 
-func (elsewhere) Flows(string, string) (FlowsReport, error) {
+func (elsewhere) Flows(FlowsQuery) (FlowsReport, error) {
 	return FlowsReport{}, errors.New(`ask "server-2"`)
 }
 
@@ -55,28 +67,70 @@ func TestFlowsAreToldByTheLeaderOnly(t *testing.T) {
 	l.must(200, "GET", ownPath+"/switches", "")
 }
 
+// otherServer is a leader that is always elsewhere.
+type otherServer struct{ *Server }
+
+func (otherServer) Elsewhere() bool { return true }
+
+func (o otherServer) Ask(ctx context.Context, request []byte) ([]byte, error) {
+	return o.AnswerPassed(ctx, request)
+}
+
+func TestEveryServerJoinsThePagesOfRules(t *testing.T) {
+	t.Parallel()
+	leader := newLab(t, func(c *Config) { c.Inspector = watching{} })
+	follower := newLab(t, func(c *Config) { c.Inspector, c.Leader = elsewhere{}, otherServer{leader.server} })
+	const (
+		f1      = `{"switch":"of:0000000000000001","owner":"snat/r1","rule":"table=31,actions=drop","state":"installed","reason":""}`
+		f2      = `{"switch":"of:0000000000000001","owner":"snat/r10","rule":"table=32,actions=drop","state":"pending","reason":""}`
+		f3      = `{"switch":"of:0000000000000002","owner":"snat/r1/port/a","rule":"table=31,actions=drop","state":"refused","reason":"a<b"}`
+		waiting = `"waiting":[{"owner":"lb/web","for":"port"}]`
+	)
+	second, third := FlowsCursor{1, "snat/r10"}.Token(), FlowsCursor{1, "snat/r1/port/a"}.Token()
+	for _, l := range []*lab{leader, follower} {
+		for query, want := range map[string]string{
+			"":                           `{"flows":[` + f1 + `,` + f2 + `,` + f3 + `],` + waiting + `}`,
+			"?owner=snat%2Fr10":          `{"flows":[` + f2 + `],"waiting":[]}`,
+			"?switch=of:2":               `{"flows":[` + f3 + `],` + waiting + `}`,
+			"?owner=sna":                 `{"flows":[],"waiting":[]}`,
+			"?limit=1":                   `{"flows":[` + f1 + `],"waiting":[],"continue":"` + second + `"}`,
+			"?limit=1&continue=" + third: `{"flows":[` + f3 + `],` + waiting + `}`,
+		} {
+			if r := l.must(200, "GET", ownPath+"/flows"+query, ""); string(r.body) != want {
+				t.Errorf("flows%s: %s\nwant %s", query, r.body, want)
+			}
+		}
+		l.must(400, "GET", ownPath+"/flows?continue=x", "")
+		l.must(400, "GET", ownPath+"/flows?limit=10001", "")
+	}
+}
+
+// deposed loses the leadership after its first page.
+type deposed struct{ watching }
+
+func (d deposed) Flows(q FlowsQuery) (FlowsReport, error) {
+	if q.From != (FlowsCursor{}) {
+		return elsewhere{}.Flows(q)
+	}
+	return d.watching.Flows(q)
+}
+
+func TestAnIncompleteListOfRulesIsAnError(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, func(c *Config) { c.Inspector = deposed{} })
+	resp, err := client.Client{URL: "http://" + l.server.Addr().String(), User: "onos", Password: "rocks"}.Open(t.Context(), "GET", ownPath+"/flows", nil)
+	if err != nil {
+		return // the connection was closed before the header
+	}
+	defer resp.Body.Close()
+	if body, err := io.ReadAll(resp.Body); err == nil {
+		t.Errorf("the response looks complete: %s", body)
+	}
+}
+
 func TestInspection(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, func(c *Config) { c.Inspector = watching{} })
-	const (
-		f1 = `{"switch":"of:0000000000000001","owner":"snat/r1","rule":"table=31,actions=drop","state":"installed","reason":""}`
-		f2 = `{"switch":"of:0000000000000002","owner":"snat/r1/port/a","rule":"table=31,actions=drop","state":"refused","reason":"a<b"}`
-		f3 = `{"switch":"of:0000000000000001","owner":"snat/r10","rule":"table=32,actions=drop","state":"pending","reason":""}`
-		w1 = `{"owner":"snat/r1","for":"network n"}`
-		w2 = `{"owner":"lb/web","for":"port"}`
-	)
-	for query, want := range map[string]string{
-		"":                          `{"flows":[` + f1 + `,` + f2 + `,` + f3 + `],"waiting":[` + w1 + `,` + w2 + `]}`,
-		"?owner=snat%2Fr1":          `{"flows":[` + f1 + `,` + f2 + `],"waiting":[` + w1 + `]}`,
-		"?owner=snat":               `{"flows":[` + f1 + `,` + f2 + `,` + f3 + `],"waiting":[` + w1 + `]}`,
-		"?switch=of:1&owner=snat/":  `{"flows":[` + f1 + `,` + f3 + `],"waiting":[` + w1 + `]}`,
-		"?owner=sna":                `{"flows":[],"waiting":[]}`,
-		"?switch=of:3&owner=lb/web": `{"flows":[],"waiting":[` + w2 + `]}`,
-	} {
-		if r := l.must(200, "GET", ownPath+"/flows"+query, ""); string(r.body) != want {
-			t.Errorf("flows%s: %s\nwant %s", query, r.body, want)
-		}
-	}
 	l.must(400, "GET", ownPath+"/flows?switch=br-int", "")
 	if r := l.must(200, "GET", ownPath+"/switches", ""); string(r.body) != `{"switches":[{"id":"of:0000000000000001","address":"10.0.0.1:5","node":"gw",`+
 		`"role":"MASTER","generation":9223372036854775809,"flows":5,"groups":1,"lastError":"e","connected":true,"tls":true}]}` {

@@ -1,16 +1,12 @@
 package rest
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // Inspector tells what kvnet is doing. It must not block.
 type Inspector interface {
-	// Flows lists rules by owner. Empty arguments mean all; owner is meant as
-	// in OwnerMatches. The error says who leads instead of this server, which
-	// therefore doesn't know.
-	Flows(switchID, owner string) (FlowsReport, error)
+	// Flows returns a page of the rules. The last one says what owners wait for. The error says who leads instead
+	// of this server, which therefore doesn't know.
+	Flows(q FlowsQuery) (FlowsReport, error)
 	// Switches lists the switches that have been connected, and those that should be.
 	Switches() []SwitchView
 	// Kubernetes tells what is read from Kubernetes. The error is as that of Flows.
@@ -27,14 +23,4 @@ type MemberView struct {
 	// Status is READY, ACTIVE or INACTIVE, as in ONOS.
 	Status     string
 	LastUpdate time.Time
-}
-
-// OwnerMatches reports whether the filter picks the owner: it is the owner's name,
-// or a part of it up to a slash ("snat" and "snat/r1" pick "snat/r1/port/1").
-func OwnerMatches(filter, owner string) bool {
-	if filter == "" || filter == owner {
-		return true
-	}
-	rest, ok := strings.CutPrefix(owner, strings.TrimSuffix(filter, "/"))
-	return ok && strings.HasPrefix(rest, "/")
 }

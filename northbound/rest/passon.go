@@ -69,20 +69,27 @@ func passedAccount(c *gin.Context) *gate.Account {
 	return a
 }
 
+const leaderIsSilent = "the request was forwarded to the leader, which did not respond"
+
+// forwards reports whether a request that needs the leader must go to another server.
+func (s *Server) forwards(c *gin.Context) bool {
+	return s.leader != nil && passedAccount(c) == nil && s.leader.Elsewhere()
+}
+
 // passOn has the leader answer a request, if it is for the leader. No request is passed on twice.
 func (s *Server) passOn(c *gin.Context, r *route) (passed bool, err error) {
 	wanted := r.by == leaderOnly
 	if r.by == leaderIfAsked {
 		wanted, err = asked(c, "leader")
 	}
-	if !wanted || s.leader == nil || passedAccount(c) != nil || !s.leader.Elsewhere() {
+	if !wanted || !s.forwards(c) {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), passTimeout)
 	defer cancel()
 	answer, err := s.askLeader(ctx, c, r.method, c.Request.URL.RequestURI())
 	if err != nil {
-		return true, unavailable("the request was forwarded to the leader, which did not respond", err)
+		return true, unavailable(leaderIsSilent, err)
 	}
 	maps.Copy(c.Writer.Header(), answer.Headers)
 	return true, s.write(c, answer.Status, answer.Body)

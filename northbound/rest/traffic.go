@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/gin-gonic/gin"
 
@@ -30,11 +29,14 @@ func (s *Server) trafficRoutes() []route {
 // listTraffic is what `kvnet top` calls.
 //
 // @ID          listTraffic
-// @Summary     Get the traffic and drops of all objects of a kind
+// @Summary     Get the traffic and drops of the objects of a kind
 // @Description The leader reads the counters from the switches for each request. For rates, subtract two responses.
 // @Tags        diagnosis
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer) extensions(x-example=router)
+// @Param       namespace query string false "only the objects that kvnet get -n lists for it"
+// @Param       network   query string false "only the ports and load balancers of the network with this id"
+// @Param       name      query string false "only the objects with this id, name, VM, MAC or address, in any namespace; may be repeated"
 // @Success     200 {object} api.TrafficList "the counters"
 // @Failure     400,404
 // @x-added     true
@@ -44,8 +46,7 @@ func (s *Server) listTraffic(c *gin.Context) error {
 	if err != nil {
 		return err
 	}
-	objects := slices.SortedFunc(s.db.Snapshot().Objects(kind), func(a, b model.Object) int { return strings.Compare(a.Key(), b.Key()) })
-	items, err := s.readTraffic(c, objects...)
+	items, err := s.readTraffic(c, selectionOf(c, s.db.Snapshot()).objects(kind)...)
 	if err != nil {
 		return err
 	}

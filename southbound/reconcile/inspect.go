@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -75,16 +76,62 @@ func (f Filter) owner(o flow.Owner) bool {
 // Rules lists all rules and groups that are wanted, with their states. While
 // something changes it may show a part of the change.
 func (e *Engine) Rules(f Filter) []RuleView {
-	var out []RuleView
+	rules, _ := e.RulesFrom(f, Cursor{}, math.MaxInt)
+	return rules
+}
+
+// Cursor is a place in the list of all rules, which is sorted by switch and owner. The zero value is its start.
+type Cursor struct {
+	Switch model.DPID
+	Owner  flow.Owner
+}
+
+// RulesFrom returns a page of Rules, and where the next one begins; nil after the last. A page ends with the owner that
+// takes it to the limit.
+func (e *Engine) RulesFrom(f Filter, from Cursor, limit int) (page []RuleView, next *Cursor) {
+	blocksOn := e.blockFinder(f)
 	for _, t := range e.selected(f.Switch) {
-		if s := t.Status(); f.Failed && s.Read && s.Conflicts == 0 && !s.Refuses {
+		if t.dpid < from.Switch || f.Failed && !t.mayHaveFailures() {
 			continue
 		}
-		snapshot := t.Snapshot()
-		out = appendRuleViews(out, snapshot, ruleset.AllKeys, f)
-		out = appendGroupViews(out, snapshot, f)
+		blocks := slices.DeleteFunc(blocksOn(t), func(b *ruleset.Block) bool { return t.dpid == from.Switch && b.Owner() < from.Owner })
+		slices.SortFunc(blocks, func(a, b *ruleset.Block) int { return cmp.Compare(a.Owner(), b.Owner()) })
+		n := 0
+		for ; n < len(blocks) && (limit > 0 || n > 0 && blocks[n].Owner() == blocks[n-1].Owner()); n++ {
+			for range blocks[n].Rules() {
+				limit--
+			}
+		}
+		if n > 0 {
+			page = appendViews(page, t.Snapshot(), blocks[:n], f)
+		}
+		if n < len(blocks) {
+			return sortedRules(page), &Cursor{t.dpid, blocks[n].Owner()}
+		}
 	}
-	return sortedRules(out)
+	return sortedRules(page), nil
+}
+
+func (t *target) mayHaveFailures() bool {
+	s := t.Status()
+	return !s.Read || s.Conflicts > 0 || s.Refuses
+}
+
+// blockFinder returns a function that lists the blocks of a filter's owners on a switch. It searches the switch's
+// rules only if the filter names no more than a handler.
+func (e *Engine) blockFinder(f Filter) func(*target) []*ruleset.Block {
+	if parts := strings.Split(strings.TrimSuffix(string(f.Owner), "/"), "/")[1:]; len(parts) > 0 {
+		found, _ := e.planner.Catalog.Named(parts, f.owner)
+		return func(t *target) []*ruleset.Block { return slices.Concat(found[t.dpid]...) }
+	}
+	return func(t *target) (blocks []*ruleset.Block) {
+		for b := range t.Version().Blocks {
+			if f.owner(b.Owner()) {
+				blocks = append(blocks, b)
+			}
+		}
+		return blocks
+	}
 }
 
 func sortedRules(out []RuleView) []RuleView {

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"maps"
+	"net/url"
 	"slices"
 
 	"kvnet/southbound/flow"
@@ -9,32 +10,24 @@ import (
 	"kvnet/southbound/reconcile/internal/switchsync"
 )
 
-// Object is Rules and Problems for the picked owners among those computed for the objects with a key. It lists no groups
-// and no removals. While their switches are healthy, its cost does not depend on other objects.
+// Object is Rules and Problems for the picked owners among those that have a key as a part of their names. It lists
+// no removals. While their switches are healthy, its cost does not depend on other objects.
 func (e *Engine) Object(key string, picks func(flow.Owner) bool) (rules []RuleView, problems []OwnerProblem) {
 	f := Filter{Picks: picks, WithoutRemovals: true}
-	bySwitch, waiting := e.planner.Catalog.Object(key, func(r ruleset.Rule) bool { return f.owner(r.Owner()) })
+	bySwitch, waiting := e.planner.Catalog.Named([]string{url.PathEscape(key)}, f.owner)
 	problems = e.pickProblems(waiting, f)
-	for d, claims := range bySwitch {
+	for d, blocks := range bySwitch {
 		t := e.existing(d)
 		if t == nil {
 			continue
 		}
-		views := appendRuleViews(nil, t.Snapshot(), ruleset.KeysOf(claims), Filter{Picks: ownersOf(claims)})
-		if slices.ContainsFunc(views, func(v RuleView) bool { return v.State != StateInstalled }) {
+		before := len(rules)
+		rules = appendViews(rules, t.Snapshot(), slices.Concat(blocks...), f)
+		if slices.ContainsFunc(rules[before:], func(v RuleView) bool { return v.State != StateInstalled }) {
 			problems = append(problems, t.problems(f)...)
 		}
-		rules = append(rules, views...)
 	}
 	return sortedRules(rules), sortedProblems(problems)
-}
-
-func ownersOf(rules []ruleset.Rule) func(flow.Owner) bool {
-	owners := map[flow.Owner]bool{}
-	for _, r := range rules {
-		owners[r.Owner()] = true
-	}
-	return func(o flow.Owner) bool { return owners[o] }
 }
 
 // OwnedRule is a desired rule, with ports by name.
@@ -45,9 +38,10 @@ type OwnedRule struct {
 	Cookie uint64
 }
 
-// RulesIn returns the rules in some tables, for the same owners as Object. It leaves out those that lose a conflict.
+// RulesIn returns the rules in some tables, of the picked owners among those computed for the objects with a key.
+// It leaves out those that lose a conflict.
 func (e *Engine) RulesIn(key string, picks func(flow.Owner) bool, tables ...uint8) (out []OwnedRule) {
-	bySwitch, _ := e.planner.Catalog.Object(key, func(r ruleset.Rule) bool {
+	bySwitch := e.planner.Catalog.Object(key, func(r ruleset.Rule) bool {
 		return slices.Contains(tables, r.Table()) && Filter{Picks: picks}.owner(r.Owner())
 	})
 	for _, d := range slices.Sorted(maps.Keys(bySwitch)) {

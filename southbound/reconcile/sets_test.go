@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -231,5 +232,44 @@ func TestAFollowerPlansButWritesNothingUntilItLeads(t *testing.T) {
 		}
 		close(lead)
 		w.check()
+	})
+}
+
+func TestPagesAndIndexesShowTheSameRulesAsTheWholeList(t *testing.T) {
+	simtest.Run(t, func(t *testing.T) {
+		w := newSetWorld(t, time.Hour)
+		w.setScope("left", 0b0110)
+		owners := []string{"a", "a/port/1", "b/port/1", "b/port/2", "ab"}
+		for i, owner := range owners {
+			shared := flow.Rule{Table: 1, Priority: uint16(1 + i), Actions: []flow.Action{flow.Resubmit{Table: 2}}, Shared: &flow.Sharing{Scope: maskScope("left")}}
+			own := flow.Rule{Switch: model.DPID(1 + i%3), Table: 1, Priority: uint16(100 + i), Actions: shared.Actions}
+			w.want(owner, shared, own)
+		}
+		w.check()
+		e := w.current()
+		all := e.Rules(Filter{})
+		if len(all) != 3*len(owners) {
+			t.Fatalf("%d rules", len(all))
+		}
+		for _, f := range []Filter{{}, {Switch: 2}, {Owner: "w"}, {Owner: "w/a"}, {Owner: "w/b/port/"}, {Owner: "w/b/port/1", Switch: 3}} {
+			want := slices.DeleteFunc(slices.Clone(all), func(v RuleView) bool { return !f.owner(v.Owner) || f.Switch != 0 && v.Switch != f.Switch })
+			for limit := 1; limit <= len(all); limit++ {
+				var got []RuleView
+				for from := new(Cursor); from != nil; {
+					var page []RuleView
+					if page, from = e.RulesFrom(f, *from, limit); len(page) > limit+1 {
+						t.Errorf("%+v: a page of %d has %d rules", f, limit, len(page))
+					}
+					got = append(got, page...)
+				}
+				if len(want) == 0 || !slices.Equal(got, want) {
+					t.Errorf("%+v in pages of %d: got %v, want %v", f, limit, got, want)
+				}
+			}
+		}
+		ofPort := func(o flow.Owner) bool { return strings.HasSuffix(string(o), "/port/1") }
+		if got, _ := e.Object("1", ofPort); len(got) != 6 || !slices.Equal(got, e.Rules(Filter{Picks: ofPort})) {
+			t.Errorf("the rules of an object that other objects compute: %v", got)
+		}
 	})
 }

@@ -1,7 +1,10 @@
 package reconcile
 
 import (
+	"slices"
+
 	"kvnet/model"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile/internal/plan"
 	"kvnet/southbound/reconcile/internal/ruleset"
 	"kvnet/southbound/reconcile/internal/switchsync"
@@ -9,6 +12,19 @@ import (
 
 var ruleStates = [...]RuleState{
 	switchsync.Pending: StatePending, switchsync.Installed: StateInstalled, switchsync.Refused: StateRefused, switchsync.Conflict: StateConflict,
+}
+
+// appendViews appends the rules and groups that the owners of some blocks have in the slots of those blocks.
+func appendViews(out []RuleView, s *switchsync.Snapshot, blocks []*ruleset.Block, filter Filter) []RuleView {
+	var claims []ruleset.Rule
+	var groups []uint32
+	owners := map[flow.Owner]bool{}
+	for _, b := range blocks {
+		claims, groups = slices.AppendSeq(claims, b.Rules()), slices.AppendSeq(groups, b.GroupIDs)
+		owners[b.Owner()] = true
+	}
+	filter = Filter{Failed: filter.Failed, Picks: func(o flow.Owner) bool { return owners[o] }}
+	return appendGroupViews(appendRuleViews(out, s, ruleset.KeysOf(claims), filter), s, groups, filter)
 }
 
 func appendRuleViews(out []RuleView, s *switchsync.Snapshot, keys ruleset.Keys, filter Filter) []RuleView {
@@ -26,8 +42,8 @@ func appendRuleViews(out []RuleView, s *switchsync.Snapshot, keys ruleset.Keys, 
 	return out
 }
 
-func appendGroupViews(out []RuleView, s *switchsync.Snapshot, filter Filter) []RuleView {
-	for _, id := range s.GroupIDs() {
+func appendGroupViews(out []RuleView, s *switchsync.Snapshot, ids []uint32, filter Filter) []RuleView {
+	for _, id := range ids {
 		claims := s.Group(id)
 		for _, claim := range claims {
 			if state, reason := s.GroupState(claims[0], claim); filter.owner(claim.Owner) && filter.state(ruleStates[state]) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -16,21 +17,19 @@ import (
 // inspector provides the state of this server to package rest.
 type inspector struct{ s *server }
 
-func (i inspector) Flows(switchID, owner string) (rest.FlowsReport, error) {
-	r := rest.FlowsReport{Flows: []rest.FlowView{}, Waiting: []rest.WaitingView{}}
+func (i inspector) Flows(q rest.FlowsQuery) (rest.FlowsReport, error) {
 	l := i.s.leading.Load()
 	if l == nil {
-		return r, i.s.node.LedElsewhere()
+		return rest.FlowsReport{}, i.s.node.LedElsewhere()
 	}
-	f := reconcile.Filter{Owner: flow.Owner(owner)}
-	if switchID != "" {
-		d, err := model.ParseDPID(switchID)
-		if err != nil {
-			return r, err
-		}
-		f.Switch = d
+	f := reconcile.Filter{Switch: q.Switch, Owner: flow.Owner(q.Owner)}
+	rules, next := l.engine.RulesFrom(f, reconcile.Cursor{Switch: q.From.Switch, Owner: flow.Owner(q.From.Owner)}, q.Limit)
+	if next == nil {
+		return flowsReport(rules, effect.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
 	}
-	return flowsReport(l.engine.Rules(f), effect.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
+	page := flowsReport(rules, nil)
+	page.Continue = rest.FlowsCursor{Switch: next.Switch, Owner: string(next.Owner)}.Token()
+	return page, nil
 }
 
 func (i inspector) IsPlanning(revision int64) bool {
@@ -47,6 +46,7 @@ func (i inspector) HoldDowns() (map[string][]string, error) {
 }
 
 func flowsReport(rules []reconcile.RuleView, problems []reconcile.OwnerProblem) (r rest.FlowsReport) {
+	r.Flows = slices.Grow(r.Flows, len(rules))
 	for _, v := range rules {
 		r.Flows = append(r.Flows, rest.FlowView{Switch: v.Switch.String(), Owner: string(v.Owner), Rule: v.Rule, State: string(v.State), Reason: v.Reason})
 	}

@@ -81,7 +81,10 @@ func New(c Config) *Planner {
 		}
 	}
 	return &Planner{
-		Catalog:       Catalog{outputs: map[string][]*output{}, waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{}},
+		Catalog: Catalog{
+			outputs: map[string][]*output{}, named: map[string]map[*output]struct{}{},
+			waiting: map[*output]struct{}{}, switches: map[flow.Scope][]model.DPID{},
+		},
 		cfg:           c,
 		blocksPerStep: defaultBlocksPerStep,
 		units:         desired.Follow[*output](c.Handlers...),
