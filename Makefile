@@ -275,6 +275,10 @@ bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with an earlier 
 	@set -e; earlier=$$(GO='$(GO)' .ci/earlier $(BASELINE)); \
 		$(GO) run ./integration/cmd/benchovn -binary bin/kvnet -earlier "$$earlier" -only ipv6,earlier $(BENCHFLAGS)
 
+.PHONY: bench-interfaces
+bench-interfaces: root deps build ## Compare the cost of each route, command and page in a usual and a large site (OPERATIONS=REGEXP)
+	@$(GO) run ./integration/cmd/bench -binary bin/kvnet -only x -operations '$(OPERATIONS)' $(BENCHFLAGS)
+
 .PHONY: bench-page
 bench-page: root deps build ## Compare the cost of a port's page among 10,000 ports and among 100
 	$(call LAB_BENCH,./integration/tenants,PortPage)

@@ -25,19 +25,21 @@ type Bench struct {
 	// Child makes a command that runs this program again and has it print what it
 	// measures as JSON, by RunChild with these arguments.
 	Child func(ctx context.Context, args ...string) *exec.Cmd
-	// Workers is the size of cases q, u and v, Ports that of case q. 0: the case's default.
+	// Workers is the size of cases q, u, v and x, Ports that of case q. 0: the case's default.
 	Workers, Ports int
 	// Gateways is how many workers of case u are also gateways on the node egress. All workers then have agents.
 	// 0: there are two dedicated gateways and no agents.
 	Gateways int
-	// Profiles is a directory for the servers' profiles in cases q, r, t, u, v and w. Empty: none are saved.
+	// Profiles is a directory for the servers' profiles in cases q, r, t, u, v, w and x. Empty: none are saved.
 	Profiles string
 	// Churn is the duration of case w, in whole minutes. 0: an hour.
 	Churn time.Duration
+	// Operations is a regular expression for the names of the operations that case x measures. Empty: all.
+	Operations string
 }
 
 // Parts names the figures, in the order in which they are measured.
-const Parts = "abcdefghijklmnopqstvruw"
+const Parts = "abcdefghijklmnopqstvruwx"
 
 // Run measures the parts of which the letters are in parts.
 func (b *Bench) Run(ctx context.Context, parts string) error {
@@ -71,6 +73,7 @@ func (b *Bench) Run(ctx context.Context, parts string) error {
 		{wants("r"), func(ctx context.Context) ([]figure, error) { return one(b.measureGrowth(ctx)) }},
 		{wants("u"), b.measureRoutedFleet},
 		{wants("w"), func(ctx context.Context) ([]figure, error) { return one(b.measureChurn(ctx)) }},
+		{wants("x"), b.measureInterfaces},
 	} {
 		if !s.wanted {
 			continue

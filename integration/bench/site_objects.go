@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"path"
 	"strconv"
 	"strings"
 
@@ -110,6 +111,7 @@ func (s *site) delete(ctx context.Context, r resource) error {
 // tenant has tunnel networks behind a router, a group that admits itself, and load balancers in its first network.
 type tenant struct {
 	number             int
+	namespace          string // of its ids; may be empty
 	prefix             uint32 // its networks are consecutive /22 from this address
 	networks           int    // at most networksPerTenant
 	balancers, members int
@@ -120,8 +122,11 @@ type tenant struct {
 // sharedPrefix is for tenants whose addresses overlap.
 const sharedPrefix = 10<<24 | 1<<16
 
-func (t tenant) name() string           { return fmt.Sprint("tenant-", t.number) }
-func (t tenant) networkID(n int) string { return networkID(t.number*networksPerTenant + n) }
+func (t tenant) name() string { return t.qualified(fmt.Sprint("tenant-", t.number)) }
+func (t tenant) networkID(n int) string {
+	return t.qualified(networkID(t.number*networksPerTenant + n))
+}
+func (t tenant) qualified(id string) string { return path.Join(t.namespace, id) }
 
 func (t tenant) address(network, host int) netip.Addr { return address(t.prefix, network<<10+host) }
 func (t tenant) vmAddress(network, i int) netip.Addr  { return t.address(network, 10+i) }

@@ -30,16 +30,21 @@ func usageOf(s *server.Server) (u usage, err error) {
 	if u.cpu, err = cpuTimeOf(s); err != nil {
 		return u, err
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
+	u.peak, err = peakOf(s.PID())
+	return u, err
+}
+
+// peakOf returns the most resident memory that a running process has had, in bytes.
+func peakOf(pid int) (peak int64, err error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err == nil {
+		_, rest, _ := strings.Cut(string(status), "VmHWM:")
+		_, err = fmt.Sscan(rest, &peak)
+	}
 	if err != nil {
-		return u, fmt.Errorf("read the server's peak memory: %w", err)
+		return 0, fmt.Errorf("read the peak memory of process %d: %w", pid, err)
 	}
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	if _, err := fmt.Sscan(rest, &u.peak); err != nil {
-		return u, fmt.Errorf("read the server's peak memory: %w", err)
-	}
-	u.peak <<= 10
-	return u, nil
+	return peak << 10, nil
 }
 
 // metricOf reads a metric without labels.

@@ -20,7 +20,7 @@ import (
 	"kvnet/internal/testns"
 )
 
-// limit is the time after which the measurement gives up. The duration of case w is added to it.
+// limit is the time after which the measurement gives up. Cases w and x get more.
 const limit = 30 * time.Minute
 
 const cases = `
@@ -44,20 +44,22 @@ Cases:
   u        a fleet of routed tenants, with its restart and takeover
   v        another tenant's new port while a VM of a 500-VM team starts
   w        whether the heap grows while tenants and workers are replaced; the first 16,384 changes fill the event history
+  x        every route, command and page, in a site of 10 workers and in ten copies of it
 `
 
 func main() {
 	testns.Enter()
 	binary := flag.String("binary", "bin/kvnet", "the kvnet binary to measure")
-	only := flag.String("only", strings.TrimSuffix(bench.Parts, "ruw"), "letters of the cases to measure; r, u and w are the slowest")
+	only := flag.String("only", strings.TrimSuffix(bench.Parts, "ruwx"), "letters of the cases to measure; r, u, w and x are the slowest")
 	child := flag.Bool("child", false, "measure what the arguments say in this process and print it as JSON (used by this program)")
 	b := &bench.Bench{Out: os.Stdout}
 	flag.StringVar(&b.Earlier, "earlier", "", "the `path` of an earlier kvnet binary to compare with in case u")
-	flag.IntVar(&b.Workers, "workers", 0, "simulated workers of cases q and u (default 50), and v (default 100)")
+	flag.IntVar(&b.Workers, "workers", 0, "simulated workers of cases q and u (default 50), and v and x (default 100)")
 	flag.IntVar(&b.Gateways, "gateways", 0, "workers of case u that are also gateways on the node egress; all workers then have agents (default: two dedicated gateways, no agents)")
 	flag.IntVar(&b.Ports, "ports", bench.DefaultPorts, "ports of case q")
-	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, t, u, v and w")
+	flag.StringVar(&b.Profiles, "profiles", "", "`directory` for the servers' CPU and heap profiles in cases q, r, t, u, v, w and x")
 	flag.DurationVar(&b.Churn, "churn", time.Hour, "duration of case w, in whole minutes")
+	flag.StringVar(&b.Operations, "operations", "", "in case x, measure only the operations whose names match this `regexp`")
 	flag.Usage = func() {
 		flag.PrintDefaults()
 		fmt.Fprint(flag.CommandLine.Output(), cases)
@@ -76,13 +78,16 @@ func run(b *bench.Bench, binary, only string, child bool, args []string) error {
 	if strings.Contains(only, "w") {
 		timeout += b.Churn
 	}
+	if strings.Contains(only, "x") {
+		timeout += limit
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if child {
 		return bench.RunChild(ctx, os.Stdout, args)
 	}
 	if unknown := strings.Trim(only, bench.Parts); unknown != "" || len(args) > 0 || b.Churn < time.Minute {
-		return fmt.Errorf("usage: bench [-binary file] [-earlier file] [-only letters of %s] [-workers n] [-gateways n] [-ports n] [-profiles directory] [-churn 1m or more]", bench.Parts)
+		return fmt.Errorf("usage: bench [-binary file] [-earlier file] [-only letters of %s] [-workers n] [-gateways n] [-ports n] [-profiles directory] [-churn 1m or more] [-operations regexp]", bench.Parts)
 	}
 	if b.Gateways != 0 && !strings.Contains(only, "u") {
 		return errors.New("-gateways has no effect without case u: add -only u")
