@@ -34,7 +34,7 @@ var addresses = &Kind{
 	Singular: "address", Plural: "addresses", aliases: []string{"ip", "ips"}, wrapper: "addresses", Filters: []string{"network"},
 	columns: []string{"NETWORK", "ADDRESS", "AVAILABLE", "USED-BY"},
 	list: func(ctx context.Context, s Session) (rows []row, err error) {
-		x, err := readHolders(ctx, s.Client)
+		x, err := readHolders(ctx, s.Client, s.Filter.Network)
 		if err != nil {
 			return nil, err
 		}
@@ -76,14 +76,28 @@ var holderNames = map[ipam.Role]string{
 	ipam.Floating: "floating-ip/", ipam.Node: "node/",
 }
 
-func readHolders(ctx context.Context, c client.Client) (x holders, err error) {
+// readHolders reads at least those of a network, or all if network is empty.
+func readHolders(ctx context.Context, c client.Client, network string) (x holders, err error) {
+	stored, isAlone := onServer(ctx, c), false
+	if network != "" {
+		n := stored.Network(network)
+		if stored.err != nil {
+			return x, stored.err
+		}
+		isAlone = n != nil && n.Type.IsTunnel() // it shares its addresses with no other network
+	}
 	var objects []model.Object
 	vms := map[string]string{} // by port
 	for _, k := range []*Kind{nodes, ports, loadBalancers, routers, floatingIPs, networks} {
-		bodies, err := k.store.list(ctx, c)
+		if isAlone && slices.Contains(k.Filters, "network") {
+			err = stored.loadSelected(k, client.Selection{Network: network})
+		} else {
+			_, err = stored.all(k)
+		}
 		if err != nil {
 			return x, err
 		}
+		bodies := stored.objects[k]
 		for _, key := range slices.Sorted(maps.Keys(bodies)) {
 			o := modelOf(bodies[key])
 			objects = append(objects, o)

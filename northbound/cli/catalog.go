@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -20,6 +21,8 @@ type catalog struct {
 	complete map[*Kind]bool
 	get      func(*Kind, string) (any, error)
 	list     func(*Kind) (map[string]any, error)
+	// search finds objects on the server. It may be nil.
+	search func(*Kind, client.Selection) ([]api.StoredObject, error)
 	// err is the first error of Network and Router.
 	err error
 }
@@ -45,6 +48,9 @@ func onServer(ctx context.Context, c client.Client) *catalog {
 		}
 		return objects, nil
 	})
+	x.search = func(k *Kind, s client.Selection) ([]api.StoredObject, error) {
+		return c.SelectObjects(ctx, model.Kind(k.Singular), s)
+	}
 	fetched := map[*Kind]int{}
 	x.get = func(k *Kind, key string) (any, error) {
 		if fetched[k]++; fetched[k] > fewObjects || k != ports && len(x.objects[k]) == 0 {
@@ -67,11 +73,57 @@ func (x *catalog) load(list []api.StoredObject) error {
 		if k == nil || !k.Writable() {
 			continue // of a later release
 		}
+		if err := x.add(k, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x *catalog) add(k *Kind, list ...api.StoredObject) error {
+	for _, o := range list {
 		body, err := k.store.parse(o.Object)
 		if err != nil {
 			return fmt.Errorf("read %s: %w", objectID{k, o.Key}, err)
 		}
 		x.set(k, o.Key, body)
+	}
+	return nil
+}
+
+// loadSelected adds at least the selected objects of a kind.
+func (x *catalog) loadSelected(k *Kind, s client.Selection) error {
+	if x.search != nil && !x.complete[k] {
+		list, err := x.search(k, s)
+		if err == nil {
+			return x.add(k, list...)
+		}
+		if !client.Refused(err, http.StatusNotFound) { // as during an upgrade
+			return fmt.Errorf("list %s: %w", k.Plural, err)
+		}
+	}
+	_, err := x.all(k)
+	return err
+}
+
+// loadPorts fetches the ports of a manifest together, unless they are few. Otherwise all ports would be listed for them.
+func (x *catalog) loadPorts(objects []object) error {
+	var keys []string
+	for _, o := range objects {
+		if _, known := x.objects[ports][o.key]; o.kind == ports && !known {
+			keys = append(keys, o.key)
+		}
+	}
+	if len(keys) <= fewObjects {
+		return nil
+	}
+	if err := x.loadSelected(ports, client.Selection{Names: keys}); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if !x.complete[ports] && x.objects[ports][key] == nil {
+			x.set(ports, key, nil)
+		}
 	}
 	return nil
 }

@@ -49,8 +49,10 @@ func hostileList[T any](answers map[string]any, c client.Collection[T]) {
 }
 
 func TestNoOutputHasTheControlCharactersOfAName(t *testing.T) {
+	rules := hostile[api.FlowsReport]()
+	rules.Continue = ""
 	answers := map[string]any{
-		"/kvnet/v1/flows": hostile[api.FlowsReport](), "/kvnet/v1/trace": hostile[api.Trace](), "/kvnet/v1/check": hostile[api.Checkup](),
+		"/kvnet/v1/flows": rules, "/kvnet/v1/trace": hostile[api.Trace](), "/kvnet/v1/check": hostile[api.Checkup](),
 		"/kvnet/v1/adopt": hostile[api.AdoptReport](), "/onos/kubevirtnode/api-config": hostile[api.APIConfig](),
 	}
 	hostileList(answers, client.Nodes)

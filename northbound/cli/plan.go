@@ -11,6 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/client"
 	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
@@ -92,6 +93,8 @@ type planner struct {
 	namespace string
 	prunable  []objectID
 	byVM      map[string][]*api.Port // nil until a floating IP needs it
+	// searched are the VMs whose ports the server was asked for.
+	searched []string
 	// defaults asks the server. It is nil without one.
 	defaults func() (*api.Defaults, error)
 }
@@ -125,21 +128,30 @@ func emptyPlanner() *planner {
 
 // portsOf returns the ports of a VM: at least those in some networks. It may be called once all ports are planned.
 func (p *planner) portsOf(vm string, networks []string) ([]*api.Port, error) {
-	if p.byVM == nil && p.namespace != "" {
+	loadedPorts := func() map[string][]*api.Port {
 		loaded := map[string]any{}
-		maps.Copy(loaded, p.stored.objects[ports])
+		if !p.complete[ports] {
+			maps.Copy(loaded, p.stored.objects[ports])
+		}
 		maps.Copy(loaded, p.objects[ports])
-		p.byVM = portsByVM(loaded)
+		return portsByVM(loaded)
+	}
+	if p.byVM == nil {
+		p.byVM = loadedPorts()
 	}
 	elsewhere := func(id string) bool { return defaults.Namespace(id) != p.namespace }
-	if !p.complete[ports] && (p.byVM[vm] == nil || slices.ContainsFunc(networks, elsewhere)) {
-		all, err := p.all(ports)
-		if err != nil {
-			return nil, err
-		}
-		p.byVM = portsByVM(all)
+	isInNamespace := p.namespace != "" && p.byVM[vm] != nil && !slices.ContainsFunc(networks, elsewhere)
+	if isInNamespace || p.complete[ports] || slices.Contains(p.searched, vm) {
+		return p.byVM[vm], nil
 	}
-	return p.byVM[vm], nil
+	var err error
+	if p.searched = append(p.searched, vm); len(p.searched) > fewObjects {
+		_, err = p.all(ports)
+	} else {
+		err = p.stored.loadSelected(ports, client.Selection{Names: []string{vm}})
+	}
+	p.byVM = loadedPorts()
+	return p.byVM[vm], err
 }
 
 func portsByVM(objects map[string]any) map[string][]*api.Port {
@@ -165,6 +177,9 @@ func (s Session) plan(ctx context.Context, m Manifest) (_ []change, err error) {
 		if err := s.loadPrunable(ctx, p); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.stored.loadPorts(m.objects); err != nil {
+		return nil, err
 	}
 	// Floating IPs come last, and their default ids depend on the planned routers.
 	others, floating := m.objects, []object(nil)

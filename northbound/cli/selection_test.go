@@ -55,7 +55,7 @@ floating-ips: [{id: NS-ip, routerName: NS-edge, networkName: NS/app, fixedIp: 10
 
 func TestACommandForOnePortListsNoOthers(t *testing.T) {
 	var requests []string
-	s, _ := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+	s, _ := sessionWithSelections(t, func(w http.ResponseWriter, r *http.Request) {
 		requests = append(requests, r.URL.RequestURI())
 		fmt.Fprint(w, `{}`)
 	})

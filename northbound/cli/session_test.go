@@ -23,7 +23,20 @@ func (m memoryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // sessionWith returns a session that h serves, and its output. The test must not be parallel.
+// h need not select objects: commands then list their kind.
 func sessionWith(t *testing.T, h http.HandlerFunc) (Session, *strings.Builder) {
+	t.Helper()
+	return sessionWithSelections(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/kvnet/v1/objects" && r.URL.Query().Has("kind") {
+			http.NotFound(w, r)
+			return
+		}
+		h(w, r)
+	})
+}
+
+// sessionWithSelections is sessionWith for an h that gets all requests.
+func sessionWithSelections(t *testing.T, h http.HandlerFunc) (Session, *strings.Builder) {
 	t.Helper()
 	http.DefaultClient.Transport = memoryTransport{h}
 	t.Cleanup(func() { http.DefaultClient.Transport = nil })

@@ -216,6 +216,9 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	if m.objects, err = p.withIDs(m.objects); err != nil {
 		return err
 	}
+	if err := p.stored.loadPorts(m.objects); err != nil {
+		return err
+	}
 	var present []objectID
 	var absent []error
 	for _, o := range slices.Backward(m.objects) {

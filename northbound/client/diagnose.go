@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -32,6 +33,9 @@ func (c Client) FlowPages(ctx context.Context, switchID, owner string) iter.Seq2
 		for {
 			var page api.FlowsReport
 			err := c.Get(ctx, ownPath+"/flows?"+query.Encode(), &page)
+			if err == nil && page.Continue != "" && page.Continue == query.Get("continue") {
+				err = errors.New("the server sends the same page of rules again")
+			}
 			if !yield(page, err) || err != nil || page.Continue == "" {
 				return
 			}

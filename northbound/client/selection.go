@@ -62,14 +62,18 @@ func selectFrom[T any](ctx context.Context, c Client, from Collection[T], s Sele
 	return all, nil
 }
 
-// Select returns the selected objects of a kind other than nodes, whose JSON type is T.
-func Select[T any](ctx context.Context, c Client, kind model.Kind, s Selection) (objects []T, err error) {
+// SelectObjects returns the selected objects of a kind other than nodes.
+func (c Client) SelectObjects(ctx context.Context, kind model.Kind, s Selection) ([]api.StoredObject, error) {
 	stored, err := selectFrom(ctx, c, Collection[api.StoredObject]{ownPath + "/objects?kind=" + string(kind) + "&", "objects"}, s)
+	return dedup.By(stored, func(o api.StoredObject) string { return o.Key }), err
+}
+
+// Select is SelectObjects for a kind whose JSON type is T.
+func Select[T any](ctx context.Context, c Client, kind model.Kind, s Selection) (objects []T, err error) {
+	stored, err := c.SelectObjects(ctx, kind, s)
 	if err != nil {
 		return nil, err
 	}
-	stored = slices.DeleteFunc(stored, func(o api.StoredObject) bool { return o.Kind != string(kind) })
-	stored = dedup.By(stored, func(o api.StoredObject) string { return o.Key })
 	objects = make([]T, len(stored))
 	for i, o := range stored {
 		if err := json.Unmarshal(o.Object, &objects[i]); err != nil {
