@@ -20,7 +20,6 @@ import (
 	"kvnet/southbound/hosts"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/ovsdb"
-	"kvnet/southbound/reconcile"
 	"kvnet/southbound/vswitch"
 )
 
@@ -49,12 +48,11 @@ func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error
 	if err != nil {
 		return rest.FlowsReport{}, err
 	}
-	if kind == model.KindPort { // other kinds also have rules that are computed for their ports or networks
-		rules, problems := l.engine.Object(key, all.OwnersOf(kind, key))
+	rules, problems := l.engine.Object(all.CommonNamePart(kind, key), all.OwnersOf(kind, key))
+	if kind == model.KindPort {
 		return flowsReport(rules, effect.Waits(problems)), nil
 	}
-	f := reconcile.Filter{Picks: all.OwnersOf(kind, key), WithoutRemovals: true}
-	return flowsReport(l.engine.Rules(f), effect.Causes(d.s.db.Snapshot(), l.engine.Problems(f))), nil
+	return flowsReport(rules, effect.Causes(d.s.db.Snapshot(), problems)), nil
 }
 
 func (d diagnoser) traffic(ctx context.Context, objects []model.Object) ([]api.Traffic, error) {
