@@ -94,7 +94,7 @@ func otherRoutes() []operation {
 	all := each(oneObject,
 		get("/"), get("/livez"), get("/readyz"), get("/ui"), get("/ui/{file}", "main.js"), get(own+"/openapi.json"),
 		get(docs), get(docs+"/{file}", "page.js"), get(docs+"/apis"), get(docs+"/apis/{context}/{app}/swagger.json", "onos", "kubevirtnode"),
-		get("/onos/v1/cluster"), get(own+"/members"), get(own+"/kubernetes"),
+		get("/onos/v1/cluster"), get(own+"/members"), get(own+"/kubernetes"), get(own+"/defaults"),
 		get(mm5+"/status/vr/{vrName}", subject.name()), get(mm5+"/state/mer/{nodeName}", subjectGateway),
 		request("PUT "+mm5+"/state/mer/{nodeName}", nil, subjectGateway),
 		// The site has neither Kubernetes nor a second server.
@@ -143,7 +143,7 @@ func commands() []operation {
 		put(otherGuest.port.with("vmName", "renamed")).settled(), put(otherGuest.port).settled(),
 	}, 5)
 	return slices.Concat(each(oneObject,
-		kvnet("version"), kvnet("cluster members"),
+		kvnet("version"), kvnet("cluster members"), kvnet("cluster remove none").mayBeRefused(),
 		kvnet("get port %s", subjectVM), kvnet("get port %s -o wide", subjectGuest.port.key),
 		kvnet("get port %s -n %s", subject.vmAddress(0, 0), namespace), kvnet("get ports --network %s", subjectNetwork),
 		watching(kvnet("get port %s -w", subjectVM), tenWrites...),
