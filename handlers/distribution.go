@@ -95,6 +95,41 @@ func isMember(db state.View, network string, ip netip.Addr) bool {
 	return len(byaddress.BalancersWithKnownMember(db, network, ip)) > 0
 }
 
+// FloatingSites returns the sites that translate a floating IP. The first answers for the address. While a VM's node
+// does, the router's gateway is among the others only if it has the uplink.
+func FloatingSites(db state.View, f *model.FloatingIP) []Site {
+	gateway, d := SiteOf(db, f.RouterName), DistributionOf(db, f.ID)
+	sites := []Site{gateway}
+	if d.Home != "" && d.Home != gateway.Hostname {
+		sites[0] = SiteOn(db, f.RouterName, d.Home)
+		if len(gateway.Check(RequireGateway, RequirePatch)) == 0 {
+			sites = append(sites, gateway)
+		}
+	}
+	for _, hostname := range d.Nodes {
+		if hostname != d.Home && hostname != gateway.Hostname {
+			sites = append(sites, SiteOn(db, f.RouterName, hostname))
+		}
+	}
+	return sites
+}
+
+// FloatingNodes returns the nodes that translate any of a router's floating IPs for a VM of their own, sorted.
+func FloatingNodes(db state.View, router string) []string { return floatingNodes.Of(db, router) }
+
+var floatingNodes = state.NewFact(func(db state.View, router string) (nodes []string) {
+	if !DistributesFloatingIPs(db, externalNetworks.Of(db, router)) {
+		return nil
+	}
+	for f := range db.FloatingIPsByRouter(router) {
+		nodes = append(nodes, DistributionOf(db, f.ID).Nodes...)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+})
+
+var externalNetworks = state.NewFact(func(db state.View, router string) string { return SiteOf(db, router).External })
+
 type routerOnNode struct{ router, hostname string }
 
 // fallbackOnNode has the reason why a node translates none of a router's floating IPs for its VMs, or "".

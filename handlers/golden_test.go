@@ -24,6 +24,9 @@ func bridgeNames(db state.View) map[model.DPID]string {
 	names := map[model.DPID]string{}
 	for n := range db.Nodes() {
 		names[n.IntegrationDPID()], names[n.TunnelDPID()] = n.Hostname+" br-int", n.Hostname+" br-tun"
+		if n.IsCombined() {
+			names[n.GatewayDPID()] = n.Hostname + " " + model.BridgeGateway
+		}
 		for _, s := range handlers.SwitchesOn(db, n.Hostname) {
 			names[s.DPID] = n.Hostname + " " + s.Name
 		}
@@ -69,17 +72,22 @@ func TestTheDumpsOfThePipelinePageAreWhatTheHandlersCompute(t *testing.T) {
 		if h.Name == "plain" {
 			db = plainPageState(t).DB.Snapshot().View
 		}
-		file, got := "testdata/rules/"+h.Name+".txt", dump(t, db, h)
-		if got == "" {
-			t.Errorf("the example has no rules of %s", h.Name)
+		compareDump(t, h.Name, dump(t, db, h))
+	}
+}
+
+func compareDump(t *testing.T, name, got string) {
+	t.Helper()
+	file := "testdata/rules/" + name + ".txt"
+	if got == "" {
+		t.Errorf("the example has no rules of %s", name)
+	}
+	if *update {
+		if err := os.WriteFile(file, []byte(got), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		if *update {
-			if err := os.WriteFile(file, []byte(got), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got != readFile(t, file) {
-			t.Errorf("%s is not what the handler computes: run go test ./handlers -run Dumps -update, and read the diff", file)
-		}
+	}
+	if got != readFile(t, file) {
+		t.Errorf("%s is not what the handlers compute: run go test ./handlers -run Dumps -update, and read the diff", file)
 	}
 }

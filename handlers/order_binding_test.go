@@ -71,7 +71,8 @@ func drawNodeStatus(t *rapid.T, hostname string) *model.NodeStatus {
 		State: usually(t, "state", model.NodeComplete, model.NodeInit, model.NodeIncomplete), KernelDatapath: rapid.Bool().Draw(t, "kernel datapath"),
 		Workarounds:      model.Workarounds{DropFragments: usually(t, "drops fragments", false, true), NoFTPHelper: usually(t, "no FTP helper", false, true)},
 		PluginInterfaces: rapid.Bool().Draw(t, "plugin interfaces"), OnlyExternalUplink: usually(t, "only the external uplink", false, true),
-		HostMACs: usually(t, "host MACs", []model.MAC{{2, 0, 0, 0, 2, hostname[len(hostname)-1]}}, nil, []model.MAC{mac(t, "a port's mac")}),
+		FloatingNetworks: usually(t, "floating networks", networks[:1], nil),
+		HostMACs:         usually(t, "host MACs", []model.MAC{{2, 0, 0, 0, 2, hostname[len(hostname)-1]}}, nil, []model.MAC{mac(t, "a port's mac")}),
 	}
 	// An interface stays listed until its binding is stored, so tap1 may be both.
 	for _, name := range some(t, "unbound", []string{"tap1", "veth1", "veth2"}) {

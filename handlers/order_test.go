@@ -123,7 +123,7 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		DefaultRoute: rapid.Bool().Draw(t, "default route"), DNSes: usually(t, "DNS servers", nil, addresses[1:2], addresses[3:]),
 		HostRoutes:   usually(t, "host routes", nil, []model.HostRoute{{Destination: cidrs6[2], Nexthop: addresses6[1]}}),
 		IPPool:       usually(t, "pool", model.IPPool{}, model.IPPool{Start: addresses[1], End: vips[0]}),
-		FloatingPool: usually(t, "floating pool", model.IPPool{}, floatingPool),
+		FloatingPool: usually(t, "floating pool", model.IPPool{}, floatingPool), DistributedFloatingIPs: rapid.Bool().Draw(t, "distributes"),
 	}
 	if id == "ext" && rapid.Bool().Draw(t, "has the upstream router") {
 		n.CIDR, n.RoutedPrefixes = "172.16.0.0/24", usually(t, "grants", nil, routedBy["r1"])
@@ -380,6 +380,9 @@ func (w *world) populate() {
 	}
 	if rapid.IntRange(0, 3).Draw(w.t, "routers peer") == 3 {
 		w.peerRouters()
+	}
+	if rapid.IntRange(0, 3).Draw(w.t, "a floating IP is distributed") == 3 {
+		w.distributeFloatingIP()
 	}
 }
 

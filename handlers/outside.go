@@ -46,8 +46,11 @@ func (s Site) Leave() []flow.Action {
 // FloatingMAC returns the MAC of a floating IP in the external network. p is the port that it leads to, or nil. That
 // port's MAC won't do if its network shares uplink and VLAN with the external one: switches would see it in two places.
 // A combined node avoids it in any VLAN, because its uplink is often a Linux bridge, which learns MACs for all VLANs at once.
-// Nor is it used if a node has it too.
+// Nor is it used if a node has it too, or if several nodes may send from the address.
 func (s Site) FloatingMAC(db state.View, f *model.FloatingIP, p *model.Port) model.MAC {
+	if DistributesFloatingIPs(db, s.External) {
+		return s.ExternalMAC
+	}
 	if p != nil {
 		d, _ := s.DeliveryIn(db, p.NetworkID)
 		if (s.Combined || d.tag == s.ExternalTag) && slices.Contains(d.ports, flow.NamedPort(s.Patch)) || checkUnprotectedMAC(db, s.Hostname, p) != nil {

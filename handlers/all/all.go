@@ -111,11 +111,12 @@ var features = []feature{
 			{kind: model.KindRouter, pattern: "router/="},
 			{kind: model.KindFloatingIP, pattern: "fip/="},
 			{kind: model.KindNetwork, pattern: "network/="},
+			{kind: model.KindNode, pattern: "*/*/node/="},
 		},
 	},
 	{
 		rules:  icmp.New,
-		owners: []owner{{kind: model.KindRouter, pattern: "="}},
+		owners: []owner{{kind: model.KindRouter, pattern: "="}, {kind: model.KindNode, pattern: "*/node/="}},
 		service: func(e env) service {
 			s := icmp.NewService(e.DB, e.Sender, e.Logger)
 			s.AddTemporary = e.AddTemporary

@@ -53,3 +53,12 @@ func (s *site) lacksNextHop(ip netip.Addr) bool {
 	t := s.poolTenant(ip)
 	return floatingPool.Contains(ip) && (t == nil || !t.snat && !t.routed[model.IPv4])
 }
+
+// changeDistribution sets or removes distributedFloatingIps. That changes the floating IPs' MACs, and no flow's fate.
+func (s *site) changeDistribution(*tenant) string {
+	s.distributes = !s.distributes
+	for _, t := range s.tenants {
+		s.touched[t] = true
+	}
+	return fmt.Sprintf("distributedFloatingIps becomes %t", s.distributes)
+}

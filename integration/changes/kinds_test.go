@@ -70,6 +70,7 @@ var kinds = []kind{
 	{"router/gateway", 2, (*site).moveRouter},
 	{"floating/target", 4, (*site).changeFloatingIP},
 	{"floating/address", 2, (*site).changeFloatingAddress},
+	{"floating/distribution", 2, (*site).changeDistribution},
 	{"floating/forward", 3, (*site).changeForwardedPort},
 	{"balancer/members", 4, (*site).changeMembers},
 	{"balancer/check", 1, (*site).changeHealthCheck},

@@ -378,6 +378,7 @@ func (s *site) objects() (all []stored) {
 	external := testbed.External.Body()
 	external["cidr6"], external["ipv6Mode"] = external6, model.ModeExternal
 	external["floatingPool"] = object{"start": floatingPool.Start, "end": floatingPool.End}
+	external["distributedFloatingIps"] = s.distributes
 	add("network", testbed.External.ID, external)
 	for _, t := range s.tenants {
 		add("security-group", t.name+"-open", groupBody(t.name+"-open", nil, false))

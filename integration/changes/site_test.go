@@ -41,6 +41,8 @@ type site struct {
 	written  []stored
 	touched  map[*tenant]bool // by the changes since the last check
 
+	distributes bool // the external network has distributedFloatingIps
+
 	policies       []*policy
 	policiesMade   int
 	denied, opened int // how many new flows policies have decided

@@ -16,6 +16,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		w := &world{topology: drawTopology(d, workers), create: func(kind string, body object) { restfields.Add(t, drawn, kind, body) }}
 		w.topology.drawIPv6(d)
 		w.topology.drawOptional(d)
+		w.topology.drawDistribution(d)
 		w.topology.drawLogging(d)
 		w.topology.drawPolicies(d)
 		w.topology.addPlainNetworks()

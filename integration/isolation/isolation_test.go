@@ -67,6 +67,7 @@ func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int
 	d6 := dice{rand.New(rand.NewPCG(seed, ^uint64(i)))} // so that IPv6 does not change what IPv4 draws
 	drawn.drawIPv6(d6)
 	drawn.drawOptional(d)
+	drawn.drawDistribution(d)
 	dp := dice{rand.New(rand.NewPCG(^seed, uint64(i)))} // so that policies change no other draw
 	drawn.drawLogging(dp)
 	defer func() {
@@ -76,6 +77,12 @@ func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int
 	}()
 	w := build(t, drawn, drawn.hosts(tunnels, i%2 == 1))
 	w.checkTunnelSources()
+	if drawn.distributed {
+		w.check(d, drawn, drawForDistribution, count/4, total)
+		if d.oneIn(2) { // so the other frames meet both modes
+			w.centralize(drawn)
+		}
+	}
 	forPlain := dice{rand.New(rand.NewPCG(^seed, ^uint64(i)))}
 	w.checkPlain(forPlain, drawn) // These come first, so that the plain networks have learned the other tenants' MACs.
 	w.checkPlain(forPlain, drawn.inIPv6())

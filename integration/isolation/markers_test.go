@@ -59,6 +59,9 @@ func (t *topology) addMarkerTenant(index int) []marker {
 	ports, _ := addPorts(tunnel)
 	for i, p := range ports {
 		p.bridge, p.floating = tenantBridge(tunnel), outside.address(240+index*len(ports)+i)
+		if t.distributed { // the markers must pass the gateway
+			p.floating = floatingPool.address(240 + index*len(ports) + i)
+		}
 		out := frame{vm: p, src: p.mac, dst: r.configured, etherType: typeIPv4, srcIP: p.ip, dstIP: internet, udpPort: udpPorts[0]}
 		in := frame{lan: external, src: lanHostMAC, dst: p.mac, etherType: typeIPv4, srcIP: internet, dstIP: p.floating, udpPort: udpPorts[0]}
 		markers = append(markers, marker{out, []string{uplinkName(gateway, external)}}, marker{in, []string{p.name}})

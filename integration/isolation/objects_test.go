@@ -86,6 +86,7 @@ func (w *world) createNetwork(n *network) {
 	}
 	if n == outside {
 		body["floatingPool"] = object{"start": floatingPool.address(1), "end": floatingPool.address(254)}
+		body["distributedFloatingIps"] = w.topology.distributed
 	}
 	mode := n.mode
 	if n == outside {

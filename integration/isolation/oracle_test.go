@@ -195,10 +195,10 @@ func (t *topology) onLAN(f frame, lan string, sender role) []string {
 	}
 	if gateway := t.gatewayOf(f.dstIP); gateway != "" && sameSegment(segment, outside) && f.etherType == typeIPv4 && !f.expires() {
 		// A gateway accepts the MACs of its routers only from inside.
-		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && r.gateway == gateway }) {
+		if slices.ContainsFunc(t.routers, func(r *router) bool { return r.mac == f.dst && t.hasExternalSide(r, gateway) }) {
 			return nil
 		}
-		return t.toExternalAddress(f)
+		return append(t.toExternalAddress(f), t.viaOtherGateway(f)...)
 	}
 	for _, n := range t.networks {
 		switch {
@@ -230,6 +230,7 @@ func (t *topology) routed(f frame, from *network) []string {
 		return nil
 	}
 	isBehind := r.nexthop != nil && r.nexthop.network == from && t.prefix(behindVM).Contains(f.srcIP)
+	exit := t.exitOf(f, from)
 	switch {
 	case to != nil && to.member != nil && f.dstIP == to.address(vipHost):
 		return t.balanced(f, to)
@@ -243,15 +244,15 @@ func (t *topology) routed(f frame, from *network) []string {
 		return t.peered(f, r)
 	case t.isIPv6 && (source == nil || !t.isRouted(source)): // there is no NAT
 		return nil
-	case floatingPool.cidr.Contains(f.dstIP) && t.gatewayOf(f.dstIP) == r.gateway:
+	case floatingPool.cidr.Contains(f.dstIP) && t.gatewayOf(f.dstIP) == exit:
 	// It is not on-link, so it goes to the upstream router. Another gateway would take it from the hub.
 	case t.gatewayOf(f.dstIP) != "":
 		if !t.keepsSource(f, source) {
 			f.srcIP = r.snat // or a floating IP: no rule tells them apart
 		}
 		places := t.toExternalAddress(f)
-		if t.gatewayOf(f.dstIP) != r.gateway {
-			places = append(places, uplinkName(r.gateway, external))
+		if !t.translates(exit, f.dstIP) {
+			places = append(places, uplinkName(exit, external))
 		}
 		return places
 	}
@@ -260,7 +261,7 @@ func (t *topology) routed(f frame, from *network) []string {
 			return nil // the source belongs to another network of the router
 		}
 	}
-	return []string{uplinkName(r.gateway, external)}
+	return []string{uplinkName(exit, external)}
 }
 
 // balanced follows a frame for the load balancer of a network.
@@ -274,9 +275,11 @@ func (t *topology) balanced(f frame, n *network) []string {
 	return t.fromRouter(f, n.member)
 }
 
-// gatewayOf returns the gateway that has a floating IP or SNAT address, or "".
+// gatewayOf returns the gateway that answers for a floating IP or SNAT address, or "".
 func (t *topology) gatewayOf(ip netip.Addr) string {
-	if p := t.withFloatingIP(ip); p != nil {
+	if p := t.withFloatingIP(ip); t.isDistributed(p) {
+		return p.worker
+	} else if p != nil {
 		return p.network.router.gateway
 	}
 	if r := t.routerWith(ip); r != nil {

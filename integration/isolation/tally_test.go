@@ -113,7 +113,7 @@ func (t tally) gaps() []string {
 	for _, f := range forgeries {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	return slices.Concat(t.require(both, dropped), t.policyGaps(), t.peeringGaps(false))
+	return slices.Concat(t.require(both, dropped), t.policyGaps(), t.peeringGaps(false), t.distributionGaps())
 }
 
 // gaps6 is gaps for IPv6. Few hosts may send some of the messages, and few VMs receive them.

@@ -45,6 +45,9 @@ type topology struct {
 	policies []policy
 	peerings []peering
 	isIPv6   bool // it is a result of inIPv6
+
+	distributed bool           // the external network has distributedFloatingIps
+	gatewayMACs map[mac]string // are known only then
 }
 
 type network struct {
@@ -331,7 +334,7 @@ func (t *topology) portsOf(n *network) []*port {
 
 func (t *topology) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "gateways %v\n", t.gateways)
+	fmt.Fprintf(&b, "gateways %v, distributed floating IPs: %t\n", t.gateways, t.distributed)
 	for _, r := range t.routers {
 		fmt.Fprintf(&b, "router %s on %s: MAC %s, answers with %s, SNAT %s\n", r.name, r.gateway, r.configured, r.mac, r.snat)
 		if r.routeExternal {

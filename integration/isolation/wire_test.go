@@ -25,6 +25,8 @@ type wire struct {
 	hubs    map[string][]string // the uplinks of each physical network
 	buffer  []byte
 
+	answersProbes bool // of the upstream router
+
 	arrivals  [][]arrival       // by frame id
 	errors    map[int][]arrival // of the ICMP errors that quote a frame
 	lastCopy  map[int][]byte    // of each frame, as it has arrived
@@ -186,6 +188,9 @@ func isICMPError(rest []byte) bool {
 // ignores what kvnet itself sends, such as announcements.
 func (w *wire) handle(intf string, data []byte) error {
 	id, ok := idOf(data)
+	if !ok && w.answersProbes {
+		return w.answerProbe(intf, data)
+	}
 	if !ok {
 		w.recordResponse(intf, data)
 		return nil

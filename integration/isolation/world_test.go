@@ -67,11 +67,17 @@ func build(t *testing.T, drawn *topology, hosts lab.BareConfig) *world {
 	}
 	w.addForeignPorts()
 	w.storePortsAndRouters()
+	if drawn.distributed {
+		w.waitUntilFit()
+	}
 	w.waitForBindings()
 	w.waitForRules()
 	w.waitUntilInForce()
 	for _, r := range drawn.routers {
 		w.resolve(r)
+	}
+	if drawn.distributed {
+		w.resolveFloatingIPs(drawn)
 	}
 	return w
 }

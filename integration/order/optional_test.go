@@ -77,6 +77,7 @@ func (w *world) drawOptionalOfNetwork(n *model.Network) {
 	sometimes(w, &n.HostRoutes, []model.HostRoute{{Destination: behindVM, Nexthop: n.GatewayIP}})
 	sometimes(w, &n.IPPool, model.IPPool{Start: n.GatewayIP.Next(), End: n.GatewayIP.Next()})
 	sometimes(w, &n.FloatingPool, floatingPool)
+	sometimes(w, &n.DistributedFloatingIPs, true)
 	sometimes(w, &n.DNSes, []netip.Addr{w.addr4(0)})
 	sometimes(w, &n.DNSDomain, "internal")
 	sometimes(w, &n.NoDefaultDNS, true)

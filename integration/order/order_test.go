@@ -6,8 +6,10 @@ import (
 	"net/netip"
 	"os"
 	"strconv"
+	"sync/atomic"
 	"testing"
 
+	"kvnet/handlers"
 	"kvnet/internal/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -32,7 +34,12 @@ func sequences(t *testing.T) int {
 func TestAnyOrderEndsInTheSameRules(t *testing.T) {
 	const worlds = 4
 	var peered peeredStates
-	t.Cleanup(func() { peered.require(t) })
+	var distributed atomic.Int32
+	t.Cleanup(func() {
+		if peered.require(t); distributed.Load() == 0 {
+			t.Error("no VM's node has answered for a floating IP")
+		}
+	})
 	for i := range worlds {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
@@ -47,9 +54,15 @@ func TestAnyOrderEndsInTheSameRules(t *testing.T) {
 				if (n+1)%peeringInterval == 0 {
 					w.peerTwoRouters()
 				}
+				if n%peeringInterval == peeringInterval/2 {
+					w.distributeFloatingIP()
+				}
 				w.settles(seed)
 				w.expectOrder(seed)
 				peered.count(w)
+				if handlers.DistributionOf(w.db.Snapshot().View, "f0").Home != "" {
+					distributed.Add(1)
+				}
 			}
 			if d := w.recomputeDifferences(); d != 0 {
 				t.Errorf("the full recompute found %v differences", d)

@@ -96,7 +96,29 @@ func randomCloud(r *rand.Rand, gateway string, peered bool) *cloud {
 		}
 	}
 	c.addIPv6()
+	if c.IntN(2) == 0 {
+		c.distributeFloatingIPs()
+	}
 	return c
+}
+
+// distributeFloatingIPs also makes most workers fit for that.
+func (c *cloud) distributeFloatingIPs() {
+	for _, o := range c.objects {
+		switch o := o.(type) {
+		case *model.Network:
+			o.DistributedFloatingIPs = o.ID == "ext"
+		case *model.Router:
+			o.Bandwidth = pick(c, o.Bandwidth, model.Bandwidth{}, model.Bandwidth{})
+		case *model.Node:
+			if o.RunsVMs() && c.usually() {
+				o.EnableGateway, o.GatewayBridgeName = true, new("wan")
+			}
+		case *model.NodeStatus:
+			o.FloatingNetworks = pick(c, nil, []string{"ext"}, []string{"ext"}, []string{"ext"})
+			o.ExternalMAC = model.MAC{0xfe, 0, 0, 0, 1, o.Hostname[1]}
+		}
+	}
 }
 
 // drawUnderlay gives the tunnels a family, and the nodes a managementIp of either. It also adds a worker of the other

@@ -166,7 +166,7 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 	}
 	db := viewOf(f.DB, p.Dst)
 	f.noteUpstreamRoute(r, p.Dst)
-	site, by := handlers.SiteOf(db, r.Name), "the upstream router"
+	site, by := f.answeringSite(r, p.Dst), "the upstream router"
 	p.EthSrc, p.EthDst, p.VLAN = site.PeerMAC, site.ExternalMAC, site.ExternalTag
 	if p.Src != site.PeerIP && handlers.RoutingTableOf(db, r.Name).External.Prefix.Contains(p.Src) && routerOutside(f.DB, p.Src) == nil {
 		p.EthSrc, by = strangerMAC, "the external network"
@@ -174,9 +174,9 @@ func (f *fabric) fromOutside(p trace.Packet) trace.Hop {
 	return f.toGateway(r, p, by)
 }
 
-// toGateway returns the hop from the external network to the gateway of a router.
+// toGateway returns the hop from the external network to the node that answers for an address of a router.
 func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop {
-	site := handlers.SiteOf(viewOf(f.DB, p.Dst), r.Name)
+	site := f.answeringSite(r, p.Dst)
 	if missing := site.Check(handlers.RequireGateway, handlers.RequirePatch, handlers.RequirePeer); len(missing) > 0 {
 		return lost("no gateway accepts packets for %s: router %s waits for %s", p.Dst, r.Name, missing[0].Message)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kvnet/handlers"
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -15,12 +16,18 @@ type gateway struct {
 	key uint32
 }
 
-// gatewaysOf are the gateways with a router on an external network. Handlers use the scopes below instead, or a gateway's
-// first router would recompute all others.
+// gatewaysOf are the gateways with a router on an external network, and those that relay its floating IPs. Handlers use
+// the scopes below instead, or a gateway's first router would recompute all others.
 var gatewaysOf = state.NewFamilyFact(func(db state.View, network string) (out []gateway) {
 	for r := range db.RoutersByExternal(network) {
 		if g := gatewayOf.Of(db, r.Name); g != (gateway{}) {
 			out = append(out, g)
+		}
+	}
+	if db.Family() == model.IPv4 {
+		for _, hostname := range relaysOf.Of(db, network) {
+			l := relayLink(db, network, hostname)
+			out = append(out, gateway{l.Integration, l.key})
 		}
 	}
 	slices.SortFunc(out, func(a, b gateway) int { return cmp.Or(cmp.Compare(a.sw, b.sw), cmp.Compare(a.key, b.key)) })
@@ -29,7 +36,7 @@ var gatewaysOf = state.NewFamilyFact(func(db state.View, network string) (out []
 
 // gatewayOf is zero for a router by which nothing can leave.
 var gatewayOf = state.NewFamilyFact(func(db state.View, router string) gateway {
-	if l, ok := linkOf(db, router); ok {
+	if l, ok := linkOf(db, handlers.SiteOf(db, router)); ok {
 		return gateway{l.Integration, l.key}
 	}
 	return gateway{}

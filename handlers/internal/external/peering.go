@@ -17,7 +17,7 @@ func peering(db state.View, router, peer string, out *rule.Output) {
 		return
 	}
 	sources := listedByPeer.Of(db, routerPair{router, peer})
-	l, ok := linkOf(db, router)
+	l, ok := linkOf(db, handlers.SiteOf(db, router))
 	if !ok || len(sources) == 0 {
 		return
 	}

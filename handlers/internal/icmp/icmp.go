@@ -12,6 +12,7 @@ import (
 	"kvnet/handlers/internal/offload"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -19,9 +20,9 @@ import (
 
 const name = "icmp"
 
-// New makes the handler. It has an owner for each router.
+// New makes the handler. It has an owner for each router, and for each of its secondary sites.
 func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(router)}}
+	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(router), shared.ForFloatingNodes(secondary)}}
 }
 
 func router(db state.View, r *model.Router, out *rule.Output) {
@@ -43,6 +44,19 @@ func router(db state.View, r *model.Router, out *rule.Output) {
 		noRoute(gateway.If(reg.ForceSNAT.Unset()), site.MAC)
 	}
 	arpReplies(gateway, site)
+}
+
+// secondary does the same for the floating IPs that another node than the router's gateway translates.
+func secondary(db state.View, site handlers.Site, out *rule.Output) {
+	if !site.Secondary || handlers.RequireMAC(site) != nil {
+		return
+	}
+	table := handlers.RoutingTableOf(db, site.Router)
+	node := out.Owner(db, name, site.Router, "node", site.Hostname).On(site.Integration)
+	meters(node, site)
+	expiry(node, table)
+	lengths(node, table, site.Combined)
+	arpReplies(node, site)
 }
 
 // priorityMeters is above the other rules of flow.TableGwMetered.

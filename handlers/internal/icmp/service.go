@@ -144,7 +144,7 @@ func (s *Service) handle(db state.View, p punted, now time.Time) offload.Reactio
 	if r == nil {
 		return offload.Reaction{}
 	}
-	site := handlers.SiteOf(db, r.Name)
+	site := siteAt(db, r.Name, p.sw)
 	if p.Reason == handlers.PuntStale {
 		return offload.Reaction{Outputs: evict(db, site, p)}
 	}
@@ -177,6 +177,18 @@ func (s *Service) forward(p punted, now time.Time) offload.Reaction {
 	}
 	reaction, _ := s.gateways[p.sw].forward(p, now)
 	return reaction
+}
+
+// siteAt returns the secondary site of a router on a bridge, or else its site on its gateway.
+func siteAt(db state.View, router string, bridge model.DPID) handlers.Site {
+	site := handlers.SiteOf(db, router)
+	if site.Integration == bridge || db.Family() == model.IPv6 || !handlers.DistributesFloatingIPs(db, site.External) {
+		return site
+	}
+	if n := db.NodeByBridge(bridge); n != nil && n.IsCombined() && n.GatewayDPID() == bridge {
+		return handlers.SiteOn(db, router, n.Hostname)
+	}
+	return site
 }
 
 // ownError returns the ICMP error that the router sends from one of its own addresses. ok is false for other packets.

@@ -181,7 +181,7 @@ func TestForgedPacketsDoNotArrive(t *testing.T) {
 	for _, l := range layouts {
 		plain := newFabric(newCluster(t, l))
 		fabrics = append(fabrics, plain)
-		for _, s := range slices.Concat(switching, portSecurity, securityGroups, firewallPolicies, leases, routers, peerings, translation, balancers) {
+		for _, s := range slices.Concat(switching, portSecurity, securityGroups, firewallPolicies, leases, routers, peerings, translation, distribution, balancers) {
 			f := plain
 			if s.with != nil {
 				c := newCluster(t, l)

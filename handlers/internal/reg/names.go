@@ -108,6 +108,9 @@ var (
 	// ForGateway says that the gateway routes the packet, and not the worker.
 	ForGateway    = central.Is(1)
 	NotForGateway = central.Bits(0, 1)
+	// NotByThisNode is ForGateway for a packet that flow.TableFloating has returned. MaybeByThisNode matches until then.
+	NotByThisNode   = central.Is(3)
+	MaybeByThisNode = central.Bits(0, 2)
 	// ExceedsMTU says that the packet is too large for the next network.
 	ExceedsMTU = LengthCheck.Is(1)
 	FitsMTU    = LengthCheck.Is(0)

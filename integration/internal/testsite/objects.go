@@ -154,7 +154,11 @@ func (s *Site) AddRouter(prefix string, mac net.HardwareAddr, networks ...*Netwo
 	for _, n := range networks {
 		ids = append(ids, n.ID)
 	}
-	r.Warnings = s.Add("router", r.Name, testbed.RouterBody(r.Name, mac.String(), "external", r.SNAT.String(), ids...))
+	body := testbed.RouterBody(r.Name, mac.String(), "external", r.SNAT.String(), ids...)
+	if s.RouterGateway != "" {
+		body["gateway"] = s.RouterGateway
+	}
+	r.Warnings = s.Add("router", r.Name, body)
 	return r
 }
 

@@ -47,6 +47,8 @@ type shared struct {
 	AfterSettle func(*Site) // may be nil
 	HTTP        *http.Client
 	Markers     []MarkerPath
+	// RouterGateway is the gateway that new routers name, if it is set.
+	RouterGateway string
 
 	serial int // makes names, MACs and segment ids unique
 	lastIP int // in the external network
