@@ -18,6 +18,7 @@ type route struct {
 	servers []*netns.NS
 	// balancer names the load balancer that has the address, if one does.
 	balancer string
+	onlyIPv4 bool
 }
 
 func directRoute(name string, client *netns.NS, to netip.Addr, servers ...*netns.NS) route {
@@ -57,7 +58,9 @@ func (s *workloadSite) route(name string) route {
 // paths returns the site's traffic.
 func (s *workloadSite) paths() (paths []workload.Path) {
 	add := func(r route, port uint16, kinds ...workload.Kind) {
-		paths = append(paths, s.path(r, port, kinds...), s.path(s.inIPv6(r), port, kinds...))
+		if paths = append(paths, s.path(r, port, kinds...)); !r.onlyIPv4 {
+			paths = append(paths, s.path(s.inIPv6(r), port, kinds...))
+		}
 	}
 	for _, r := range slices.Concat(s.routes(), s.addedRoutes) {
 		port := uint16(portAllowed)

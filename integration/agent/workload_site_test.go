@@ -61,6 +61,8 @@ var (
 //	appliance ───── provider ── providerHost
 //
 //	peer ────────── shared ── hub, which is peered with the router
+//
+//	public ──────── its router ── a second external network, with distributed floating IPs
 type workloadSite struct {
 	*site
 	layout siteLayout
@@ -113,8 +115,10 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addServices()
 	s.addPlainNetwork()
 	s.addPeer()
+	s.addDistributedFloatingIP(d)
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
+	s.ignoreAnnouncements()
 	return s
 }
 

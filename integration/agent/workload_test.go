@@ -98,6 +98,13 @@ var disturbances = []disturbance{
 		{"a drain", migrateFromOneWorker, handover},
 	}},
 	{name: "migration while the leader dies", nodes: oneGateway, servers: 3, steps: []step{{"the election", migrateWhileTheLeaderDies, handover}}},
+	{name: "migration of a distributed floating IP", short: true, nodes: combinedNodes, arrange: publicVMMigrates, steps: []step{
+		{"the migration", migrateTogether, handover},
+		{"the return", migrateTogether, handover},
+	}},
+	{name: "migration of a distributed floating IP while the leader dies", nodes: combinedNodes, servers: 3, arrange: publicVMMigrates, steps: []step{
+		{"the election", migrateWhileTheLeaderDies, handover},
+	}},
 
 	{name: "failover", nodes: twoGateways, steps: []step{
 		{"the gateway's death", unplugGateway, failover},
@@ -121,6 +128,9 @@ var disturbances = []disturbance{
 	{name: "restore", nodes: oneGateway, steps: []step{
 		{"that of a current backup", restoreAfter(nothing), noLoss},
 		{"that of one from before a migration", restoreAfter(migrateTogether), handover},
+	}},
+	{name: "restore on combined nodes", nodes: combinedNodes, arrange: publicVMMigrates, steps: []step{
+		{"that of a backup from before a migration", restoreAfter(migrateTogether), handover},
 	}},
 	{name: "restore without a node", nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutControl)},
 	{name: "restore without an OVSDB", nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutOVSDB)},
