@@ -280,6 +280,7 @@ test('an object named .. has a page', async (t) => {
   await status.go('#/search?kind=router');
   await link('..').click();
   await status.sees('fa:00:00:00:00:40', status.region('Spec'));
+  await status.sees('To the external network', status.region('Traffic'));
 });
 
 test('the status page and Swagger UI link to each other, also behind a proxy', async (t) => {

@@ -197,12 +197,3 @@ type Internals struct {
 	Metrics    string `json:"metrics" validate:"required"`
 	Goroutines string `json:"goroutines" validate:"required"`
 } // @name Internals
-
-// Description is a Story with the object's findings.
-type Description struct {
-	Story
-	// The problems and warnings of the check that concern the object, the worst first.
-	Findings []Finding `json:"findings,omitempty"`
-	// How to show the security groups that the object refers to, by id. A group whose id has its name is left out.
-	GroupNames map[string]string `json:"groupNames,omitempty"`
-} // @name Description

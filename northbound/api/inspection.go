@@ -93,7 +93,9 @@ type Story struct {
 	Origin string `json:"origin" validate:"required" example:"REST"`
 	// The status: what kvnet has chosen or observed, and related objects.
 	Decided []Detail `json:"decided,omitempty"`
-	// What keeps the object, or members of it, from carrying traffic.
+	// The problems and warnings of the check that concern the object, the worst first.
+	Findings []Finding `json:"findings,omitempty"`
+	// The problems among the findings, as sentences.
 	Problems []string `json:"problems,omitempty"`
 	// The settings of the object that have no effect.
 	Warnings []string      `json:"warnings,omitempty"`
@@ -105,6 +107,8 @@ type Story struct {
 	Switches map[string]string `json:"switches,omitempty"`
 	// The rules of a security group, or of a port's groups.
 	SecurityRules []SecurityRuleSummary `json:"securityRules,omitempty"`
+	// How to show the security groups that the object refers to, by id. A group whose id has its name is left out.
+	GroupNames map[string]string `json:"groupNames,omitempty"`
 	// The rules of a firewall policy, or of a port's policies in the order in which they decide.
 	FirewallRules []FirewallRuleSummary `json:"firewallRules,omitempty"`
 	// Its latest events, the oldest first.

@@ -27,7 +27,7 @@ const storyEvents = 10
 // @Param       kind path string true "the kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy) extensions(x-example=router)
 // @Param       key  path string true "the name or id; for a port, its MAC or NAMESPACE/VM.INTERFACE" extensions(x-example=r1)
 // @Param       exactKey query string false "replaces the key in the path, from which browsers remove the names . and .."
-// @Success     200 {object} api.Description "the description"
+// @Success     200 {object} api.Story "the description"
 // @Failure     400,404
 // @x-added     true
 // @x-rules     true

@@ -62,6 +62,7 @@ func (s *Server) listTraffic(c *gin.Context) error {
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer) extensions(x-example=router)
 // @Param       key  path string true "the name or id, or a port's MAC" extensions(x-example=r1)
+// @Param       exactKey query string false "replaces the key in the path, from which browsers remove the names . and .."
 // @Success     200 {object} api.Traffic "the counters"
 // @Failure     400,404
 // @x-added     true
@@ -71,7 +72,7 @@ func (s *Server) getTraffic(c *gin.Context) error {
 	if err != nil {
 		return err
 	}
-	key, err := param(c, "key")
+	key, err := objectKey(c)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // Object returns the description of o, without events. body is its REST form, and text the JSON of that.
-func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport, findings []api.Finding) (api.Description, error) {
+func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport, findings []api.Finding) (api.Story, error) {
 	spec, err := specOf(body, text)
 	var problems []string
 	for _, f := range findings {
@@ -27,11 +27,12 @@ func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, r
 		}
 	}
 	securityRules := inventory.SecurityRules(db, o)
-	return api.Description{Findings: findings, GroupNames: groupNames(db, o, securityRules), Story: api.Story{
+	return api.Story{
+		Findings: findings, GroupNames: groupNames(db, o, securityRules),
 		Object: text, Spec: spec, Origin: originOf(o), Decided: detailsOf(db, o), SecurityRules: securityRules,
 		Problems: problems, Warnings: diagnosis.Standing(db, o), FirewallRules: inventory.FirewallRules(db, o),
 		Flows: rules.Flows, Waiting: rules.Waiting, Switches: switchNames(db, o, rules.Flows),
-	}}, err
+	}, err
 }
 
 // groupNames returns how to show the groups of an object and of its rules, if that differs from their ids.
