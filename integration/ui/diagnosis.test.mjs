@@ -274,9 +274,8 @@ test('the page of a VM has its name and its traffic, and follows it to another n
   await heading('Topology of network shop/front');
 });
 
-test('an object named .. has a page', async (t) => {
+test('an object named .. has a page', async () => {
   await create('router', { name: '..', mac: 'fa:00:00:00:00:40', internal: [] });
-  t.after(() => kvnet('delete', 'router', '..'));
   await status.go('#/search?kind=router');
   await link('..').click();
   await status.sees('fa:00:00:00:00:40', status.region('Spec'));
