@@ -131,5 +131,5 @@ func TestRandomStatesHaveEveryFieldThatRulesRead(t *testing.T) {
 			}
 		}
 	}
-	drawn.Check(t, map[string]string{"RouterStatus.OtherPorts.UDP": "its rules depend on the same state as those of TCP"})
+	drawn.Check(t, nil)
 }

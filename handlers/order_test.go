@@ -186,7 +186,7 @@ func drawStatus(t *rapid.T, router string) *model.RouterStatus {
 		PeerMAC: usually(t, "peer mac", mac(t, "peer mac"), model.MAC{}), Zone: usually[uint16](t, "zone", 1, 0, 2, 8192), PeerWrite: usually[uint64](t, "peer write", 0, 1),
 		Routed:       routedBy[router],
 		Moves:        usually[uint64](t, "moves", 0, 1),
-		OtherPorts:   usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002), Moves: pick(t, "moves", []uint64{0, 1})}}),
+		OtherPorts:   usually(t, "other ports", nil, []model.OtherPort{{VM: netip.AddrPortFrom(addresses[1], 5000), Far: netip.AddrPortFrom(peer, 443), Port: usually[uint16](t, "other port", 5001, 5002), Moves: pick(t, "moves", []uint64{0, 1}), UDP: pick(t, "udp", []bool{false, true})}}),
 		CombinedZone: usually[uint16](t, "combined zone", 0, 3),
 	}
 }
