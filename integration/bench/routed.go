@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -46,33 +45,16 @@ func (b *Bench) measureRoutedFleet(ctx context.Context) ([]figure, error) {
 	if b.Gateways < 0 || b.Gateways > workers {
 		return nil, fmt.Errorf("%d gateways: case u has %d workers that can be gateways", b.Gateways, workers)
 	}
-	if b.Earlier != "" {
-		b.warmUp(ctx, workers)
-	}
-	c, err := b.runRoutedFleet(ctx, "u", workers)
-	var earlier []ratios.Figure
-	if b.Earlier != "" && ctx.Err() == nil {
+	var err error
+	table := ratios.Compare(b.Binary, b.Earlier, func(name, binary string) []ratios.Figure {
 		debug.FreeOSMemory()
-		other := *b
-		other.Binary = b.Earlier
-		otherCost, otherErr := other.runRoutedFleet(ctx, "u-earlier", workers)
-		earlier = otherCost.figures(b.Gateways > 0)
-		err = errors.Join(err, otherErr)
-	}
-	table := ratios.Table(c.figures(b.Gateways > 0), earlier)
+		run := *b
+		run.Binary = binary
+		c, runErr := run.runRoutedFleet(ctx, "u-"+name, workers)
+		err = errors.Join(err, runErr)
+		return c.figures(b.Gateways > 0)
+	})
 	return []figure{{part: "u", ratio: fmt.Sprintf("the leader of %d workers:", workers), details: strings.Split(table, "\n")}}, err
-}
-
-// warmUp runs the fleet once without a result, so that each of the compared binaries follows an equal run.
-// The first run on an idle machine can take twice the CPU time of the next.
-func (b *Bench) warmUp(ctx context.Context, workers int) {
-	fmt.Fprintln(b.Out, "(u) a first run warms the machine up, and does not count")
-	quiet := *b
-	quiet.Out, quiet.Profiles = io.Discard, ""
-	if _, err := quiet.runRoutedFleet(ctx, "u-warm-up", workers); err != nil {
-		b.report("that run failed, so the ratios may depend on the order: %v", err)
-	}
-	debug.FreeOSMemory()
 }
 
 func (b *Bench) runRoutedFleet(ctx context.Context, name string, workers int) (c routedCost, err error) {

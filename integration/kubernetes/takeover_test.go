@@ -52,13 +52,9 @@ func BenchmarkTakeover(b *testing.B) {
 	bench := newTakeoverBench(b)
 	bench.createTeams()
 	bench.createVMs(takeoverVMs)
-	var earlier []ratios.Figure
-	if server.EarlierBinary() != "" {
-		earlier = bench.measure("earlier", server.EarlierBinary())
-	}
 	binary, err := server.Binary()
 	bench.check(err)
-	b.Logf("a takeover with %d VMs:\n%s", takeoverVMs, ratios.Table(bench.measure("current", binary), earlier))
+	b.Logf("a takeover with %d VMs:\n%s", takeoverVMs, ratios.Compare(binary, server.EarlierBinary(), bench.measure))
 }
 
 func newTakeoverBench(t testing.TB) *takeoverBench {

@@ -15,8 +15,22 @@ type Figure struct {
 	Value float64 // NaN if it was not measured
 }
 
-// Table returns a row for each figure. earlier has the same figures in the same order, or is nil.
-func Table(current, earlier []Figure) string {
+// Compare measures a binary and, unless its path is empty, an earlier one, and returns their table.
+// measure must always return the same figures in the same order. Its name tells the runs apart, as for profiles.
+//
+// A first run costs more than the next: in a virtual machine, the first use of a page of memory is a fault in the host,
+// which counts as the process's CPU time. So a comparison begins with a run that it discards.
+func Compare(binary, earlier string, measure func(name, binary string) []Figure) string {
+	if earlier == "" {
+		return table(measure("current", binary), nil)
+	}
+	measure("warm-up", earlier)
+	current := measure("current", binary)
+	return table(current, measure("earlier", earlier))
+}
+
+// table returns a row for each figure. earlier may be nil.
+func table(current, earlier []Figure) string {
 	var text strings.Builder
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	if earlier != nil {
