@@ -9,11 +9,9 @@ import (
 	"io"
 	"os"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+	"golang.org/x/text/transform"
 )
 
 // Size limits in bytes.
@@ -25,7 +23,7 @@ const (
 )
 
 // Read returns the text of a file, without a byte order mark and with "\n" as its line break. UTF-16
-// and UTF-32 are converted to UTF-8. Its errors name the file.
+// with such a mark is converted to UTF-8. Its errors name the file.
 func Read(name string) ([]byte, error) { return read(name, MaxSize) }
 
 // ReadSecret returns the only line of a small file, without its line break.
@@ -90,24 +88,15 @@ func readAll(r io.Reader, limit int64) ([]byte, error) {
 
 const byteOrderMark = "\uFEFF"
 
-func decode(text []byte) ([]byte, error) {
-	if e := wideEncoding(text); e != nil {
-		converted, err := e.NewDecoder().Bytes(text)
-		if err == nil && bytes.ContainsRune(converted, utf8.RuneError) { // the decoder hides errors behind it
-			var back []byte
-			if back, err = e.NewEncoder().Bytes(converted); err == nil && !bytes.Equal(back, text) {
-				err = errors.New("it is truncated, or mixes encodings")
-			}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("it is not valid %s: %w", e, err)
-		}
-		text = converted
+func decode(raw []byte) ([]byte, error) {
+	// A decoder of UTF-8 in place of Nop would silently replace the letters of a Latin-1 file.
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
+	if err != nil {
+		return nil, err
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, errors.New("it has NUL bytes: it is not a text file, or it mixes encodings")
+		return nil, errors.New("it has NUL bytes; if it is a text file, save it as UTF-8")
 	}
-	text = bytes.TrimSuffix(bytes.TrimLeft(text, byteOrderMark), []byte("\x1a")) // DOS's end of file
 	// Files that were concatenated have a byte order mark at the start of each.
 	for _, old := range []string{"\r\n", "\r", "\n" + byteOrderMark} {
 		if bytes.Contains(text, []byte(old)) {
@@ -115,23 +104,4 @@ func decode(text []byte) ([]byte, error) {
 		}
 	}
 	return text, nil
-}
-
-// wideEncoding detects UTF-16 and UTF-32 as YAML 1.2 does: by a byte order mark, or by the zero bytes
-// of a first character that is ASCII.
-func wideEncoding(b []byte) encoding.Encoding {
-	has := func(at int, s string) bool { return len(b) >= at && bytes.HasPrefix(b[at:], []byte(s)) }
-	switch {
-	case has(0, "\x00\x00\x00\x00"):
-		return nil
-	case has(0, "\x00\x00\xfe\xff"), has(0, "\x00\x00\x00"):
-		return utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
-	case has(0, "\xff\xfe\x00\x00"), has(1, "\x00\x00\x00"):
-		return utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)
-	case has(0, "\xfe\xff"), has(0, "\x00"):
-		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	case has(0, "\xff\xfe"), has(1, "\x00"):
-		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	}
-	return nil
 }

@@ -33,16 +33,23 @@ func TestEveryEncodingGivesTheSameText(t *testing.T) {
 
 func TestWhatIsNoTextIsRefused(t *testing.T) {
 	t.Parallel()
-	for content, want := range map[string]string{
-		"QFI\xfb\x00\x00\x00\x03":  "not a text file",
-		strings.Repeat("\x00", 64): "not a text file",
-		"a: 1\n\xff\xfeb\x00":      "mixes encodings",
-		"\xff\xfea\x00b":           "not valid UTF-16LE",
-		"\xff\xfe\x00\xd8a\x00":    "not valid UTF-16LE",
+	for name, content := range map[string]string{
+		"a disk image":             "QFI\xfb\x00\x00\x00\x03",
+		"UTF-16 without a mark":    "a\x00:\x00",
+		"UTF-32":                   "\xff\xfe\x00\x00a\x00\x00\x00",
+		"UTF-16 appended to UTF-8": "a: 1\n\xff\xfeb\x00",
 	} {
-		if got, err := textfile.ReadAll(strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %q, %v; want %q", content, got, err, want)
+		if got, err := textfile.ReadAll(strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("%s: %q, %v", name, got, err)
 		}
+	}
+}
+
+func TestLatin1IsNotReplacedSilently(t *testing.T) {
+	t.Parallel()
+	const text = "name: Zo\xeb\n"
+	if got, err := textfile.ReadAll(strings.NewReader(text)); err != nil || string(got) != text {
+		t.Errorf("%q, %v", got, err)
 	}
 }
 
