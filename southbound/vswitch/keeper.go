@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
@@ -64,7 +66,7 @@ type Keeper struct {
 	host    Host
 	refused map[string]*refusal  // by bridge
 	resets  map[string]time.Time // when each disconnected bridge gets new controllers
-	pace    pace
+	writes  *rate.Limiter
 	behind  time.Time // since when ovs-vswitchd hasn't done what the database says
 	// firstApplied is cur_cfg at the beginning of the session; nil before it is read.
 	firstApplied *int64
@@ -100,9 +102,15 @@ func New(cfg Config) *Keeper {
 	}
 	return &Keeper{
 		cfg: cfg, fence: fence{cfg.Cluster, cfg.Generation}, log: cfg.Logger.With("ovsdb", host),
-		woken: make(chan struct{}, 1), refused: map[string]*refusal{},
+		woken: make(chan struct{}, 1), refused: map[string]*refusal{}, writes: rate.NewLimiter(writeRate, writeBurst),
 	}
 }
+
+// Writes to a host are limited, because somebody else may change back whatever kvnet writes.
+const (
+	writeRate  = 5 // a second
+	writeBurst = 50
+)
 
 // Want says which bridges the host must have, and returns the number under which
 // Host.Revision shows this. Nothing is written before the first call. An empty list

@@ -372,11 +372,11 @@ func TestRefusedBridgeIsNamedAndTheOthersAreMade(t *testing.T) {
 
 // Somebody else may write the opposite again and again. The host and the log bear it.
 func TestWritesAreSpaced(t *testing.T) {
-	var p pace
+	k := New(Config{})
 	now := time.Unix(1, 0)
 	writes := 0
 	for range 10_000 { // 100 s
-		if p.wait(now) == 0 {
+		if k.writes.AllowN(now, 1) {
 			writes++
 		}
 		now = now.Add(10 * time.Millisecond)

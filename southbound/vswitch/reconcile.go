@@ -74,8 +74,8 @@ func (k *Keeper) reconcile(ctx context.Context, s *ovsdb.Session, replica *ovsdb
 	if len(steps) == 0 && owned == (len(want) > 0) && (!owned || !refresh) {
 		return again, nil
 	}
-	if wait := k.pace.wait(time.Now()); wait > 0 {
-		return wait, nil
+	if !k.writes.Allow() {
+		return time.Second / writeRate, nil
 	}
 	switch {
 	case !owned:

@@ -65,31 +65,3 @@ func (k *Keeper) withoutRefused(steps []step) (rest []step, problems []Problem, 
 	k.refused = still
 	return rest, problems, again
 }
-
-// pace bounds how often a host is written to: somebody else may change back whatever
-// kvnet writes.
-type pace struct {
-	tokens float64
-	last   time.Time
-}
-
-// A burst of writes is free, then they are spaced.
-const (
-	paceBurst = 50
-	paceRate  = 5 // a second
-)
-
-// wait takes the right to one write, or returns how long to wait for it.
-func (p *pace) wait(now time.Time) time.Duration {
-	if p.last.IsZero() {
-		p.tokens = paceBurst
-	} else {
-		p.tokens = min(paceBurst, p.tokens+now.Sub(p.last).Seconds()*paceRate)
-	}
-	p.last = now
-	if p.tokens < 1 {
-		return max(time.Millisecond, time.Duration((1-p.tokens)/paceRate*float64(time.Second)))
-	}
-	p.tokens--
-	return 0
-}
