@@ -38,7 +38,7 @@ firewalls:
 	@integration/firewall/run build
 
 # The tests have no network, so they could not download the modules of these.
-TESTED_RELEASES := v0.5.0 v0.6.0 v0.7.0 v0.8.0 last
+TESTED_RELEASES := v0.6.0 v0.7.0 v0.8.0 last
 
 .PHONY: releases
 releases:

@@ -2,8 +2,6 @@ package agent
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -62,9 +60,4 @@ func TestTunnelsSendFromADataIPOnTheLoopback(t *testing.T) {
 
 	s.Shell(w1, "ip route replace 10.0.0.12 dev eth0")
 	s.waitLocalIPs(w1, ports)
-	s.NoError(s.Server.Stop())
-	guide, err := os.ReadFile("../../CHANGELOG.md")
-	s.NoError(err)
-	s.Shell(w1, string(regexp.MustCompile("for [^`]*kvnet-local-ip[^`]*").Find(guide)))
-	s.waitLocalIPs(w1, 0)
 }

@@ -82,11 +82,11 @@ func TestRollbackWithTheRulesSavedForV030(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t)
-	page, err := os.ReadFile("../../CHANGELOG.md")
+	page, err := os.ReadFile("../../docs/reference/older-upgrades.md")
 	s.must(err)
 	recipe := regexp.MustCompile("(?s)```sh\n(kvnet agent cleanup\n.*?)systemctl restart ovs-vswitchd\n(.*?)```").FindStringSubmatch(string(page))
 	if recipe == nil {
-		t.Fatal("the changelog has no such recipe")
+		t.Fatal("the page has no such recipe")
 	}
 	binary, err := server.Binary()
 	s.must(err)
