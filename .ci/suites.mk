@@ -88,7 +88,8 @@ browser: root deps build
 QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeEgressWaits SwitchRestartsWithItsRules TunnelsSendFrom \
 	UplinkOnTheKernelsDatapath NoTunnelPacket AZoneAtItsLimit ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
 	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster \
-	PlainNetworks/keepalived Peering$$/^a_member NextHolders OnlyTheOwnerSees Router$$/^no_host_outside EgressReuseAfter
+	PlainNetworks/keepalived Peering$$/^a_member NextHolders OnlyTheOwnerSees Router$$/^no_host_outside EgressReuseAfter \
+	BalancerClientsNeverWait PeersAreNeighbours APeeringRemovesNoPath TunnelsMoveToIPv6
 
 .PHONY: test-shipped-quick
 test-shipped-quick: shipped
@@ -240,10 +241,13 @@ release-api: build
 # Runs a command beside servers and real switches.
 UILAB := $(GO) run ./integration/ui/lab -binary bin/kvnet
 
-release-browser: browser
+release-browser: browser kubernetes
 	$(LIVE) node --test integration/ui/page.test.mjs
 	$(UILAB) node --test integration/ui/status.test.mjs
 	$(UILAB) -servers 1 node --test integration/ui/large.test.mjs
+	$(UILAB) node --test integration/ui/diagnosis.test.mjs
+	$(TEST) all ./integration/agent -browser -run TheStatusPage
+	$(TEST) all ./integration/kubernetes -apiserver -browser -run TheStatusPage
 
 TARGETS ?= demo test
 
