@@ -78,7 +78,7 @@ func run(b *bench.Bench, binary, only string, child bool, args []string) error {
 	if strings.Contains(only, "w") {
 		timeout += b.Churn
 	}
-	if strings.Contains(only, "x") {
+	if strings.Contains(only, "x") || b.Earlier != "" {
 		timeout += limit
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
