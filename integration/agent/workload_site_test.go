@@ -114,7 +114,7 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addVMs()
 	s.addServices()
 	s.addPlainNetwork()
-	s.addPeer()
+	s.addPeer(d)
 	s.addDistributedFloatingIP(d)
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
