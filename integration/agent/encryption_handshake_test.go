@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -26,14 +27,23 @@ func TestEncryptionRepeatsAtOnceAHandshakeThatBothEndsHaveStarted(t *testing.T) 
 		s.Agents[node].Kill()
 		s.Shell(node, loseLink+"; tc qdisc add dev eth0 root netem delay 50ms") // each initiation leaves before the other arrives
 	}
-	cable, err := probe.StartCapture(s.Bare.Bare.Flat().Underlay(w1))
-	s.NoError(err)
+	var cables []*probe.Capture // each has what one node sends
+	for _, node := range s.Nodes() {
+		cable, err := probe.StartCapture(s.Bare.Bare.Flat().Underlay(node))
+		s.NoError(err)
+		cables = append(cables, cable)
+	}
 	for _, node := range s.Nodes() {
 		s.Agents[node].Start()
 	}
 	time.Sleep(7 * time.Second)
-	frames, err := cable.Stop()
-	s.NoError(err)
+	var frames []probe.Frame
+	for _, cable := range cables {
+		sent, err := cable.Stop()
+		s.NoError(err)
+		frames = append(frames, sent...)
+	}
+	slices.SortFunc(frames, func(a, b probe.Frame) int { return a.Time.Compare(b.Time) })
 
 	// The first byte of a message of WireGuard is its type.
 	const initiation, response, data = 1, 2, 4
