@@ -69,12 +69,23 @@ func isPlainGateway(db state.View, sw model.DPID) bool {
 // sharesAWire reports whether two external networks have one uplink and tag. An address may then be in use twice, and
 // the reconciler reports the conflict, as it does for the ARP responders.
 func sharesAWire(db state.View) bool {
-	for a := range db.Routers() {
-		for b := range db.Routers() {
-			x, y := handlers.SiteOf(db, a.Name), handlers.SiteOf(db, b.Name)
-			if x.External != y.External && x.Integration == y.Integration && x.Patch == y.Patch && x.ExternalTag == y.ExternalTag {
+	type wire struct {
+		bridge model.DPID
+		patch  string
+		tag    uint16
+	}
+	networks := map[wire]string{}
+	for r := range db.Routers() {
+		for n := range db.Gateways() {
+			s := handlers.SiteOn(db, r.Name, n.Hostname)
+			if s.Hostname == "" || s.Secondary && !handlers.DistributesFloatingIPs(db, s.External) {
+				continue
+			}
+			w := wire{s.Integration, s.Patch, s.ExternalTag}
+			if other, used := networks[w]; used && (other != s.External || other == "") { // routers that name no network have none in common
 				return true
 			}
+			networks[w] = s.External
 		}
 	}
 	return false

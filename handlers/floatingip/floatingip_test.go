@@ -208,3 +208,11 @@ func TestAFloatingIPWithTheGatewaysMACNeverShowsTheVMs(t *testing.T) {
 	l.HasNot("packets", "set_field:"+vmA+"->eth_src,set_field:172.16.0.151")
 	l.HasNot("gratuitous ARP", strings.ReplaceAll(vmA, ":", ""))
 }
+
+func TestARouterWithoutAZoneCommitsNoFragmentToTheSharedOne(t *testing.T) {
+	l := newLab(t)
+	l.Put(floating("f1", "172.16.0.151", "a", "10.10.0.11"))
+	l.Complete("r1", "gw1", 0)
+	l.Has("it translates", "set_field:172.16.0.151->ip_src")
+	l.HasNot("it commits nothing", "ct(commit")
+}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestEveryFileHasATypeAndLoadsOnlyFilesBesideIt(t *testing.T) {
-	reference := regexp.MustCompile(`(?m)^import .* from '(?:\./)?([^']*)';$|(?:src|href)="([^"#][^"]*)"`)
+	reference := regexp.MustCompile(`(?m)^import .* from '(?:\./)?([^']*)';$|(?:src|<link [^>]*href)="([^"#][^"]*)"`)
 	names, err := fs.Glob(files, "*/*")
 	if err != nil {
 		t.Fatal(err)
