@@ -287,7 +287,7 @@ bench-page: root deps build ## Compare the cost of a port's page among 10,000 po
 bench-policies: root deps build ## Compare the switch's CPU time with 64 firewall policies and with none
 	$(call LAB_BENCH,./integration/tenants,Policies)
 
-KERNEL_MEASURES := paths,peers
+KERNEL_MEASURES := paths,peers,distributed,stateless
 
 .PHONY: bench-ovn
 bench-ovn: root deps $(if $(IN_MACHINE),shipped) build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths', DATAPATH=kernel)

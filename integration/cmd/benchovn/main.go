@@ -56,7 +56,7 @@ func main() {
 	flag.IntVar(&c.Rounds, "rounds", 60, "rounds of each measurement of traffic")
 	flag.BoolVar(&c.IPv6Tunnels, "ipv6-tunnels", false, "give both sides tunnels over IPv6, with UDP checksums")
 	flag.StringVar(&c.DumpDir, "dump", "", "a directory for the megaflows of each path")
-	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure; there are also peers, for the kernel datapath, and ipv6 and earlier, which need no OVN")
+	only := flag.String("only", strings.Join(measure.Parts, ","), "the parts to measure; there are also peers, distributed and stateless, for the kernel datapath, and ipv6 and earlier, which need no OVN")
 	timeout := flag.Duration("timeout", time.Hour, "give up after this time")
 	flag.Parse()
 	c.Parts = strings.Split(*only, ",")

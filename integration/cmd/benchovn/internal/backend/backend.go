@@ -45,6 +45,19 @@ type Backend interface {
 	Publish(ctx context.Context, members []Port, restricted Port) error
 }
 
+// FloatingMode says where and how FloatingIP is translated.
+type FloatingMode int
+
+// The distributed modes need the uplink on the VM's worker.
+const (
+	// Centralized translates on the router's gateway.
+	Centralized FloatingMode = iota
+	// Distributed translates on the VM's worker.
+	Distributed
+	// DistributedStateless also keeps OVN from using conntrack for that, which kvnet never does.
+	DistributedStateless
+)
+
 // Objects is a batch of new objects. A tenant is created with its first network.
 type Objects struct {
 	Networks []Network

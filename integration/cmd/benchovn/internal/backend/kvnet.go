@@ -24,10 +24,12 @@ type kvnet struct {
 	// internal holds the networks of each router, because a PUT replaces the list.
 	internal  map[tenant][]string
 	dualStack bool
+	// gateway keeps the routers off a worker that is a gateway too. If it is empty, kvnet chooses.
+	gateway string
 }
 
 // StartKvnet starts a server, which stops with the lab, and registers the nodes.
-func StartKvnet(ctx context.Context, l *lab.Bare, binary string, dualStack bool) (Backend, error) {
+func StartKvnet(ctx context.Context, l *lab.Bare, binary string, dualStack bool, mode FloatingMode) (Backend, error) {
 	bed, err := testbed.OnBare(ctx, l, server.Config{Binary: binary, Name: "bench", SecurityGroups: server.Default}, 0)
 	if err != nil {
 		return nil, err
@@ -35,8 +37,13 @@ func StartKvnet(ctx context.Context, l *lab.Bare, binary string, dualStack bool)
 	if err := bed.Register(ctx, nodeBody(l)); err != nil {
 		return nil, err
 	}
-	k := &kvnet{bed.Servers[0], map[tenant][]string{}, dualStack}
-	return k, k.post(ctx, "network", k.withIPv6(network6(PeerIP6, model.ModeExternal), testbed.External.Body()))
+	k := &kvnet{server: bed.Servers[0], internal: map[tenant][]string{}, dualStack: dualStack}
+	external := testbed.External.Body()
+	if mode != Centralized {
+		external["distributedFloatingIps"] = true
+		k.gateway = Gateway
+	}
+	return k, k.post(ctx, "network", k.withIPv6(network6(PeerIP6, model.ModeExternal), external))
 }
 
 func nodeBody(l *lab.Bare) lab.NodeBody {
@@ -113,6 +120,9 @@ func (k *kvnet) createNetworks(ctx context.Context, networks []Network) error {
 			"name": t.router(), "mac": t.mac(), "enableSnat": true, "internal": k.internal[t],
 			"external": object{"ip": t.snatIP(), "network": "external"}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC},
 		})
+		if k.gateway != "" {
+			router["gateway"] = k.gateway
+		}
 		if isNew {
 			groups, routers = append(groups, k.groupBody(t.group())), append(routers, router)
 		} else if err := k.server.Write(ctx, http.MethodPut, server.ObjectPath("router", t.router()), router); err != nil {

@@ -23,6 +23,7 @@ const (
 type ovn struct {
 	north, south database
 	gateways     []string
+	mode         FloatingMode
 }
 
 func (o *ovn) createExternalNetwork(ctx context.Context) error {
@@ -53,7 +54,7 @@ func (o *ovn) Create(ctx context.Context, objects Objects) error {
 		}
 	}
 	if p := objects.Floating; p != nil {
-		north.addNAT(p.Network.tenant(), "dnat_and_snat", FloatingIP.String(), p.IP().String())
+		north.addFloatingIP(*p, o.mode)
 	}
 	if objects.Members != nil {
 		north.addBalancer(objects.Members)
@@ -128,11 +129,23 @@ func (t *transaction) addNetwork(n Network) {
 		"server_id", n.gatewayIP(), "server_mac", gatewayMAC, "router", n.gatewayIP(), "lease_time", "3600", "mtu", strconv.Itoa(MTU),
 	)})
 	t.connect(n.tenant().router(), n.name(), object{"mac": gatewayMAC, "networks": n.withPrefix(n.address(1))})
-	t.addNAT(n.tenant(), "snat", n.tenant().snatIP(), n.cidr())
+	t.addNAT(n.tenant(), n.cidr(), object{"type": "snat", "external_ip": n.tenant().snatIP()})
 }
 
-func (t *transaction) addNAT(owner tenant, kind, outside, inside string) {
-	t.add(routers, owner.router(), "nat", t.insert("NAT", inside, object{"type": kind, "external_ip": outside, "logical_ip": inside}))
+func (t *transaction) addFloatingIP(p Port, mode FloatingMode) {
+	nat := object{"type": "dnat_and_snat", "external_ip": FloatingIP.String()}
+	if mode != Centralized {
+		nat["logical_port"], nat["external_mac"] = p.Name(), mac(4, int(p.Network), p.Index)
+	}
+	if mode == DistributedStateless {
+		nat["options"] = stringMap("stateless", "true")
+	}
+	t.addNAT(p.Network.tenant(), p.IP().String(), nat)
+}
+
+func (t *transaction) addNAT(owner tenant, inside string, nat object) {
+	nat["logical_ip"] = inside
+	t.add(routers, owner.router(), "nat", t.insert("NAT", inside, nat))
 }
 
 func (t *transaction) addPort(p Port) {

@@ -26,8 +26,8 @@ const (
 )
 
 // StartOVN starts both databases, ovn-northd, and an ovn-controller on each node. They stop with the lab.
-func StartOVN(ctx context.Context, l *lab.Bare) (Backend, error) {
-	o := &ovn{gateways: l.Gateways}
+func StartOVN(ctx context.Context, l *lab.Bare, mode FloatingMode) (Backend, error) {
+	o := &ovn{gateways: l.Gateways, mode: mode}
 	var err error
 	if o.north, err = startDatabase(ctx, l, "OVN_Northbound", "nb"); err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func startController(ctx context.Context, l *lab.Bare, n *lab.Node, dataIP strin
 	if !ovs.InKernel() {
 		settings = append(settings, "ovn-bridge-datapath-type=netdev")
 	}
-	if slices.Contains(l.Gateways, n.Name) {
+	if slices.Contains(l.GatewayNodes(), n.Name) {
 		if err := n.AddBridge(ctx, ovs.Bridge{Name: lab.BrExternal, Ports: []ovs.Port{{Name: lab.IntfExternal}}}); err != nil {
 			return err
 		}

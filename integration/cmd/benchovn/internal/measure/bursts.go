@@ -117,7 +117,7 @@ func (c *comparison) compareRoundTrips(ctx context.Context, p path) error {
 func (c *comparison) compareTransfers(ctx context.Context, p path, cpuGoal *report.Goal) error {
 	rows := []row{{name: "TCP without offloads, ms/MB"}, {name: "switch CPU, ms/MB", goal: cpuGoal}}
 	if ovs.InKernel() {
-		rows = []row{{name: "TCP with offloads, ms/MB"}}
+		rows = []row{{name: "TCP with offloads, ms/MB", goal: p.offloadedTCP}}
 	}
 	const megabytes = bytesOfBurst / 1e6
 	return c.compare(ctx, c.Rounds, func(ctx context.Context, s *site) ([]float64, error) {

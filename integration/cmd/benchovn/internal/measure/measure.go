@@ -28,6 +28,9 @@ const goalFactor = 3
 // Parts lists the parts of the comparison with OVN. Each gets new labs.
 var Parts = []string{"paths", "small", "networks", "ports", "gateways"}
 
+// kernelParts can be measured on the kernel datapath.
+var kernelParts = []string{"paths", "peers", "distributed", "stateless"}
+
 // Config selects what is measured.
 type Config struct {
 	Binary          string // of kvnet
@@ -62,8 +65,9 @@ func (c Config) Validate() error {
 	if !ovs.InKernel() && slices.Contains(c.Parts, "peers") {
 		return errors.New(`the part "peers" needs the kernel datapath: run make bench-ovn DATAPATH=kernel`)
 	}
-	if ovs.InKernel() && slices.ContainsFunc(c.Parts, func(name string) bool { return name != "paths" && name != "peers" }) {
-		return errors.New("the kernel datapath needs -only with paths or peers: the other parts measure the CPU time of ovs-vswitchd, which does not forward there")
+	if ovs.InKernel() && slices.ContainsFunc(c.Parts, func(name string) bool { return !slices.Contains(kernelParts, name) }) {
+		return fmt.Errorf("the kernel datapath needs -only with some of %s: the other parts measure the CPU time of ovs-vswitchd, which does not forward there",
+			strings.Join(kernelParts, ", "))
 	}
 	// The samples at one size add networks and ports, which count towards the next size.
 	return errors.Join(
@@ -102,6 +106,9 @@ func (c Config) parts() map[string]part {
 		"gateways": {withOVN, 2, (*comparison).twoGateways},
 		"ipv6":     {[2]side{{name: "IPv6", binary: c.Binary, ipv6: true}, {name: "IPv4", binary: c.Binary}}, 1, (*comparison).families},
 		"earlier":  {[2]side{kvnet, {name: "earlier", binary: c.Earlier}}, 1, (*comparison).versions},
+
+		"distributed": c.distributedPart(side{name: "distributed OVN", floatingMode: backend.Distributed}, report.RatioAtMost(0.9)),
+		"stateless":   c.distributedPart(side{name: "stateless OVN", floatingMode: backend.DistributedStateless}, report.LevelOrLower()),
 	}
 }
 

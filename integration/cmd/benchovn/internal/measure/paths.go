@@ -27,6 +27,7 @@ type path struct {
 	to                      netip.Addr
 	server                  string
 	cpu, tunnels, megaflows *report.Goal
+	passes, offloadedTCP    *report.Goal
 }
 
 var (
@@ -80,7 +81,7 @@ func (c *comparison) measurePath(ctx context.Context, p path) error {
 	if err := c.compareTransfers(ctx, p, p.cpu); err != nil {
 		return err
 	}
-	if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes"}); err != nil {
+	if err := c.sample(ctx, 1, countHops(p), row{name: "tunnels crossed", goal: p.tunnels}, row{name: "datapath passes", goal: p.passes}); err != nil {
 		return err
 	}
 	return c.sample(ctx, 1, c.countMegaflows(p), row{name: "megaflows", goal: p.megaflows})
@@ -89,18 +90,35 @@ func (c *comparison) measurePath(ctx context.Context, p path) error {
 // countHops samples the tunnels and datapath passes for each packet of a transfer, in both directions.
 func countHops(p path) sampler {
 	return func(ctx context.Context, s *site, _ int) ([]float64, error) {
-		before, err := s.readCounters(ctx, p)
+		var elapsed time.Duration
+		busy, err := s.countDuring(ctx, p, func() error {
+			began := time.Now()
+			err := s.serviceOf(p).exchange(ctx, new(net.Dialer), paced)
+			elapsed = time.Since(began)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
-		if err := s.serviceOf(p).exchange(ctx, new(net.Dialer), paced); err != nil {
-			return nil, err
-		}
-		after, err := s.readCounters(ctx, p)
+		// Gateways exchange BFD all the time.
+		idle, err := s.countDuring(ctx, p, func() error { return sleep(ctx, elapsed) })
 		// Rounding hides ARP and other stray packets.
-		perPacket := func(n float64) float64 { return math.Round(10*n/(after.sent-before.sent)) / 10 }
-		return []float64{perPacket(after.tunneled - before.tunneled), perPacket(after.passes - before.passes)}, err
+		perPacket := func(n float64) float64 { return math.Round(10*max(n, 0)/busy.sent) / 10 }
+		return []float64{perPacket(busy.tunneled - idle.tunneled), perPacket(busy.passes - idle.passes)}, err
 	}
+}
+
+// countDuring returns by how much the counters grow while a function runs.
+func (s *site) countDuring(ctx context.Context, p path, run func() error) (counters, error) {
+	before, err := s.readCounters(ctx, p)
+	if err != nil {
+		return counters{}, err
+	}
+	if err := run(); err != nil {
+		return counters{}, err
+	}
+	after, err := s.readCounters(ctx, p)
+	return counters{after.sent - before.sent, after.tunneled - before.tunneled, after.passes - before.passes}, err
 }
 
 // counters counts the packets that both ends of a path sent, those that the nodes sent to each

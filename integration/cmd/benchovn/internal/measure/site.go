@@ -42,16 +42,17 @@ var (
 
 // side says what runs in a lab.
 type side struct {
-	name   string
-	binary string // of kvnet; empty: OVN
-	ipv6   bool   // the networks are dual-stack, and requests use IPv6
+	name         string
+	binary       string // of kvnet; empty: OVN
+	ipv6         bool   // the networks are dual-stack, and requests use IPv6
+	floatingMode backend.FloatingMode
 }
 
 func (s side) startBackend(ctx context.Context, l *lab.Bare) (backend.Backend, error) {
 	if s.binary == "" {
-		return backend.StartOVN(ctx, l)
+		return backend.StartOVN(ctx, l, s.floatingMode)
 	}
-	return backend.StartKvnet(ctx, l, s.binary, s.ipv6)
+	return backend.StartKvnet(ctx, l, s.binary, s.ipv6, s.floatingMode)
 }
 
 // tcp names the network of requests for package net.
@@ -77,6 +78,9 @@ type site struct {
 }
 
 func (s *site) start(ctx context.Context, hosts lab.BareConfig) (err error) {
+	if s.floatingMode != backend.Centralized {
+		hosts.Combined = 1 // the worker of the VM with the floating IP
+	}
 	if s.Bare, err = lab.NewBare(ctx, hosts); err != nil {
 		return err
 	}
