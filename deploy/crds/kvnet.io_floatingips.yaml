@@ -42,6 +42,14 @@ spec:
       name: Router
       priority: 1
       type: string
+    - jsonPath: .status.distribution.node
+      name: Node
+      priority: 1
+      type: string
+    - jsonPath: .status.distribution.reason
+      name: Fallback
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -157,6 +165,20 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              distribution:
+                description: Which node answers for the address, if the external network
+                  has distributedFloatingIps.
+                properties:
+                  node:
+                    description: The node that answers for the address.
+                    maxLength: 253
+                    type: string
+                  reason:
+                    description: Why the Router's gateway answers, such as NodeNotGateway.
+                      It is absent if the VM's own node does.
+                    maxLength: 63
+                    type: string
+                type: object
               externalAddress:
                 description: The floating IP.
                 format: ipv4

@@ -93,6 +93,7 @@ var (
 	anyNetwork  = specForm{"Network", ""}
 	aNetwork    = specForm{"Network", "cidr: 10.0.0.0/24, "}
 	aProvider   = specForm{"ProviderNetwork", "physicalNetwork: lan, cidr: 10.0.0.0/24, namespaceSelector: {}, "}
+	anEgress    = specForm{"ProviderNetwork", "physicalNetwork: kvnet-egress, external: true, cidr: 10.0.0.0/24, namespaceSelector: {}, "}
 	aRouter     = specForm{"Router", ""}
 	aFloatingIP = specForm{"FloatingIP", ""}
 	aGroup      = specForm{"SecurityGroup", "vmSelector: {}, "}
@@ -159,6 +160,10 @@ var verdicts = []struct {
 	{aProvider, "external: true, clusterIngress: true", "is for VMs"},
 	{aProvider, "external: true, floatingPool: {start: 10.0.0.5, end: 10.0.0.9}", "must be outside cidr"},
 	{aProvider, "external: true, blockedPrefixes: [0.0.0.0/0], routedPrefixes: ['fd00::/48'], floatingPool: {start: 10.1.0.5, end: 10.1.0.9}", ""},
+	{aProvider, "distributedFloatingIps: true", "spec.distributedFloatingIps: Invalid value"},
+	{aProvider, "distributedFloatingIps: false", ""},
+	{aProvider, "external: true, distributedFloatingIps: true", ""},
+	{anEgress, "distributedFloatingIps: true", "is not for the node egress"},
 	{aRouter, "networks: [red/app]", "spec.networks[0]"},
 	{aRouter, "networks: [a], routeExternal: true", "needs external"},
 	{aRouter, "networks: [a], routes: [{destination: 10.9.0.0/16, nextHop: 10.10.0.9}]", ""},

@@ -8,7 +8,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/rest/internal/view"
+	"kvnet/northbound/internal/distribution"
 )
 
 // distributionChanges returns the floating IPs whose distribution has changed with other objects. It is derived and not
@@ -23,7 +23,7 @@ func distributionChanges(prev, next state.Snapshot, changes []model.Change) (out
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(suspects)) {
-		before, after := view.Distribution(prev, suspects[id]), view.Distribution(next, suspects[id])
+		before, after := distribution.Of(prev.View, suspects[id]), distribution.Of(next.View, suspects[id])
 		if (before == nil) != (after == nil) || before != nil && *before != *after {
 			out = append(out, model.Change{Kind: model.KindFloatingIP, Key: id})
 		}

@@ -204,6 +204,11 @@ spec:
                     maxItems: 8
                     type: array
                 type: object
+              distributedFloatingIps:
+                description: 'For an external network: a VM''s own node answers for
+                  its FloatingIP and translates it, if that node is a gateway too.
+                  Defaults to false.'
+                type: boolean
               dnsDomain:
                 description: |-
                   The domain in which kvnet answers for the names of VMs and Services. "" turns that off. Defaults to internal for a Network that
@@ -518,6 +523,14 @@ spec:
               message: must be outside cidr
               rule: '!has(self.floatingPool) || !isCIDR(self.cidr) || !cidr(self.cidr).containsIP(self.floatingPool.start)
                 && !cidr(self.cidr).containsIP(self.floatingPool.end)'
+            - fieldPath: .distributedFloatingIps
+              message: 'needs external: true'
+              rule: '!has(self.distributedFloatingIps) || !self.distributedFloatingIps
+                || self.external'
+            - fieldPath: .distributedFloatingIps
+              message: is not for the node egress, where VMs have no floating IPs
+              rule: '!has(self.distributedFloatingIps) || !self.distributedFloatingIps
+                || self.physicalNetwork != ''kvnet-egress'''
             - fieldPath: .blockedPrefixes
               message: 'needs external: true'
               rule: '!has(self.blockedPrefixes) || size(self.blockedPrefixes) == 0

@@ -96,6 +96,8 @@ type Router struct {
 // +kubebuilder:printcolumn:name=Address,type=string,JSONPath=`.status.address`
 // +kubebuilder:printcolumn:name=VM,type=string,JSONPath=`.spec.vm`
 // +kubebuilder:printcolumn:name=Router,type=string,JSONPath=`.status.router`,priority=1
+// +kubebuilder:printcolumn:name=Node,type=string,JSONPath=`.status.distribution.node`,priority=1
+// +kubebuilder:printcolumn:name=Fallback,type=string,JSONPath=`.status.distribution.reason`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name=Message,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`,priority=1
 type FloatingIP struct {

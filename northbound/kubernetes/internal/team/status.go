@@ -11,6 +11,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
+	"kvnet/northbound/internal/distribution"
 )
 
 // The statuses are written as merge patches, in which null removes a field.
@@ -185,6 +186,18 @@ type FloatingIPStatus struct {
 	Router *string `json:"router"`
 	// True while its VM is stopped. It is then not Ready, but nothing is wrong.
 	VMStopped *bool `json:"vmStopped"`
+	// Which node answers for the address, if the external network has distributedFloatingIps.
+	Distribution *Distribution `json:"distribution"`
+}
+
+// Distribution says which node answers for a floating IP.
+type Distribution struct {
+	// The node that answers for the address.
+	// +kubebuilder:validation:MaxLength=253
+	Node *string `json:"node"`
+	// Why the Router's gateway answers, such as NodeNotGateway. It is absent if the VM's own node does.
+	// +kubebuilder:validation:MaxLength=63
+	Reason *string `json:"reason"`
 }
 
 // SecurityGroupStatus is the status of a SecurityGroup.
@@ -267,6 +280,9 @@ func Status(db state.View, o *Object, exposure Exposure, conditions []metav1.Con
 		if f := stored[*model.FloatingIP](db, id); f != nil {
 			_, router, _, _ := defaults.SplitID(f.RouterName)
 			s.ExternalAddress, s.Address, s.Router = &f.FloatingIP, orNil(f.FixedIP), orNil(router)
+			if d := distribution.Of(db, f); d != nil {
+				s.Distribution = &Distribution{Node: orNil(d.Node), Reason: orNil(d.Reason)}
+			}
 		}
 		return s
 	case KindFirewallPolicy:
