@@ -22,7 +22,8 @@ func drainCommand() *cobra.Command {
 		Short: "Move all routers off a gateway, for example before a reboot",
 		Long: `Move all routers off a gateway, one at a time, and wait until none is left. The gateway stays
 drained until "kvnet gateway undrain", even across restarts of kvnet. Routers whose "gateway"
-field names this node move too. VMs on the node are not affected.
+field names this node move too. VMs stay on the node. Their distributed floating IPs move to
+their routers' gateways, and the command waits for that too.
 
 The command fails if no other gateway is available. With --force the gateway is marked as
 drained anyway, and its routers move as soon as another one is available.`,

@@ -33,6 +33,11 @@ func TestCombinedNodes(t *testing.T) {
 	newWorld(t, lab.BareConfig{Workers: 2, Combined: 2}).runScripts(t, scripts(t, "testdata/combined/*.txtar")...)
 }
 
+func TestDistributedFloatingIPs(t *testing.T) {
+	t.Parallel()
+	newWorld(t, lab.BareConfig{Workers: 2, Combined: 2}).runScripts(t, "testdata/distributed/floating.txtar")
+}
+
 func scripts(t *testing.T, pattern string) []string {
 	files, err := filepath.Glob(pattern)
 	if err != nil {

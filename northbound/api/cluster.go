@@ -29,6 +29,8 @@ type GatewayView struct {
 	Drained bool `json:"drained" validate:"required" example:"false"`
 	// The names of the routers on the gateway.
 	Routers []string `json:"routers" validate:"required" example:"r1"`
+	// The ids of the distributed floating IPs that the node answers for because it runs their VMs.
+	FloatingIPs []string `json:"floatingIps,omitempty" example:"fip-1"`
 	// True if the node is also a worker. Absent for a dedicated gateway.
 	RunVMs bool `json:"runVMs,omitempty" example:"true"`
 } // @name Gateway

@@ -47,8 +47,16 @@ type Vertex struct {
 	External bool `json:"external,omitempty"`
 	// The floating IPs that forward to the object.
 	FloatingIPs []string `json:"floatingIps,omitempty" example:"203.0.113.20"`
-	Omitted     *Omitted `json:"omitted,omitempty"`
+	// The nodes that answer for them, if their external network has distributedFloatingIps.
+	Distributions []AddressDistribution `json:"distributions,omitempty"`
+	Omitted       *Omitted              `json:"omitted,omitempty"`
 } // @name Vertex
+
+// AddressDistribution is the distribution of one of a vertex's floating IPs.
+type AddressDistribution struct {
+	Address      string       `json:"address" validate:"required" example:"203.0.113.20"`
+	Distribution Distribution `json:"distribution" validate:"required"`
+} // @name AddressDistribution
 
 // Omitted stands for objects that a topology has no room for.
 type Omitted struct {

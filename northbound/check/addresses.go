@@ -148,12 +148,22 @@ func (c *checker) addressConflicts(x *tap.Experiment, site handlers.Site, uplink
 	return func(seen tap.Seen) {
 		for ip, i := range taps {
 			for _, frame := range seen[i] {
-				if mac, _ := guest.Source(frame); mac != site.ExternalMAC {
+				if mac, _ := guest.Source(frame); mac != site.ExternalMAC && !c.isAnsweringNode(holders[ip], mac) {
 					c.addressConflict(holders[ip], site.External, ip, mac)
 				}
 			}
 		}
 	}
+}
+
+// isAnsweringNode reports whether the holder of an address is a floating IP, and a MAC is that of a node which may
+// answer for it. Its VM may have migrated during the check.
+func (c *checker) isAnsweringNode(holder model.Ref, mac model.MAC) bool {
+	answersIn := func(db state.Snapshot) bool {
+		f := db.FloatingIP(holder.Key)
+		return f != nil && slices.ContainsFunc(handlers.FloatingSites(db.View, f), func(s handlers.Site) bool { return s.ExternalMAC == mac })
+	}
+	return holder.Kind == model.KindFloatingIP && (answersIn(c.DB) || c.Engine.HasPlannedFor(answersIn))
 }
 
 // addressConflict reports that another MAC responds for an object's address.

@@ -125,7 +125,7 @@ func (c *checker) nodesOf(o model.Object) (hostnames []string) {
 		return []string{gatewayOf(x.Name)}
 	case *model.FloatingIP:
 		if x.FixedIP.IsValid() {
-			return []string{gatewayOf(x.RouterName)}
+			return []string{handlers.AnsweringNode(c.DB.View, x)}
 		}
 	case *model.LoadBalancer:
 		for r := range c.DB.RoutersByInternal(x.NetworkID) {

@@ -42,6 +42,17 @@ func peeringsCell(r api.Router) string {
 	return commas(parts)
 }
 
+// distributionCell writes the node that answers for a floating IP, as node or node(reason). d may be nil.
+func distributionCell(d *api.Distribution) string {
+	switch {
+	case d == nil:
+		return ""
+	case d.Reason == "":
+		return d.Node
+	}
+	return cmp.Or(d.Node, none) + "(" + d.Reason + ")"
+}
+
 // cellOf writes a field's value as one cell. An object is name=value for each field that is set.
 func cellOf(v reflect.Value) string {
 	var parts []string

@@ -14,18 +14,19 @@ import (
 	"kvnet/northbound/client"
 )
 
-// settleTime is how long after a router has left a gateway its last announcement is sent. Until
+// settleTime is how long after a router or floating IP has left a gateway its last announcement is sent. Until
 // then somebody may still send to the old gateway.
 const settleTime = 4 * time.Second
 
 const drainPollInterval = 500 * time.Millisecond
 
-// Drain moves all routers off a gateway, and waits until they have left or ctx ends.
+// Drain moves all routers and distributed floating IPs off a gateway, and waits until they have left or ctx ends.
 func (s Session) Drain(ctx context.Context, node string, force bool) error {
 	s.Client.Consistent = true
 	c := s.clientWithin(shortTimeout)
 	g, err := c.Drain(ctx, node, force)
-	if err == nil && len(g.Routers) > 0 {
+	// The floating IPs of a node's VMs may have left before the response, and still need the time to settle.
+	if err == nil && (len(g.Routers) > 0 || g.RunVMs) {
 		err = awaitDrained(ctx, c, node, g)
 	}
 	if err != nil {
@@ -50,15 +51,24 @@ func awaitDrained(ctx context.Context, c client.Client, node string, g api.Gatew
 		if i < 0 || !all[i].Drained {
 			return errors.New("the gateway was undrained or deleted")
 		}
-		if g = all[i]; len(g.Routers) == 0 {
+		if g = all[i]; len(g.Routers)+len(g.FloatingIPs) == 0 {
 			pause.For(ctx, settleTime)
 			return nil
 		}
-		if !slices.ContainsFunc(all, api.GatewayView.Serves) {
+		if len(g.Routers) > 0 && !slices.ContainsFunc(all, api.GatewayView.Serves) {
 			return fmt.Errorf("it keeps serving %s until another gateway is available", quote.Message(strings.Join(g.Routers, ", ")))
 		}
 	}
-	return fmt.Errorf("it still serves %s; the drain continues in the background", quote.Message(strings.Join(g.Routers, ", ")))
+	return fmt.Errorf("it still serves %s; the drain continues in the background", quote.Message(servedBy(g)))
+}
+
+// servedBy names the routers and floating IPs on a gateway.
+func servedBy(g api.GatewayView) string {
+	names := slices.Clone(g.Routers)
+	for _, id := range g.FloatingIPs {
+		names = append(names, "floating IP "+id)
+	}
+	return strings.Join(names, ", ")
 }
 
 // Undrain lets a drained gateway serve routers again.

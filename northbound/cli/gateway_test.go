@@ -17,6 +17,7 @@ func TestDrainEndsWhenTheGatewayServesNothingOrSaysWhyNot(t *testing.T) {
 	empty := api.GatewayView{Hostname: "gw1", State: "COMPLETE", Drained: true}
 	other := api.GatewayView{Hostname: "gw2", State: "COMPLETE"}
 	undrained := api.GatewayView{Hostname: "gw1", State: "COMPLETE", Routers: []string{"r1"}}
+	floating := api.GatewayView{Hostname: "gw1", State: "COMPLETE", Drained: true, FloatingIPs: []string{"web"}}
 	for name, c := range map[string]struct {
 		later []api.GatewayView // what the server lists
 		out   string
@@ -24,6 +25,7 @@ func TestDrainEndsWhenTheGatewayServesNothingOrSaysWhyNot(t *testing.T) {
 	}{
 		"emptied":             {[]api.GatewayView{empty, other}, "gw1 runs no router", ""},
 		"slow":                {[]api.GatewayView{full, other}, "", "it still serves r1, r2"},
+		"a floating IP stays": {[]api.GatewayView{floating}, "", "it still serves floating IP web"},
 		"no other gateway":    {[]api.GatewayView{full}, "", "until another gateway is available"},
 		"undrained meanwhile": {[]api.GatewayView{undrained, other}, "", "undrained or deleted"},
 	} {
@@ -45,4 +47,21 @@ func TestDrainEndsWhenTheGatewayServesNothingOrSaysWhyNot(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDrainLetsFloatingIPsSettleThatLeftBeforeTheResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		empty := api.GatewayView{Hostname: "w1", State: "COMPLETE", Drained: true, RunVMs: true}
+		s, _ := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				_ = json.NewEncoder(w).Encode(empty)
+				return
+			}
+			_ = json.NewEncoder(w).Encode(map[string]any{"gateways": []api.GatewayView{empty}})
+		})
+		began := time.Now()
+		if err := s.Drain(t.Context(), "w1", false); err != nil || time.Since(began) < settleTime {
+			t.Errorf("it returns %v after %s", err, time.Since(began))
+		}
+	})
 }

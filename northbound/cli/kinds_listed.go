@@ -10,9 +10,10 @@ import (
 
 var gateways = &Kind{
 	Singular: "gateway", Plural: "gateways", aliases: []string{"gw"}, wrapper: client.Gateways.Wrapper,
-	columns: []string{"HOSTNAME", "STATE", "DRAINED", "ROUTERS", "", "RUNS-VMS"},
+	columns: []string{"HOSTNAME", "STATE", "DRAINED", "ROUTERS", "DISTRIBUTED-IPS", "", "RUNS-VMS"},
 	list: listOf(client.Gateways, func(g api.GatewayView) row {
-		return row{key: g.Hostname, cells: []string{g.Hostname, g.State, fmt.Sprint(g.Drained), commas(g.Routers), fmt.Sprint(g.RunVMs)}}
+		return row{key: g.Hostname, cells: []string{
+			g.Hostname, g.State, fmt.Sprint(g.Drained), commas(g.Routers), fmt.Sprint(len(g.FloatingIPs)), fmt.Sprint(g.RunVMs)}}
 	}, nil),
 }
 

@@ -139,10 +139,10 @@ func externalOf(r api.Router) api.RouterExternal {
 var floatingIPs = &Kind{
 	Singular: "floating-ip", Plural: "floating-ips", aliases: []string{"fip", "fips"}, wrapper: client.FloatingIPs.Wrapper,
 	store:   typedStore[api.FloatingIP]{client.FloatingIPs, []string{"floatingIp", "routerName"}, fillFloatingIP, api.Read[api.FloatingIP], previewFloatingIP},
-	columns: []string{"ID", "NETWORK", "FLOATING-IP", "FIXED-IP", "VM", "ROUTER"},
+	columns: []string{"ID", "NETWORK", "FLOATING-IP", "FIXED-IP", "VM", "ROUTER", "DISTRIBUTION"},
 	list: selectionOf(model.KindFloatingIP, client.FloatingIPs, func(f api.FloatingIP) row {
 		return row{key: text(f.ID), aliases: []string{text(f.FloatingIP)}, cells: []string{
-			text(f.ID), text(f.NetworkName), text(f.FloatingIP), text(f.FixedIP), text(f.VMName), text(f.RouterName)}}
+			text(f.ID), text(f.NetworkName), text(f.FloatingIP), text(f.FixedIP), text(f.VMName), text(f.RouterName), distributionCell(f.Distribution)}}
 	}, nil),
 }
 

@@ -30,6 +30,8 @@ type rates struct {
 	Members       []rates `json:"members,omitempty"`
 	// Unknown says that a switch did not respond, so the rates are left at 0.
 	Unknown bool `json:"unknown,omitempty"`
+	// Distribution is that of a floating IP.
+	Distribution *api.Distribution `json:"distribution,omitempty"`
 
 	namespace string
 }
@@ -58,6 +60,9 @@ func (s Session) Top(ctx context.Context, k *Kind, names []string, interval time
 		if before, after := samples[0][r.key], samples[1][r.key]; before.Key != "" && after.Key != "" {
 			x := ratesBetween(before, after)
 			x.namespace = r.namespace()
+			if f, ok := r.value.(api.FloatingIP); ok {
+				x.Distribution = f.Distribution
+			}
 			list, unread = append(list, x), append(append(unread, before.Unread...), after.Unread...)
 		}
 	}
@@ -142,7 +147,7 @@ func (r rates) weight(order string) float64 {
 var topColumns = map[model.Kind][]string{
 	model.KindPort:         {"VM", "MAC", "SENT", "RECEIVED", "PACKETS/S", "DROPS/S", "TOP DROP REASON"},
 	model.KindRouter:       {"NAME", "SENT", "RECEIVED", "ROUTED", "PACKETS/S", "DROPS/S", "TOP DROP REASON"},
-	model.KindFloatingIP:   {"ID", "ADDRESS", "SENT", "RECEIVED", "PACKETS/S"},
+	model.KindFloatingIP:   {"ID", "ADDRESS", "SENT", "RECEIVED", "PACKETS/S", "DISTRIBUTION"},
 	model.KindLoadBalancer: {"NAME", "MEMBER", "SENT", "RECEIVED", "PACKETS/S"},
 }
 
@@ -193,6 +198,8 @@ func (r rates) cell(column string) string {
 		return rate(r.Drops, "")
 	case "TOP DROP REASON":
 		return r.TopDropReason
+	case "DISTRIBUTION":
+		return distributionCell(r.Distribution)
 	}
 	return r.Key
 }

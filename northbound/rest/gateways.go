@@ -11,14 +11,19 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/distribution"
 )
 
-func gatewayView(db state.Snapshot, n *model.Node) GatewayView {
+// gatewayView describes a gateway. floating are the floating IPs of its own VMs that it answers for.
+func gatewayView(db state.Snapshot, n *model.Node, floating []*model.FloatingIP) GatewayView {
 	v := GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}, RunVMs: n.IsCombined()}
 	for r := range db.RoutersByGateway(n.Hostname) {
 		v.Routers = append(v.Routers, r)
 	}
 	slices.Sort(v.Routers)
+	for _, f := range floating {
+		v.FloatingIPs = append(v.FloatingIPs, f.ID)
+	}
 	return v
 }
 
@@ -47,12 +52,12 @@ func (s *Server) listGateways(c *gin.Context) error {
 //
 // @ID          drainGateway
 // @Summary     Drain a gateway
-// @Description The routers move to other gateways one at a time, after the response. The gateway stays drained until undrain. The request is refused if no other gateway is available.
+// @Description The routers move to other gateways one at a time, after the response. Distributed floating IPs move to their routers' gateways. The gateway stays drained until undrain. The request is refused if no other gateway is available.
 // @Tags        gateways
 // @Produce     json
 // @Param       hostname path string true "hostname of the gateway. Not prefilled, because the examples have no gateway"
 // @Param       force query bool false "drain even if no other gateway is available; the routers move as soon as one is"
-// @Success     200 {object} api.GatewayView "the gateway, and the routers that are still there"
+// @Success     200 {object} api.GatewayView "the gateway, and the routers and floating IPs that are still there"
 // @Failure     400,404,507
 // @Failure     409 "no other gateway is available, or the node is not a gateway"
 // @x-added     true
@@ -121,7 +126,7 @@ func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
 	if n == nil {
 		return refuse(http.StatusNotFound, "node %q was deleted meanwhile", model.Shown(host))
 	}
-	return s.answer(c, http.StatusOK, gatewayView(db, n))
+	return s.answer(c, http.StatusOK, gatewayView(db, n, distribution.ByHome(db.View)[host]))
 }
 
 // hasReplacement reports whether another gateway is COMPLETE, or lacks nothing that the routers of this one need.
@@ -142,9 +147,9 @@ func hasReplacement(db state.Snapshot, hostname string) bool {
 
 // gateways lists all gateways by name.
 func gateways(db state.Snapshot) []GatewayView {
-	list := []GatewayView{}
+	list, floating := []GatewayView{}, distribution.ByHome(db.View)
 	for n := range db.Gateways() {
-		list = append(list, gatewayView(db, n))
+		list = append(list, gatewayView(db, n, floating[n.Hostname]))
 	}
 	return list
 }

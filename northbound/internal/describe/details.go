@@ -19,6 +19,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/distribution"
 )
 
 type details []api.Detail
@@ -150,6 +151,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.addLinks("floating IPs", linksTo(db.FloatingIPsByRouter(x.Name))...)
 		d.forwardedPorts(db, x.Name, x.SNATIP())
 	case *model.FloatingIP:
+		d.distribution(db, x)
 		d.site(db, x.RouterName)
 		if p := db.PortOfFloatingIP(x); p != nil {
 			d.add("forwards to port", p.Key())
@@ -230,6 +232,18 @@ func (d *details) site(db state.Snapshot, router string) {
 	d.add("next hop MAC", peer)
 	if site.Zone != 0 {
 		d.add("conntrack zone", fmt.Sprint(site.Zone))
+	}
+}
+
+// distribution adds the node that answers for a floating IP, if its external network distributes them.
+func (d *details) distribution(db state.Snapshot, f *model.FloatingIP) {
+	answering := distribution.Of(db.View, f)
+	if answering == nil {
+		return
+	}
+	d.add("answering node", answering.Node)
+	if reason := model.FallbackReason(answering.Reason); reason != "" {
+		d.add("not distributed", fmt.Sprintf("%s (%s)", reason.Explain(), reason))
 	}
 }
 
@@ -399,6 +413,9 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 	if n.IsGateway() {
 		d.add("routers", slices.Sorted(db.RoutersByGateway(n.Hostname))...)
 		d.add("external MAC", handlers.ExternalMAC(db.View, n).String())
+	}
+	if floating := distribution.ByHome(db.View)[n.Hostname]; len(floating) > 0 {
+		d.addLinks("distributed floating IPs", linksTo(slices.Values(floating))...)
 	}
 	if h := db.Host(n.Hostname); h != nil {
 		d.host(h)

@@ -154,6 +154,26 @@ func TestAFloatingAddressFindsItsTarget(t *testing.T) {
 	}
 }
 
+func TestATopologyHasTheDistributionsOfFloatingIPs(t *testing.T) {
+	lan := network("lan", 0, "198.51.100.0/24")
+	lan.Type, lan.SegmentID, lan.DistributedFloatingIPs = model.NetworkFLAT, "", true
+	db := example(t, lan, network("red/app", 5, "10.3.0.0/24"), port(6, "red", "web", "red/app", "10.3.0.11"),
+		&model.Router{Name: "red/edge", MAC: model.MAC{0xfa, 5: 3}, Internal: []string{"red/app"}, External: &model.External{NetworkID: "lan", IPText: "198.51.100.10"}},
+		&model.FloatingIP{ID: "red/ssh", RouterName: "red/edge", FloatingIP: ip("198.51.100.22"), FixedIP: ip("10.3.0.11"), VMName: new("web")})
+	for router, want := range map[string][]api.AddressDistribution{
+		"red/edge":  {{Address: "198.51.100.22", Distribution: api.Distribution{Reason: string(model.FallbackNoVM)}}},
+		"blue/edge": nil,
+	} {
+		var got []api.AddressDistribution
+		for _, v := range Topology(db, api.Scope{Router: router}).Vertices {
+			got = append(got, v.Distributions...)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has %+v, want %+v", router, got, want)
+		}
+	}
+}
+
 func TestPeersThatWaitAreDrawnBeforeActiveOnes(t *testing.T) {
 	entryFor := func(router string) model.Peering {
 		return model.Peering{Router: router, Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}

@@ -15,6 +15,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/internal/distribution"
 )
 
 // entry is an object with what lists of objects are sorted by.
@@ -149,7 +150,11 @@ func detailsOf(db state.Snapshot, o model.Object) []string {
 	case *model.Router:
 		return []string{labeled("on", handlers.SiteOf(db.View, x.Name).Hostname), spelling.Count(len(x.Internal), "network")}
 	case *model.FloatingIP:
-		return []string{labeled("router", x.RouterName)}
+		details := []string{labeled("router", x.RouterName)}
+		if d := distribution.Of(db.View, x); d != nil {
+			details = append(details, labeled("via", d.Node), d.Reason)
+		}
+		return details
 	case *model.LoadBalancer:
 		return []string{spelling.Count(len(x.Members), "member"), labeled("network", x.NetworkID)}
 	case *model.SecurityGroup:

@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/distribution"
 )
 
 // The limits of a graph keep it readable. Objects with something wrong are the last to be left out.
@@ -225,6 +226,9 @@ func (g *graph) addFloatingIPs(r *model.Router) {
 		target := targetOf(g.db.Snapshot, f)
 		if i, ok := g.index[target]; ok {
 			g.Vertices[i].FloatingIPs = append(g.Vertices[i].FloatingIPs, f.FloatingIP.String())
+			if d := distribution.Of(g.db.View, f); d != nil {
+				g.Vertices[i].Distributions = append(g.Vertices[i].Distributions, api.AddressDistribution{Address: f.FloatingIP.String(), Distribution: *d})
+			}
 		} else if target == nil && inScope(g.db.Snapshot, f, g.scope) {
 			unused = append(unused, entryOf(g.db, f))
 		}

@@ -163,7 +163,11 @@ func missingUplink(db state.Snapshot, o model.Object) *model.Problem {
 	if r == nil || r.Peer == nil {
 		return nil
 	}
-	if missing := handlers.SiteOf(db.View, r.Name).Check(handlers.RequireGateway, handlers.RequirePeer); len(missing) > 0 {
+	site := handlers.SiteOf(db.View, r.Name)
+	if f, ok := o.(*model.FloatingIP); ok {
+		site = handlers.FloatingSites(db.View, f)[0]
+	}
+	if missing := site.Check(handlers.RequireGateway, handlers.RequirePeer); len(missing) > 0 {
 		return missing[0]
 	}
 	return nil

@@ -63,25 +63,32 @@ function picker(choices, chosen) {
   return select;
 }
 
+/** Adds the node that answers to a distributed floating IP, and why that is not its VM's. */
+function withDistribution(ip, distributions) {
+  const { node, reason } = distributions.find(({ address }) => address === ip)?.distribution ?? {};
+  return [ip, node && `via ${node}`, reason && `(${reason})`].filter(Boolean).join(' ');
+}
+
 /** A small box has only the name and one address. The rest is in its tooltip. */
-function objectBox({ object, external, floatingIps = [], peeringWaits }, small, namespace) {
+function objectBox({ object, external, floatingIps = [], distributions = [], peeringWaits }, small, namespace) {
   const { kind, key, name, addresses = [], details = [], severity = '', reason } = object;
   const detail = kind === 'port' ? object.node && `on ${object.node}` : details[0];
   const ipv6 = addresses.slice(1).filter((address) => address.includes(':'));
   // A prefix leaves no room for the type of the network beside it.
   const facts = kind === 'network' ? [addresses[0], ...ipv6, detail] : [[addresses[0], detail].filter(Boolean).join(' · '), ...ipv6];
   const shortName = namespace && name.startsWith(namespace) ? name.slice(namespace.length) : name;
+  const floating = floatingIps.map((ip) => withDistribution(ip, distributions));
   const lines = small ? [
     h('strong', {}, kind !== 'port' && icon(kind), h('span', {}, shortName), reason && h('b.why', {}, '!')),
     h('span.floating', {}, muted(addresses[0] ?? 'no address'), floatingIps.length > 0 && icon('floating-ip')),
   ] : [
     h('strong', {}, icon(external ? 'outside' : kind), h('span', {}, name)),
     facts.filter(Boolean).map((text) => muted(text)),
-    floatingIps.length > 0 && h('span.floating', {}, icon('floating-ip'), floatingIps[0], floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
+    floatingIps.length > 0 && h('span.floating', {}, icon('floating-ip'), h('span', {}, floating[0]), floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
     reason && h('span.why', {}, reason),
     !reason && peeringWaits && muted('a peering is Waiting'),
   ];
-  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floatingIps.map((ip) => `floating IP ${ip}`), reason];
+  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floating.map((text) => `floating IP ${text}`), reason];
   const title = description.filter(Boolean).join('\n');
   return h(`a.vertex.${kind}.${severity}`, { href: objectURL(kind, key), title, 'aria-label': title }, lines);
 }
