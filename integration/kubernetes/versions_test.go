@@ -164,6 +164,7 @@ var verdicts = []struct {
 	{aProvider, "distributedFloatingIps: false", ""},
 	{aProvider, "external: true, distributedFloatingIps: true", ""},
 	{anEgress, "distributedFloatingIps: true", "is not for the node egress"},
+	{anEgress, "ipv4Mode: None, cidr6: 'fd00::/64'", "None is not for the node egress"},
 	{aRouter, "networks: [red/app]", "spec.networks[0]"},
 	{aRouter, "networks: [a], routeExternal: true", "needs external"},
 	{aRouter, "networks: [a], routes: [{destination: 10.9.0.0/16, nextHop: 10.10.0.9}]", ""},
