@@ -148,7 +148,9 @@ func (c *collector) usersOfNetwork(id string) {
 
 func (c *collector) usersOfPort(p *model.Port) {
 	for _, h := range c.db.AddressesOf(p) {
-		collect(c, c.db.FloatingIPsByFixed(h.Addr.String()))
+		for r := range c.db.RoutersByInternal(h.Network) { // other tenants may have the same address
+			collect(c, c.db.FloatingIPsByTarget(r.Name, h.Addr))
+		}
 		for name := range c.db.LoadBalancersByMember(h.Network, h.Addr) {
 			c.add(model.KindLoadBalancer, name)
 		}
