@@ -38,27 +38,36 @@ type OwnedRule struct {
 	Cookie uint64
 }
 
-// RulesIn returns the rules in some tables, of the picked owners among those computed for the objects with a key.
-// It leaves out those that lose a conflict.
-func (e *Engine) RulesIn(key string, picks func(flow.Owner) bool, tables ...uint8) (out []OwnedRule) {
+// RulesIn returns the wanted rules in some tables, of the picked owners among those computed for the objects with a key.
+// It leaves out those that lose a conflict. wants sees a shared rule once, without a switch, so only wanted rules cost a lookup on each.
+func (e *Engine) RulesIn(key string, picks func(flow.Owner) bool, wants func(flow.Rule) bool, tables ...uint8) (out []OwnedRule) {
+	decoded := map[ruleset.Rule]flow.Rule{}
 	bySwitch := e.planner.Catalog.Object(key, func(r ruleset.Rule) bool {
-		return slices.Contains(tables, r.Table()) && Filter{Picks: picks}.owner(r.Owner())
+		if !slices.Contains(tables, r.Table()) || !(Filter{Picks: picks}).owner(r.Owner()) {
+			return false
+		}
+		rule := r.Decode()
+		if !wants(rule) {
+			return false
+		}
+		decoded[r] = rule
+		return true
 	})
 	for _, d := range slices.Sorted(maps.Keys(bySwitch)) {
 		if t := e.existing(d); t != nil {
-			out = appendOwnedRules(out, t.Snapshot(), bySwitch[d])
+			out = appendOwnedRules(out, t.Snapshot(), bySwitch[d], decoded)
 		}
 	}
 	return out
 }
 
 // appendOwnedRules keeps the order in which the handlers have emitted the rules.
-func appendOwnedRules(out []OwnedRule, s *switchsync.Snapshot, claims []ruleset.Rule) []OwnedRule {
+func appendOwnedRules(out []OwnedRule, s *switchsync.Snapshot, claims []ruleset.Rule, decoded map[ruleset.Rule]flow.Rule) []OwnedRule {
 	for _, claim := range claims {
 		for f := range s.Flows(ruleset.KeysOf([]ruleset.Rule{claim})) {
 			applies := slices.ContainsFunc(f.Claims, claim.Equal)
 			if applies && !claim.ConflictsWith(f.Rule()) {
-				r := OwnedRule{Rule: claim.Decode(), Owner: claim.Owner(), Cookie: s.InstalledCookie(f)}
+				r := OwnedRule{Rule: decoded[claim], Owner: claim.Owner(), Cookie: s.InstalledCookie(f)}
 				r.Switch = s.Switch
 				out = append(out, r)
 			}

@@ -12,9 +12,11 @@ import (
 
 func (p *plan) loadBalancer(lb *model.LoadBalancer) {
 	members, rules := p.members(lb), p.rules(lb, lb.Name)
-	for f := range p.db.FloatingIPsByFixed(lb.VIP.String()) {
-		for as, list := range p.rules(lb, f.ID) {
-			rules[as] = append(rules[as], list...)
+	for r := range p.db.RoutersByInternal(lb.NetworkID) {
+		for f := range p.db.FloatingIPsByTarget(r.Name, lb.VIP) {
+			for as, list := range p.rules(lb, f.ID) {
+				rules[as] = append(rules[as], list...)
+			}
 		}
 	}
 	for as, list := range rules {

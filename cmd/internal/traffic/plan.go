@@ -72,12 +72,14 @@ func (p *plan) rules(o model.Object, key string) map[counted.As][]reconcile.Owne
 			tables = append(tables, c.Table)
 		}
 	}
+	counterIndex := func(r flow.Rule) int {
+		return slices.IndexFunc(all.Counters, func(c handlers.Counter) bool { return c.Kind == o.Kind() && c.Table == r.Table && c.If(r) })
+	}
+	counts := func(r flow.Rule) bool { return counterIndex(r) >= 0 }
 	out := map[counted.As][]reconcile.OwnedRule{}
-	for _, r := range p.engine.RulesIn(key, all.OwnersOf(o.Kind(), o.Key()), tables...) {
-		selects := func(c handlers.Counter) bool { return c.Kind == o.Kind() && c.Table == r.Table && c.If(r.Rule) }
-		if i := slices.IndexFunc(all.Counters, selects); i >= 0 {
-			out[all.Counters[i].As] = append(out[all.Counters[i].As], r)
-		}
+	for _, r := range p.engine.RulesIn(key, all.OwnersOf(o.Kind(), o.Key()), counts, tables...) {
+		as := all.Counters[counterIndex(r.Rule)].As
+		out[as] = append(out[as], r)
 	}
 	return out
 }
@@ -101,13 +103,25 @@ func (p *plan) countDrops(reason api.Drops, sw model.DPID, c counter) {
 
 // countLimits counts the drops of the bandwidth limits of a port or router.
 func (p *plan) countLimits(o model.Object) {
-	for _, r := range p.engine.RulesIn(o.Key(), all.OwnersOf(o.Kind(), o.Key()), flow.TableEgressLimit, flow.TableIngressLimit) {
+	for _, r := range p.meteredRules(o, flow.TableEgressLimit, flow.TableIngressLimit) {
 		reason := bandwidthEgress
 		if r.Table == flow.TableIngressLimit {
 			reason = bandwidthIngress
 		}
 		p.countMeter(reason, r)
 	}
+}
+
+// meteredRules returns an object's rules in some tables that have a meter.
+func (p *plan) meteredRules(o model.Object, tables ...uint8) []reconcile.OwnedRule {
+	return p.engine.RulesIn(o.Key(), all.OwnersOf(o.Kind(), o.Key()), isMetered, tables...)
+}
+
+func isMetered(r flow.Rule) bool {
+	return slices.ContainsFunc(r.Actions, func(a flow.Action) bool {
+		_, ok := a.(flow.Meter)
+		return ok
+	})
 }
 
 // countMeter counts the drops of a rule's meter, if it has one.

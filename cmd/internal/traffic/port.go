@@ -2,7 +2,6 @@ package traffic
 
 import (
 	"kvnet/handlers"
-	"kvnet/handlers/all"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -61,7 +60,7 @@ func (p *plan) countDNSLimit(port *model.Port) {
 		return
 	}
 	p.out.Drops = append(p.out.Drops, dnsLimit)
-	for _, r := range p.engine.RulesIn(port.Key(), all.OwnersOf(port.Kind(), port.Key()), flow.TableDNSMeter) {
+	for _, r := range p.meteredRules(port, flow.TableDNSMeter) {
 		p.countMeter(dnsLimit, r)
 	}
 }
@@ -72,7 +71,7 @@ func (p *plan) countFloodLimit(port *model.Port) {
 		return
 	}
 	p.out.Drops = append(p.out.Drops, floodLimit)
-	for _, r := range p.engine.RulesIn(port.Key(), all.OwnersOf(port.Kind(), port.Key()), flow.TableFloodLimit) {
+	for _, r := range p.meteredRules(port, flow.TableFloodLimit) {
 		p.countMeter(floodLimit, r)
 	}
 }
