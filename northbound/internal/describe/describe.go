@@ -78,15 +78,13 @@ func specOf(body any, text json.RawMessage) (json.RawMessage, error) {
 
 // switchNames returns node/bridge by datapath id for the switches of an object's rules.
 func switchNames(db state.Snapshot, o model.Object, flows []api.FlowView) map[string]string {
-	var bridges map[model.DPID]handlers.Bridge
-	if p, ok := o.(*model.Port); ok {
-		bridges = bridgesNear(db, p)
-	} else {
-		bridges = handlers.Bridges(db.View)
-	}
+	bridges, isComplete := bridgesNear(db, o), o.Kind() == model.KindPort
 	names := map[string]string{}
 	for _, f := range flows {
 		id, _ := model.ParseDPID(f.Switch) // an invalid one has no bridge
+		if _, ok := bridges[id]; !ok && !isComplete {
+			bridges, isComplete = handlers.Bridges(db.View), true
+		}
 		if b, ok := bridges[id]; ok {
 			names[f.Switch] = b.Node + "/" + b.Name
 		}
@@ -94,11 +92,15 @@ func switchNames(db state.Snapshot, o model.Object, flows []api.FlowView) map[st
 	return names
 }
 
-// bridgesNear returns the bridges on which a port may have rules. Unlike handlers.Bridges, it reads no other ports.
-func bridgesNear(db state.Snapshot, p *model.Port) map[model.DPID]handlers.Bridge {
-	networks := []string{p.NetworkID}
-	for r := range db.RoutersByInternal(p.NetworkID) {
-		networks = append(networks, r.Internal...)
+// bridgesNear returns the bridges that every node has, and for a port all on which it may have rules.
+// Unlike handlers.Bridges, it reads no other ports.
+func bridgesNear(db state.Snapshot, o model.Object) map[model.DPID]handlers.Bridge {
+	var networks []string
+	if p, ok := o.(*model.Port); ok {
+		networks = append(networks, p.NetworkID)
+		for r := range db.RoutersByInternal(p.NetworkID) {
+			networks = append(networks, r.Internal...)
+		}
 	}
 	out := map[model.DPID]handlers.Bridge{}
 	for n := range db.Nodes() {

@@ -1,9 +1,11 @@
 package inventory
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
@@ -58,6 +60,22 @@ func networkOf(o model.Object) string {
 		return x.NetworkID
 	}
 	return ""
+}
+
+// candidates returns at least the objects of a kind that are in a scope. Only ports are so many that they need an index.
+func candidates(db state.Snapshot, k model.Kind, s api.Scope) iter.Seq[model.Object] {
+	if k != model.KindPort || s.Namespace == "" {
+		return db.Objects(k)
+	}
+	ports := db.NamespaceCandidates(k, s.Namespace)
+	for n := range db.Networks() {
+		if n.Origin.Namespace == s.Namespace && defaults.Namespace(n.ID) != s.Namespace { // the index goes by ids
+			for p := range db.PortsByNetwork(n.ID) {
+				ports = append(ports, p)
+			}
+		}
+	}
+	return slices.Values(dedup.List(ports))
 }
 
 func inScope(db state.Snapshot, o model.Object, s api.Scope) bool {

@@ -48,7 +48,7 @@ func Search(site Site, q Query) api.SearchResult {
 		if q.Kind != "" && q.Kind != k {
 			continue
 		}
-		for o := range db.Objects(k) {
+		for o := range candidates(db, k, q.Scope) {
 			if !inScope(db, o, q.Scope) {
 				continue
 			}
