@@ -80,19 +80,19 @@ var holderNames = map[ipam.Role]string{
 func readHolders(ctx context.Context, c client.Client, network string) (x holders, err error) {
 	stored, isAlone := onServer(ctx, c), false
 	if network != "" {
-		n := stored.Network(network)
-		if stored.err != nil {
-			return x, stored.err
+		if err := stored.loadSelected(networks, client.Selection{Network: network}); err != nil {
+			return x, err
 		}
-		isAlone = n != nil && n.Type.IsTunnel() // it shares its addresses with no other network
+		n := stored.objects[networks][network]
+		isAlone = n != nil && modelOf(n).(*model.Network).Type.IsTunnel() // it shares its addresses with no other network, and no node
 	}
 	var objects []model.Object
 	vms := map[string]string{} // by port
 	for _, k := range []*Kind{nodes, ports, loadBalancers, routers, floatingIPs, networks} {
-		if isAlone && slices.Contains(k.Filters, "network") {
-			err = stored.loadSelected(k, client.Selection{Network: network})
-		} else {
+		if !isAlone {
 			_, err = stored.all(k)
+		} else if k != nodes && k != networks {
+			err = stored.loadSelected(k, client.Selection{Network: network})
 		}
 		if err != nil {
 			return x, err

@@ -15,7 +15,7 @@ var events = &Kind{
 	Singular: "event", Plural: "events", wrapper: client.Events.Wrapper, log: true,
 	columns: []string{"TIME", "EVENT", "OBJECT", "CHANGE", "", "REVISION", "ACCOUNT"},
 	list: func(ctx context.Context, s Session) ([]row, error) {
-		list, err := client.Events.List(ctx, s.Client)
+		list, err := s.Client.SelectEvents(ctx, s.Namespace)
 		return eventRows(list), err
 	},
 }

@@ -34,7 +34,7 @@ floating-ips: [{id: NS-ip, routerName: NS-edge, networkName: NS/app, fixedIp: 10
 	const redWeb, redDB, redderWeb = "02:00:00:00:00:0a", "02:00:00:00:00:0b", "02:00:00:00:01:0a"
 	for query, want := range map[string][]string{
 		"namespace=red":                           {"red/app", "red-ip", "red-shop", redWeb, redDB},
-		"network=red/app":                         {"red-shop", redWeb, redDB},
+		"network=red/app":                         {"red/app", "red-ip", "red-shop", redWeb, redDB},
 		"name=web":                                {redWeb, redderWeb},
 		"name=web&namespace=redder":               {redderWeb},
 		"name=red/web&name=02-00-00-00-00-0B":     {redWeb, redDB},
@@ -63,6 +63,24 @@ func TestACommandForOnePortListsNoOthers(t *testing.T) {
 	want := []string{"/kvnet/v1/objects?kind=port&name=web&namespace=red", "/kvnet/v1/bindings?name=web&namespace=red"}
 	if err := s.Get(t.Context(), ports, []string{"web"}); err != nil || !slices.Equal(requests, want) {
 		t.Errorf("got %q, %v", requests, err)
+	}
+}
+
+func TestTheAddressesOfATunnelNetworkListNoOtherObjects(t *testing.T) {
+	s, _ := sessionWithSelections(t, func(w http.ResponseWriter, r *http.Request) {
+		switch query := r.URL.Query(); {
+		case query.Get("network") != "app":
+			t.Errorf("the command has asked for %s", r.URL)
+		case query.Get("kind") == string(model.KindNetwork):
+			fmt.Fprint(w, `{"objects":[{"key":"app","object":{"networkId":"app","name":"app","type":"VXLAN","segmentId":"5","mtu":1400,
+				"cidr":"10.0.0.0/24","gatewayIp":"10.0.0.1","defaultRoute":true,"ipPool":{"start":"10.0.0.2","end":"10.0.0.9"}}}]}`)
+		default:
+			fmt.Fprint(w, `{}`)
+		}
+	})
+	s.Filter.Network = "app"
+	if rows, err := s.rows(t.Context(), addresses); err != nil || len(rows) == 0 || rows[0].key != "app/10.0.0.1" {
+		t.Errorf("got %v, %v", rows, err)
 	}
 }
 

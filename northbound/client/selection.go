@@ -15,7 +15,7 @@ import (
 // Selection narrows a list on the server. Empty fields match all. A result may have further objects, so the caller filters it too.
 type Selection struct {
 	Namespace string
-	// Network is an id. Only ports and load balancers have one.
+	// Network is an id. It selects that network, its ports and load balancers, and the routers and floating IPs with an address in it.
 	Network string
 	// Names are ids, names, VMs, MACs or addresses. One without a namespace matches in all.
 	Names []string
@@ -86,4 +86,12 @@ func Select[T any](ctx context.Context, c Client, kind model.Kind, s Selection) 
 // SelectBindings returns where the selected ports are.
 func (c Client) SelectBindings(ctx context.Context, s Selection) ([]api.PortBinding, error) {
 	return selectFrom(ctx, c, Collection[api.PortBinding]{PortBindings.Path + "?", PortBindings.Wrapper}, s)
+}
+
+// SelectEvents returns the latest events of a namespace, or of all if it is empty. Like a Selection's, the result may have others.
+func (c Client) SelectEvents(ctx context.Context, namespace string) ([]api.PastEvent, error) {
+	if namespace == "" {
+		return Events.List(ctx, c)
+	}
+	return selectFrom(ctx, c, Collection[api.PastEvent]{Events.Path + "?", Events.Wrapper}, Selection{Namespace: namespace})
 }

@@ -131,6 +131,7 @@ const maxPastEvents = 1000
 // @Tags        inspection
 // @Produce     json
 // @Param       kind    query string  false "only events about this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy,api-config)
+// @Param       namespace query string false "only events about the objects of this namespace, and about floating IPs that had none"
 // @Param       offset  query integer false "the number of latest events to skip" minimum(0) maximum(1073741824)
 // @Param       limit   query integer false "the size of the page" minimum(0) maximum(1000) default(1000)
 // @Param       objects query bool    false "false leaves out old and new, the whole objects" default(true)
@@ -155,7 +156,7 @@ func (s *Server) pastEvents(c *gin.Context) error {
 	if err != nil {
 		return badRequest("objects: %q is neither true nor false", model.Shown(c.Query("objects")))
 	}
-	list, err := s.feed.Page(kind, offset, limit)
+	list, err := s.feed.Page(kind, c.Query("namespace"), offset, limit)
 	if err != nil {
 		return err
 	}

@@ -479,3 +479,18 @@ func TestStreamsEndWithTheirAccount(t *testing.T) {
 	}
 	eventually(t, "all places are free", func() bool { return len(l.server.streams) == 0 })
 }
+
+func TestEventsOfOtherNamespacesDoNotFillAPage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	r := l.listen("").placed()
+	for _, id := range []string{"red/g", "blue/g", "g"} {
+		l.must(201, "POST", networkingPath+"/security-group", `{"id":"`+id+`","name":"a"}`)
+		r.next()
+	}
+	body := l.must(200, "GET", ownPath+"/events/latest?namespace=red&limit=1", "").body
+	var list struct{ Events []api.PastEvent }
+	if err := json.Unmarshal(body, &list); err != nil || len(list.Events) != 1 || list.Events[0].Key != "red/g" {
+		t.Errorf("got %s, %v", body, err)
+	}
+}

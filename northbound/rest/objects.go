@@ -21,7 +21,7 @@ import (
 // @Produce     json
 // @Param       kind      query string false "only this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,firewall-policy)
 // @Param       namespace query string false "only the objects that kvnet get -n lists for it"
-// @Param       network   query string false "only the ports and load balancers of the network with this id"
+// @Param       network   query string false "only the network with this id, its ports and load balancers, and the routers and floating IPs with an address in it"
 // @Param       name      query string false "only the objects with this id, name, VM, MAC or address, in any namespace; may be repeated"
 // @Success     200 {object} object{objects=[]api.StoredObject} "the objects"
 // @Failure     400

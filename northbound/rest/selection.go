@@ -9,6 +9,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/defaults"
@@ -87,13 +88,22 @@ func (s selection) appendPorts(ports []*model.Port, name string) []*model.Port {
 func withoutNamespace(name string) string { return name[strings.IndexByte(name, '/')+1:] }
 
 func (s selection) isInNetwork(o model.Object) bool {
-	switch o := o.(type) {
-	case *model.Port:
-		return s.network == "" || o.NetworkID == s.network
-	case *model.LoadBalancer:
-		return s.network == "" || o.NetworkID == s.network
+	if s.network == "" {
+		return true
 	}
-	return s.network == ""
+	switch o := o.(type) {
+	case *model.Network:
+		return o.ID == s.network
+	case *model.Port:
+		return o.NetworkID == s.network
+	case *model.LoadBalancer:
+		return o.NetworkID == s.network
+	case *model.Router:
+		return o.External != nil && o.External.NetworkID == s.network
+	case *model.FloatingIP:
+		return slices.ContainsFunc(s.db.AddressesOf(o), func(h ipam.Holder) bool { return h.Network == s.network })
+	}
+	return false
 }
 
 func (s selection) isNamed(o model.Object) bool {

@@ -35,7 +35,7 @@ func (s *Server) trafficRoutes() []route {
 // @Produce     json
 // @Param       kind path string true "the kind" Enums(router,port,floating-ip,loadbalancer) extensions(x-example=router)
 // @Param       namespace query string false "only the objects that kvnet get -n lists for it"
-// @Param       network   query string false "only the ports and load balancers of the network with this id"
+// @Param       network   query string false "only the ports and load balancers of the network with this id, and the routers and floating IPs with an address in it"
 // @Param       name      query string false "only the objects with this id, name, VM, MAC or address, in any namespace; may be repeated"
 // @Success     200 {object} api.TrafficList "the counters"
 // @Failure     400,404

@@ -2,6 +2,7 @@ package events
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"log/slog"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/events"
+	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/rest/internal/view"
 )
 
@@ -83,8 +85,9 @@ func (d describer) events(out []event, old, now model.Object) []event {
 	} else if now == nil && d.next.Revision() == d.prev.Revision()+1 {
 		written = d.next.Revision()
 	}
+	namespace := defaults.NamespaceOf(d.next.View, cmp.Or(now, old))
 	for _, n := range names {
-		out = append(out, event{string(n), data, subject{d.data.Kind, d.data.Key}, written})
+		out = append(out, event{string(n), data, subject{d.data.Kind, d.data.Key}, written, namespace})
 	}
 	return out
 }

@@ -73,6 +73,8 @@ type event struct {
 	about subject
 	// written is the revision of the write that caused it, or 0 for a change of status and if it is not known.
 	written int64
+	// namespace is the one that the object had then.
+	namespace string
 }
 
 // subject is the object that an event is about.

@@ -203,7 +203,7 @@ func TestTheEventsOfAnObjectAreForgottenWithTheirBatches(t *testing.T) {
 	made := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"event"})
 	f := NewFeed(nil, nil, Limits{Keep: 6}, made, slog.New(slog.DiscardHandler)) // three events
 	for i, key := range []string{"a", "b", "c", "b", "b"} {
-		f.add(int64(i+1), []event{{"CHANGED", []byte("{}"), subject{model.KindRouter, key}, 0}})
+		f.add(int64(i+1), []event{{name: "CHANGED", data: []byte("{}"), about: subject{model.KindRouter, key}}})
 	}
 	for key, want := range map[string][]int64{"a": nil, "b": {4, 5}, "c": {3}} {
 		list, err := f.Latest(model.KindRouter, key, 10)

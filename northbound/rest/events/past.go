@@ -18,7 +18,7 @@ type held struct {
 // Latest returns up to n events about an object, the oldest first. Empty kind and key mean all objects.
 func (f *Feed) Latest(kind model.Kind, key string, n int) ([]api.PastEvent, error) {
 	if key == "" {
-		return f.Page(kind, 0, n)
+		return f.Page(kind, "", 0, n)
 	}
 	f.mu.Lock()
 	list := f.bySubject[subject{kind, key}]
@@ -27,15 +27,21 @@ func (f *Feed) Latest(kind model.Kind, key string, n int) ([]api.PastEvent, erro
 	return f.decode(list)
 }
 
-// Page skips the latest events about a kind, or about all if it is empty, and returns up to n before them, the oldest first.
-func (f *Feed) Page(kind model.Kind, skip, n int) ([]api.PastEvent, error) {
+// mayBeIn is also true of a floating IP without a namespace, which may get one from a router that comes later.
+func (e *event) mayBeIn(namespace string) bool {
+	return e.namespace == namespace || e.namespace == "" && e.about.kind == model.KindFloatingIP
+}
+
+// Page skips the latest events about a kind in a namespace, and returns up to n before them, the oldest first.
+// An empty kind or namespace means all.
+func (f *Feed) Page(kind model.Kind, namespace string, skip, n int) ([]api.PastEvent, error) {
 	f.mu.Lock()
 	batches := slices.Clone(f.batches)
 	f.mu.Unlock()
 	var list []held
 	for _, b := range slices.Backward(batches) {
 		for i := len(b.events) - 1; i >= 0 && len(list) < n; i-- {
-			if kind != "" && b.events[i].about.kind != kind {
+			if kind != "" && b.events[i].about.kind != kind || namespace != "" && !b.events[i].mayBeIn(namespace) {
 				continue
 			}
 			if skip--; skip < 0 {
