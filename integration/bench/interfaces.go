@@ -21,6 +21,8 @@ const (
 	// An operation is repeated so often, unless that takes longer than roundsTime.
 	maxRounds  = 15
 	roundsTime = time.Second
+	// leastCPU is what a cheaper operation counts as. Below it, the server's timers and cold caches would decide the ratio.
+	leastCPU = time.Millisecond
 )
 
 // scope is what an operation is about, which says how much more it may cost in the large site.
@@ -54,7 +56,7 @@ type expense struct {
 	err                     error
 }
 
-func (e expense) cpu() time.Duration { return max(e.serverCPU+e.commandCPU, time.Microsecond) }
+func (e expense) cpu() time.Duration { return max(e.serverCPU+e.commandCPU, leastCPU) }
 
 // comparison is an operation with its cost in both sites.
 type comparison struct {
@@ -148,14 +150,30 @@ type meter struct {
 	idleCPU       float64 // seconds in a second
 	idleAllocated float64 // bytes in a second
 	scrape        float64 // bytes that reading the allocations allocates
+	collectAt     float64 // the total of allocated bytes from which a garbage collection is near
 }
 
 func (m *meter) allocated(ctx context.Context) (float64, error) {
 	return metricOf(ctx, m.leader, "go_memstats_alloc_bytes_total")
 }
 
+// collectIfDue collects the server's garbage early, so that no operation pays for that of the earlier ones. In the large site,
+// one collection outlasts all rounds of a small operation. It returns the bytes that the server has allocated so far.
+func (m *meter) collectIfDue(ctx context.Context) (float64, error) {
+	if total, err := m.allocated(ctx); err != nil || total < m.collectAt {
+		return total, err
+	}
+	live, err := m.liveHeap(ctx, "x", m.leader)
+	if err != nil {
+		return 0, err
+	}
+	total, err := m.allocated(ctx)
+	m.collectAt = total + live/3 // the runtime lets the heap double
+	return total, err
+}
+
 func (m *meter) calibrate(ctx context.Context) error {
-	if _, err := m.liveHeap(ctx, "x", m.leader); err != nil { // so that no collection is due
+	if _, err := m.collectIfDue(ctx); err != nil {
 		return err
 	}
 	first, firstErr := m.allocated(ctx)
@@ -174,6 +192,10 @@ func (m *meter) calibrate(ctx context.Context) error {
 
 // measure returns the median CPU times of some rounds, their mean allocations and their peaks. A failure of the operation is in the result.
 func (m *meter) measure(ctx context.Context, o operation) (e expense, err error) {
+	before, err := m.collectIfDue(ctx)
+	if err != nil {
+		return e, err
+	}
 	const resetPeak = "5" // see proc_pid_clear_refs(5)
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", m.leader.PID()), []byte(resetPeak), 0); err != nil {
 		return e, err
@@ -182,10 +204,6 @@ func (m *meter) measure(ctx context.Context, o operation) (e expense, err error)
 	var server, command times
 	m.commandPeak = 0
 	err = m.profiled(ctx, name, m.servers, func() error {
-		before, err := m.allocated(ctx)
-		if err != nil {
-			return err
-		}
 		began := time.Now()
 		for e.err == nil && len(server) < maxRounds && (server == nil || time.Since(began) < roundsTime) {
 			var cpu time.Duration
