@@ -66,7 +66,7 @@ func (g *graph) networksInScope() []entry {
 	used := map[string]bool{}
 	if g.scope.Namespace != "" {
 		for _, k := range []model.Kind{model.KindPort, model.KindLoadBalancer} {
-			for o := range g.db.Objects(k) {
+			for o := range candidates(g.db.Snapshot, k, g.scope) {
 				if inScope(g.db.Snapshot, o, g.scope) {
 					used[networkOf(o)] = true
 				}
