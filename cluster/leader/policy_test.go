@@ -29,7 +29,7 @@ func TestFloatingIPsRankByAgeOnceThatMovesNoTraffic(t *testing.T) {
 	eventually(t, l.db, "age decides", func(s state.Snapshot) bool { return s.Policy().RanksFloatingIPsByAge() })
 }
 
-func TestTheTunnelFamilyFollowsTheFlagOnceANodeHasIt(t *testing.T) {
+func TestTheTunnelFamilyFollowsTheFlagOnceMostNodesHaveIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		stored, flag model.Family
 		kind         model.NodeType
@@ -54,6 +54,18 @@ func TestTheTunnelFamilyFollowsTheFlagOnceANodeHasIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAStrayNodeAndAForgottenFlagEndNoTunnel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := ledgerWithNode(t, model.IPv6, model.NodeWorker, "2001:db8::1")
+		l.client(&model.Node{Hostname: "stray", Type: model.NodeWorker, DataIP: netip.MustParseAddr("192.0.2.1")})
+		run(t, leader.DeciderConfig{DB: l.db, Store: l, TunnelFamily: model.IPv4})
+		time.Sleep(time.Minute)
+		if got := l.db.Snapshot().TunnelFamily(); got != model.IPv6 {
+			t.Errorf("the tunnels have %s", got)
+		}
+	})
 }
 
 func ledgerWithNode(t *testing.T, stored model.Family, kind model.NodeType, dataIP string) *ledger {

@@ -19,7 +19,7 @@ func (c *serverFlags) bridgeFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.OVSDBTLSKey, "ovsdb-tls-key", "", "key file of --ovsdb-tls-cert (PEM)")
 	f.StringVar(&c.OVSDBTLSCA, "ovsdb-tls-ca", "", "CA file that verifies OVSDB servers (PEM)")
 	f.StringVar(&c.DatapathType, "datapath-type", "", "datapath of new bridges: system or netdev; default: for each node system if it works there, else netdev; netdev also accepts the known bugs of an old userspace datapath, which otherwise loses fragments and FTP")
-	f.StringVar(&c.family, "tunnel-family", "ipv4", "address family of all tunnels: ipv4 or ipv6; it takes effect once a node has a dataIp of that family")
+	f.StringVar(&c.family, "tunnel-family", "ipv4", "address family of all tunnels: ipv4 or ipv6; it takes effect once most nodes have a dataIp of that family")
 	f.Uint16Var(&c.TunnelPorts.VXLAN, "vxlan-port", bridges.UDPPorts{}.Of("vxlan"), "UDP port of VXLAN tunnels; unless it is set, a new cluster avoids the pod network's")
 	f.Uint16Var(&c.TunnelPorts.Geneve, "geneve-port", bridges.UDPPorts{}.Of("geneve"), "UDP port of Geneve tunnels; unless it is set, a new cluster avoids the pod network's")
 	f.StringVar(&c.OpenFlowAdvertise, "openflow-advertise", "", "host name or address at which switches reach this server; default: --advertise, else the local address towards each node")

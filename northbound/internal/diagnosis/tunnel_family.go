@@ -13,6 +13,6 @@ func wrongTunnelFamily(db state.Snapshot, n *model.Node) lint.Findings {
 	if !n.HasRole() || !n.DataIP.IsValid() || db.HasTunnels(n) {
 		return nil
 	}
-	return lint.Found("{dataIp} %s of %s is not %s, so the node has no tunnels: give it an %s address, or move all nodes with --tunnel-family=%s",
-		n.DataIP, model.RefOf(n), db.TunnelFamily(), db.TunnelFamily(), strings.ToLower(model.FamilyOf(n.DataIP).String()))
+	return lint.Found("{dataIp} %s of %s is not %s, so the node has no tunnels until most nodes have its family, and the servers --tunnel-family=%s",
+		n.DataIP, model.RefOf(n), db.TunnelFamily(), strings.ToLower(model.FamilyOf(n.DataIP).String()))
 }
