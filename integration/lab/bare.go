@@ -250,6 +250,11 @@ func (b *Bare) AddLANHost(ctx context.Context, c HostConfig) (*Host, error) {
 	return b.addOutside(ctx, netLAN, c)
 }
 
+// AddExternalHost plugs a machine into the physical network of the gateways' uplinks.
+func (b *Bare) AddExternalHost(ctx context.Context, c HostConfig) (*Host, error) {
+	return b.addOutside(ctx, netWAN, c)
+}
+
 // SetLink takes the cable between a host and a physical network out, or puts it in.
 func (b *Bare) SetLink(ctx context.Context, node, intf string, up bool) error {
 	network, state := netLAN, "down"

@@ -59,10 +59,30 @@ func (d *demo) addSpareVMs(ctx context.Context) {
 	}
 }
 
+// addExampleMachines adds what the examples of Swagger UI describe: the VM app1, and the upstream router of network ext1.
+func (d *demo) addExampleMachines(ctx context.Context) {
+	d.step("Attach the VM and the upstream router of Swagger UI's examples")
+	vm := d.newVM(ctx, "app1")
+	d.plug(ctx, vm, lab.Worker(1), "02:00:00:00:00:11")
+	vm.run(ctx, "ip address add 10.10.0.11/24 dev eth0; ip route add default via 10.10.0.1")
+	d.do(func() error {
+		upstream, err := d.lab.AddExternalHost(ctx, lab.HostConfig{
+			Name: "ext1", MAC: "02:00:00:00:01:fe", Address: "203.0.113.1/24", Extra: []string{lab.InternetIP + "/32"}, VLAN: 200,
+		})
+		if err != nil {
+			return err
+		}
+		return d.serveHTTP(shell{d, upstream.Name, upstream.NS})
+	})
+}
+
 // keepRunning forwards the listener to the server until the user interrupts. The demo's time limit
 // does not apply. Meanwhile the link machines leads to a directory with the network namespaces.
 func (d *demo) keepRunning(ctx context.Context, listener net.Listener, machines string) error {
-	d.details(func() { d.addSpareVMs(ctx) })
+	d.details(func() {
+		d.addSpareVMs(ctx)
+		d.addExampleMachines(ctx)
+	})
 	d.do(func() error { return d.linkNamespace(d.ext) })
 	if d.err != nil {
 		return d.err
@@ -81,7 +101,10 @@ func (d *demo) keepRunning(ctx context.Context, listener net.Listener, machines 
    Commands:     KVNET_URL=http://%[1]s KVNET_PASSWORD=rocks bin/kvnet get ports
    In a VM:      sudo nsenter --net=%[2]s/vm1 curl --noproxy '*' 10.10.0.12
 
-w2 runs again. The VMs web1 and web2 wait for the objects of docs/tasks/rest.md.
+w2 runs again. The VMs web1 and web2 wait for the objects of docs/tasks/rest.md,
+and app1 for those of Swagger UI's examples. kvnet check warns of each until it has a port.
+The examples' node worker-1 and Kubernetes API server do not exist, so kvnet check
+reports them until the last examples delete them.
 `, listener.Addr(), machines))
 	proxy := &http.Server{Handler: d.server.Proxy(), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = proxy.Close() })()
