@@ -100,6 +100,8 @@ type post struct {
 	answer bool
 	bridge *trace.Bridge
 	hop    string // by which the packet comes; empty: from its sender
+	// errorTaps see the ICMP errors that the receiver of the request sends in place of a reply.
+	errorTaps []int
 }
 
 // frame returns a frame that a post has seen, or nil.
@@ -134,14 +136,16 @@ func (f *fabric) try(all []exchange) (watch, tap.Seen, error) {
 	}
 	// A short way may be the beginning of a longer one, by another member.
 	x.Enough = func(seen tap.Seen) bool {
-		return slices.ContainsFunc(watches, func(w watch) bool { return w.missed(seen) < 0 && (w.works() || len(watches) == 1) })
+		return slices.ContainsFunc(watches, func(w watch) bool {
+			return w.refusal(seen) != "" || w.missed(seen) < 0 && (w.works() || len(watches) == 1)
+		})
 	}
 	seen, err := f.Taps.Run(f.ctx, x)
 	if err != nil {
 		return watch{}, nil, err
 	}
 	passed := func(w watch) int {
-		if i := w.missed(seen); i >= 0 {
+		if i := w.missed(seen); i >= 0 && w.refusal(seen) == "" {
 			return i
 		}
 		return len(w.posts)
@@ -199,17 +203,26 @@ func (f *fabric) watch(e exchange, x *tap.Experiment) (watch, error) {
 					taps = append(taps, tapOf(s))
 				}
 			}
-			for _, t := range taps {
-				at := slices.IndexFunc(x.Taps, func(o flow.Rule) bool { return o.Switch == t.Switch && o.Match == t.Match })
-				if at < 0 {
-					at, x.Taps = len(x.Taps), append(x.Taps, t)
-				}
-				p.taps = append(p.taps, at)
+			p.taps = addTaps(x, taps)
+			if p.answer && j == 0 {
+				p.errorTaps = addTaps(x, f.errorTaps(l))
 			}
 			w.posts = append(w.posts, p)
 		}
 	}
 	return w, nil
+}
+
+// addTaps adds those taps that an experiment lacks, and returns the indexes of all.
+func addTaps(x *tap.Experiment, taps []flow.Rule) (indexes []int) {
+	for _, t := range taps {
+		at := slices.IndexFunc(x.Taps, func(o flow.Rule) bool { return o.Switch == t.Switch && o.Match == t.Match })
+		if at < 0 {
+			at, x.Taps = len(x.Taps), append(x.Taps, t)
+		}
+		indexes = append(indexes, at)
+	}
+	return indexes
 }
 
 // beforeNAT returns the packets that the last bridge of some steps has translated without a recirculation. Behind a
@@ -274,7 +287,7 @@ func (w watch) verdict(seen tap.Seen) (text []string, works bool) {
 		}
 		switch first := p.answer && p.hop == ""; {
 		case p.frame(seen) == nil && first:
-			return append(text, w.silence()), false
+			return append(text, cmp.Or(w.refusal(seen), w.silence())), false
 		case p.frame(seen) == nil && i == 0:
 			return []string{fmt.Sprintf("The real packet was NOT seen at %s, where it was injected.", bridgeName(p.bridge))}, false
 		case p.frame(seen) == nil && p.bridge == w.posts[i-1].bridge:
