@@ -98,10 +98,10 @@ func traceQuery(ctx context.Context, s Sources, q api.TraceQuery) (api.Trace, er
 	switch why, named := f.missedPeering(q.To, all[0][0]); {
 	case why == "":
 		if lost := f.withoutRoute(q.To, all[0][0]); lost != "" && (!q.Live || !out.Works) {
-			failRequest(&out, "; "+lost)
+			f.failUnrouted(&out, all[0][0], lost)
 		}
 	case named || !out.Request.Arrives:
-		failRequest(&out, "; "+why)
+		f.failUnrouted(&out, all[0][0], why)
 	default: // a host outside may have that address too
 		out.Notes = append(out.Notes, "The packet does not go to a peer: "+why+".")
 	}
@@ -118,6 +118,18 @@ func failRequest(out *api.Trace, why string) {
 	out.Request.Arrives = false
 	out.Answer = nil
 	out.Request.End += why
+}
+
+// failUnrouted marks a request as failed because its router has no route to the destination. If the request has come
+// as far as the router, that is the first cause, and its end on another route is only a consequence.
+func (f *fabric) failUnrouted(out *api.Trace, request leg, why string) {
+	end := out.Request.End
+	failRequest(out, "; "+why)
+	if slices.ContainsFunc(request.path.Steps, func(s trace.Step) bool {
+		return f.routes(s.Bridge) || s.Bridge.Name == model.BridgeTunnel && s.Table == flow.TableRouteDestination
+	}) {
+		out.Request.End = fmt.Sprintf("not routed to the destination: %s; as a result: %s", why, end)
+	}
 }
 
 // wrongReceiver explains that a request reaches a VM other than the destination that was named, as

@@ -181,6 +181,37 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 	}
 }
 
+func TestTraceNamesAMissedPeeringBeforeItsConsequence(t *testing.T) {
+	const unlisted = "not routed to the destination: the peering of router r with hub does not list 10.0.2.200 in its cidrs; "
+	cases := []struct {
+		name, to     string
+		snat, peered bool
+		want         string
+	}{
+		{name: "by name", to: "lb", peered: true, want: unlisted},
+		{name: "by address", to: "10.0.2.200", peered: true, want: unlisted},
+		{name: "with SNAT", to: "lb", snat: true, peered: true, want: unlisted},
+		{name: "no peering", to: "lb", want: "not routed to the destination: 10.0.2.200 is in network m, to which router r has neither"},
+	}
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			s := newPeeredSite()
+			s.router.EnableSNAT = c.snat
+			s.router.Peerings[0].CIDRs = prefixes("10.0.2.0/25")
+			if !c.peered {
+				s.router.Peerings, s.hub.Peerings = nil, nil
+			}
+			s.add(&model.LoadBalancer{Name: "lb", NetworkID: "m", VIP: ip(10, 0, 2, 200), Members: []netip.Addr{s.b.IP},
+				Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))}}},
+				&model.LoadBalancerStatus{Name: "lb", Life: 1, GroupID: flow.GroupIDMin})
+			got, err := Trace(t.Context(), s.sources(t), api.TraceQuery{From: "a", To: c.to, Protocol: model.ProtocolTCP, Port: 80})
+			if err != nil || got.Works || !strings.HasPrefix(got.Request.End, c.want) {
+				t.Errorf("works %t, error %v, want an end that begins with %q, got %q", got.Works, err, c.want, got.Request.End)
+			}
+		})
+	}
+}
+
 // traceText returns the main steps of a request, its end and the notes.
 func traceText(t api.Trace) string {
 	var lines []string
