@@ -24,7 +24,7 @@ func (f *fabric) way(l leg, request trace.Packet) api.Way {
 	for i, s := range l.path.Steps {
 		step, after := api.Step{Node: s.Bridge.Node, Bridge: s.Bridge.Name}, last
 		rest := l.path.Steps[i+1:]
-		for len(rest) > 0 && (isLimit(rest[0]) || isSubroutine(rest[0])) { // it reads as a part of this step
+		for len(rest) > 0 && (isLimit(rest[0]) || isSubroutine(rest[0]) || choosesSourceMAC(rest[0])) { // it reads as a part of this step
 			rest = rest[1:]
 		}
 		if len(rest) > 0 {
@@ -66,6 +66,11 @@ func (f *fabric) responder(l leg) *api.Link {
 // isSubroutine reports whether a step only prepares the later actions of the rule before it.
 func isSubroutine(s trace.Step) bool {
 	return s.Hop == nil && (s.Table == flow.TableUntag || s.Table == flow.TableGwSenderLabel)
+}
+
+// choosesSourceMAC reports whether a step is the lookup that a worker's route makes before it sends the packet.
+func choosesSourceMAC(s trace.Step) bool {
+	return s.Hop == nil && s.Bridge.Name == model.BridgeTunnel && s.Table == flow.TableRouteSource
 }
 
 // isFallbackLookup reports whether the last step looks up the upstream router's MAC, in case the next hop's is unknown.
