@@ -92,9 +92,8 @@ func (f *finding) affectsObjects(objects ...api.Link) *finding {
 	return f
 }
 
-func (f *finding) concerns(objects ...model.Ref) *finding {
+func (f *finding) concerns(objects ...model.Ref) {
 	f.concerned = append(f.concerned, objects...)
-	return f
 }
 
 // mentions links to objects that the text of a finding names.

@@ -34,7 +34,7 @@ func distributionChanges(prev, next state.Snapshot, changes []model.Change) (out
 // dependentFloatingIPs returns the floating IPs that have a distribution in db, which may depend on a changed object.
 func dependentFloatingIPs(db state.Snapshot, c model.Change) (out []*model.FloatingIP) {
 	var routers []*model.Router
-	behind := func(router string) iter.Seq[*model.FloatingIP] { return db.FloatingIPsByRouter(router) }
+	behind := db.FloatingIPsByRouter
 	switch c.Kind {
 	case model.KindPort, model.KindPortStatus:
 		p := typed[model.Port](db.Get(model.KindPort, c.Key))

@@ -148,8 +148,6 @@ func (t *trie) appendFound(out []Rule, hashes []uint32, level int) []Rule {
 	return out
 }
 
-func (t *trie) find(hash uint32) []Rule { return t.appendFound(nil, []uint32{hash}, 0) }
-
 // appendChanged appends the hashes whose entries differ, some more than once. It skips the nodes that both tries share.
 func appendChanged(out []uint32, from, to *trie, equal func(a, b Rule) bool) []uint32 {
 	if from == to {
