@@ -10,7 +10,7 @@ import (
 )
 
 func TestANewInstanceIsCheckedAtOnceAndEverySecond(t *testing.T) {
-	during(t, &model.HealthCheck{Type: model.CheckTCP, Port: new(int32(80)), Interval: new(int32(30))}, func(w *world) {
+	during(t, &model.HealthCheck{Type: model.CheckTCP, Port: new(int32(80)), Interval: new(int32(5))}, func(w *world) {
 		start := func(instance string) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -26,7 +26,8 @@ func TestANewInstanceIsCheckedAtOnceAndEverySecond(t *testing.T) {
 		w.expect("one failure", time.Second, model.MemberHealth{IP: first, State: model.MemberUp, Instance: "a", Passed: true})
 		start("b")
 		w.expect("restarted with the same address", time.Second/2, model.MemberHealth{IP: first}.For("b"))
-		w.expect("it boots", 10*time.Second, model.MemberHealth{IP: first, State: model.MemberDown, Reason: errRefused.Error(), Instance: "b"})
+		w.expect("it boots", 9*time.Second, model.MemberHealth{IP: first}.For("b"))
+		w.expect("three failures at the interval", time.Second, model.MemberHealth{IP: first, State: model.MemberDown, Reason: errRefused.Error(), Instance: "b"})
 		w.find(first, nil)
 		w.expect("one success is enough", time.Second, model.MemberHealth{IP: first, State: model.MemberUp, Instance: "b", Passed: true})
 	})

@@ -71,6 +71,10 @@ type member struct {
 	busy     bool      // it is being checked, or waits for a slot
 	gone     bool
 	port     uint16 // with which it was checked last
+	// regular is when its last check at the configured interval began. extra says that its last check came between two
+	// of those. Such a check can only bring it up, so that a booting member has all its time before it is DOWN.
+	regular time.Time
+	extra   bool
 	// How its last checks ended, in a row.
 	passed, failed, unsent int32
 }
@@ -201,6 +205,10 @@ type result struct {
 // begin checks a member.
 func (w *work) begin(m *member, now time.Time) {
 	m.next = now.Add(m.interval())
+	m.extra = m.startup > 0 && now.Sub(m.regular) < time.Duration(*m.how.Interval)*time.Second
+	if !m.extra {
+		m.regular = now
+	}
 	m.startup = max(m.startup-1, 0)
 	from, missing := loadbalancer.ProbeSource(w.view, m.balancer, m.ip)
 	if missing != nil {
@@ -286,6 +294,8 @@ func (w *work) conclude(r result) {
 		if before.State == model.MemberUnknown || before.State == model.MemberUp && (r.from.Switch == 0 || m.unsent >= *m.how.UnhealthyAfter) {
 			now.State, now.Reason = model.MemberUnknown, r.missed
 		}
+	case r.err != nil && m.extra:
+		w.count(failed)
 	case r.err != nil:
 		w.count(failed)
 		m.passed, m.failed, m.unsent = 0, m.failed+1, 0
