@@ -16,7 +16,8 @@ func waitCommand() *cobra.Command {
 		Use:   "wait (KIND NAME... | KIND --all | -f FILE)",
 		Short: "Wait until objects are ready, created or deleted",
 		Long: `Wait until objects meet a condition. An object is ready when no dependency is missing and
-all its OpenFlow rules are installed; a node must also be COMPLETE.`,
+all its OpenFlow rules are installed; a node must also be COMPLETE, and a load balancer
+must have a member.`,
 		Example: `  kvnet wait -f blue.yaml
   kvnet wait port vm1 --for delete --timeout 2m
   kvnet wait router edge --for 'jsonpath={.gateway}=gw2'`,

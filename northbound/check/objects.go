@@ -112,11 +112,14 @@ func (c *checker) pool(n *model.Network) {
 	}
 }
 
-// members reports the members of a load balancer that fail their health check.
+// members reports a load balancer without members, and the members that fail their health check.
 func (c *checker) members(lb *model.LoadBalancer) {
 	ref := model.RefOf(lb)
-	// The members of a Service without a health check follow the readiness of their VMs.
-	if lb.HealthCheck == nil && len(lb.Members) > 0 && lb.Origin.Kind != defaults.ServiceOrigin {
+	switch {
+	case lb.Origin.Kind == defaults.ServiceOrigin: // its members follow the readiness of their VMs, and a stopped VM is no fault
+	case len(lb.Members) == 0:
+		c.addFor(warning, "member", ref, "it has no members, so it refuses every client", "add the addresses of its VMs to members: "+c.edit(ref))
+	case lb.HealthCheck == nil:
 		c.addFor(skipped, "member", ref, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
 			"give it a healthCheck, or try each member with kvnet trace --live")
 	}

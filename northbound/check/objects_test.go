@@ -7,6 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/internal/defaults"
 )
 
 func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
@@ -70,4 +71,16 @@ func TestAMissingUplinkIsFixedAtTheNode(t *testing.T) {
 	if len(remedies) != 1 || !strings.HasSuffix(remedies[0], "kvnet edit node w1") {
 		t.Errorf("the remedies are %q", remedies)
 	}
+}
+
+func TestALoadBalancerWithoutMembersGetsAWarningUnlessItIsAService(t *testing.T) {
+	lb := &model.LoadBalancer{Name: "web", NetworkID: "app"}
+	c := &checker{Sources: Sources{DB: state.New().Snapshot()}}
+	c.members(lb)
+	expect(t, c.rootCauses(), "warning member: it has no members")
+
+	lb.Origin.Kind = defaults.ServiceOrigin
+	c = &checker{Sources: c.Sources}
+	c.members(lb)
+	expect(t, c.rootCauses())
 }

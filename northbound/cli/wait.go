@@ -180,6 +180,9 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 		if n, ok := r.value.(api.Node); ok && text(n.State) != string(model.NodeComplete) {
 			return strings.TrimSuffix("it is "+text(n.State)+": "+text(n.Reason), ": "), nil
 		}
+		if lb, ok := r.value.(api.LoadBalancer); ok && len(lb.Members) == 0 {
+			return "it has no members", nil
+		}
 		story, err := s.story(ctx, k, r)
 		return notReady(k, story), err
 	}

@@ -80,3 +80,19 @@ func TestAnObjectWithUnknownRulesIsNotReady(t *testing.T) {
 		}
 	}
 }
+
+func TestALoadBalancerWithoutMembersIsNotReady(t *testing.T) {
+	for members, want := range map[string]string{`[]`: "it has no members", `["10.0.0.5"]`: "loadbalancer/web condition met"} {
+		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == client.LoadBalancers.Path {
+				fmt.Fprintf(w, `{%q:[{"name":"web","members":%s}]}`, client.LoadBalancers.Wrapper, members)
+			} else {
+				fmt.Fprint(w, `{"flows":[{"state":"installed"}]}`)
+			}
+		})
+		err := s.Wait(t.Context(), loadBalancers, []string{"web"}, Condition{State: Ready})
+		if got := fmt.Sprint(out.String(), err); !strings.Contains(got, want) {
+			t.Errorf("members %s: got %q, want %q", members, got, want)
+		}
+	}
+}

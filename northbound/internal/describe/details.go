@@ -388,6 +388,9 @@ func (d *details) balancer(db state.Snapshot, lb *model.LoadBalancer) {
 	}
 	d.add("router", routers...)
 	d.addLinks("floating IPs", floating...)
+	if len(lb.Members) == 0 {
+		d.add("members", "none, so it refuses every client")
+	}
 	for _, ip := range db.WithAllMembers(lb).Members {
 		health := "not checked"
 		if h := db.LoadBalancerStatus(lb.Name).HealthOf(ip); lb.HealthCheck != nil {

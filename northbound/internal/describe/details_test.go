@@ -53,6 +53,7 @@ func TestDescribeShowsBindingsVirtualAddressesSubstituteMACsAndUplinks(t *testin
 		{earlier, "uplink a and b on", "w1"},
 		{earlier, "uplink a on", "w2"},
 		{tunnel, "no uplink on", ""},
+		{&model.LoadBalancer{Name: "empty", NetworkID: "tunnel"}, "members", "none, so it refuses every client"},
 	} {
 		got := ""
 		for _, d := range detailsOf(db.Snapshot(), c.object) {
