@@ -302,9 +302,10 @@ func balancedAccess(s *site, b *balancer) {
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(stranger)
 
-	held := s.hold(neighbour, 0, b.at(otherTCPPort))
+	admitted, excluded := s.hold(client, 0, b.at(otherTCPPort)), s.hold(neighbour, 0, b.at(otherTCPPort))
 	s.writeBalancer(b, object{"sourceRanges": []string{testsite.HostPrefix(client.Addr)}})
-	s.NoError(held.Echo("outside of the range", timeout))
+	s.expectReset("outside of the range", excluded)
+	s.NoError(admitted.Echo("within the range", timeout))
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(neighbour)
 }
