@@ -118,7 +118,9 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addDistributedFloatingIP(d)
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
-	s.ignoreAnnouncements()
+	if d.nodes.Combined > 0 { // a dedicated gateway may die, and then relays nothing
+		s.ignoreAnnouncements()
+	}
 	return s
 }
 
