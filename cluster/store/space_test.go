@@ -145,7 +145,9 @@ func TestAStoreAtItsQuotaDeletesNetworksAfterAnAlarm(t *testing.T) {
 	n.SegmentID = "7"
 	f.at(f.Create(ctx(t), n))
 	for i := range 60 {
-		if _, err := f.client.Put(ctx(t), fmt.Sprint(prefix, "filler", i), strings.Repeat("x", 256<<10)); err != nil {
+		// The file may be full before the last one.
+		_, err := f.client.Put(ctx(t), fmt.Sprint(prefix, "filler", i), strings.Repeat("x", 256<<10))
+		if err != nil && !errors.Is(err, rpctypes.ErrNoSpace) {
 			t.Fatal(err)
 		}
 	}
