@@ -236,10 +236,7 @@ func (o *balancerOracle) verify(when string) {
 	for _, b := range o.balancers() {
 		o.awaitChecks(b)
 	}
-	o.Settle()
-	for _, node := range o.Nodes() {
-		o.NoError(o.Node(node).PurgeIfMegaflowsGoStale(o.Ctx))
-	}
+	o.settleAndPurge()
 	for _, b := range o.balancers() {
 		for _, p := range b.paths {
 			for _, check := range []func(*modelledBalancer, *balancedPath) error{o.checkHeld, o.checkNewTCP, o.checkNewUDP} {

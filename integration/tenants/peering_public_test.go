@@ -53,7 +53,7 @@ func publicPaths(s *site, n neighbourhood, fields object) {
 	}
 	// Only a source that the hub lists needs SNAT.
 	expectPaths := func(when string, listedSource netip.Addr) {
-		s.Settle()
+		s.settleAndPurge()
 		s.run(when, true, func(s *site) {
 			for address, vm := range services {
 				s.ExpectConnection(client.V4, address, vm, listedSource)
@@ -77,4 +77,13 @@ func publicPaths(s *site, n neighbourhood, fields object) {
 	s.setPeerings(hub)
 	s.UpdateRouter(red, fields)
 	expectPaths("afterwards", ownSource(client.routedVM))
+}
+
+// settleAndPurge also does what an agent would, on a switch whose cached flows may outlast a change of the rules.
+func (s *site) settleAndPurge() {
+	s.T.Helper()
+	s.Settle()
+	for _, node := range s.Nodes() {
+		s.NoError(s.Node(node).PurgeIfMegaflowsGoStale(s.Ctx))
+	}
 }
