@@ -231,7 +231,11 @@ func limitCases(seed uint64) []limitCase {
 		}},
 		{model.KindRouter, "peerings", entries, model.MaxPeerings, func(n int) []model.Object { return peeredRouter(n, 1) }},
 		{model.KindRouter, "peerings[].cidrs", entries, model.MaxPeeringCIDRs, func(n int) []model.Object { return peeredRouter(1, n) }},
-		{model.KindLoadBalancer, "members", entries, model.MaxMembers, func(n int) []model.Object { return only(balancerOf(n, 1, 0)) }},
+		{model.KindLoadBalancer, "members", entries, model.MaxMembers, func(n int) []model.Object {
+			// Only a member with a port has rules, so every hundredth gets one.
+			ports := listOf(n/scenePorts-1, func(i int) model.Object { return scenePort((i + 1) * scenePorts) })
+			return append(ports, balancerOf(n, 1, 0))
+		}},
 		{model.KindLoadBalancer, "sourceRanges", entries, model.MaxSourceRanges, func(n int) []model.Object {
 			return only(balancerOf(scenePorts, 1, n))
 		}},
