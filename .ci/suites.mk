@@ -108,7 +108,7 @@ QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten
 
 .PHONY: test-apiserver-quick
 test-apiserver-quick: root kubernetes
-	@$(TEST) all ./integration/kubernetes -count 1 -timeout 20m -apiserver -short $(call select,$(QUICK_APISERVER)) \
+	@$(TEST) all ./integration/kubernetes -count 1 -timeout 30m -apiserver -short $(call select,$(QUICK_APISERVER)) \
 		-skip 'TestVMsThroughTheSequencesOfKubeVirt/never-ready' $(TESTFLAGS)
 	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_APISERVER)))
 

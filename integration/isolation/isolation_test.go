@@ -4,9 +4,11 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"testing"
 
+	"kvnet/integration/ovs"
 	"kvnet/internal/testenv"
 	"kvnet/internal/testseed"
 	"kvnet/model"
@@ -76,6 +78,7 @@ func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int
 		}
 	}()
 	w := build(t, drawn, drawn.hosts(tunnels, i%2 == 1))
+	w.hasKernelIP6GRE = tunnels == model.IPv6 && ovs.InKernel()
 	w.checkTunnelSources()
 	if drawn.distributed {
 		w.check(d, drawn, drawForDistribution, count/4, total)
@@ -124,7 +127,7 @@ func (w *world) check(d dice, drawn *topology, draw func(dice, *topology) *draft
 		if f.wrapping.isFragment() && len(seen) == 0 {
 			w.lostFragments = append(w.lostFragments, f.sender())
 		}
-		if f.wrapping.mayBeLost(slices.Contains(w.lostFragments, f.sender())) {
+		if f.wrapping.mayBeLost(slices.Contains(w.lostFragments, f.sender())) || w.isDroppedByIP6GRE(f.frame) {
 			expected = without(expected, without(expected, seen))
 		}
 		total.add(f, expected, seen)
@@ -150,4 +153,10 @@ func (w *world) check(d dice, drawn *topology, draw func(dice, *topology) *draft
 	if differences > 0 {
 		t.Errorf("%d of %d frames differ", differences, count)
 	}
+}
+
+// isDroppedByIP6GRE reports whether a frame crosses no tunnel. Linux's ip6gre drops a packet whose source is the device's
+// remote address, which is :: for Open vSwitch's.
+func (w *world) isDroppedByIP6GRE(f frame) bool {
+	return w.hasKernelIP6GRE && f.vm != nil && f.vm.network.kind == "GRE" && f.srcIP == netip.IPv6Unspecified()
 }

@@ -31,6 +31,8 @@ type world struct {
 	create   func(kind string, body object)
 	// lostFragments has the senders of the fragments that have arrived nowhere.
 	lostFragments []string
+	// hasKernelIP6GRE says that GRE networks use the kernel's tunnels over IPv6.
+	hasKernelIP6GRE bool
 }
 
 // hosts has one more worker than the topology, which is foreignNode. If mixed is set, managementIps have the other family.
