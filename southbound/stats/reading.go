@@ -39,6 +39,10 @@ func readingOf(entries []openflow.FlowEntry) reading {
 			} else if m.IPDst.IsSingleIP() {
 				add(r.snatDown, m.IPDst.Addr(), e)
 			}
+		case flow.PriorityStatefulSNAT + 2, flow.PriorityStatefulSNAT + 3, flow.PriorityStatefulSNAT + 4: // outgoing UDP has its own rules
+			if m.IPProto == flow.ProtoUDP && !m.EthDst.IsZero() {
+				add(r.snatUp, m.EthDst, e)
+			}
 		case flow.PriorityFloatingUpstream:
 			if !m.EthSrc.IsZero() {
 				add(r.floatUp, m.EthSrc, e)
