@@ -18,8 +18,7 @@ type Figure struct {
 // Compare measures a binary and, unless its path is empty, an earlier one, and returns their table.
 // measure must always return the same figures in the same order. Its name tells the runs apart, as for profiles.
 //
-// A first run costs more than the next: in a virtual machine, the first use of a page of memory is a fault in the host,
-// which counts as the process's CPU time. So a comparison begins with a run that it discards.
+// A first run can take twice the CPU time of the next, so a comparison begins with one that it discards.
 func Compare(binary, earlier string, measure func(name, binary string) []Figure) string {
 	if earlier == "" {
 		return table(measure("current", binary), nil)
