@@ -2,8 +2,10 @@ package testsite
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/netip"
+	"os"
 	"testing"
 	"time"
 
@@ -98,10 +100,23 @@ func (s *Site) addMarkers() {
 	outside := echo(s.Upstream)
 	networks := []*Network{s.AddNetwork("marker", VXLAN, "10.98.0"), s.AddNetwork("marker", VLAN, "10.99.0")}
 	s.AddRouter("marker", s.NewMAC(), networks...)
-	for _, n := range networks {
+	for i, n := range networks {
 		a, b := s.AddVM("marker", n, lab.Worker(1), 11), s.AddVM("marker", n, lab.Worker(2), 12)
+		s.separateSourcePorts(a, 2*i)
+		s.separateSourcePorts(b, 2*i+1)
 		s.Markers = append(s.Markers, MarkerPath{a, echo(b)}, MarkerPath{a, outside}, MarkerPath{b, outside})
 	}
+}
+
+// separateSourcePorts gives the nth marker VM ports that no other has. If two sent from the same one, SNAT would remap
+// it, and the rule that remembers that would appear in the middle of some test.
+func (s *Site) separateSourcePorts(vm *Host, nth int) {
+	s.T.Helper()
+	const lowest, each = 32768, 7000
+	first := lowest + nth*each
+	s.NoError(vm.NS.Do(func() error {
+		return os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", fmt.Append(nil, first, first+each-1), 0o600)
+	}))
 }
 
 // In returns the same site for a subtest. What the subtest adds is deleted when it ends.
