@@ -45,7 +45,7 @@ func TestTunnelsMoveToIPv6AndBackUnderOpenConnections(t *testing.T) {
 		for _, f := range []model.Family{model.IPv6, model.IPv4} {
 			s.NoError(testbed.SetTunnelFamily(s.Ctx, s.Servers, f))
 			time.Sleep(4 * time.Second) // switches and agents connect again
-			s.readdressNodes(f, gap, red.vm1.NS, vm2IP, internet)
+			s.readdressUnderPings(f, gap, red.vm1.NS, vm2IP, internet)
 			for _, c := range connections {
 				s.NoError(c.Echo("over "+f.String(), timeout))
 			}
@@ -60,12 +60,10 @@ func TestTunnelsMoveToIPv6AndBackUnderOpenConnections(t *testing.T) {
 	c.expectEncrypted("through both moves")
 }
 
-// readdressNodes gives all nodes their dataIp of a family in one request, and reports the pings that this costs.
-func (s *site) readdressNodes(f model.Family, gap time.Duration, from *netns.NS, targets ...netip.Addr) {
+// readdressUnderPings readdresses the nodes, and reports the pings that this costs.
+func (s *site) readdressUnderPings(f model.Family, gap time.Duration, from *netns.NS, targets ...netip.Addr) {
 	s.T.Helper()
 	const interval = 20 * time.Millisecond
-	before, err := s.Router(s.Ctx, "router")
-	s.NoError(err)
 	var streams []*probe.Stream
 	for _, to := range targets {
 		stream, err := probe.StartPing(from, to, interval)
@@ -73,8 +71,7 @@ func (s *site) readdressNodes(f model.Family, gap time.Duration, from *netns.NS,
 		streams = append(streams, stream)
 	}
 	time.Sleep(100 * time.Millisecond)
-	s.NoError(testbed.Readdress(s.Ctx, s.Bare.Bare, s.Server, f, s.Nodes()...))
-	time.Sleep(gap + 2*time.Second)
+	s.readdressNodes(f, gap)
 	for i, stream := range streams {
 		r := stream.Stop()
 		s.T.Logf("the move to %s lost %d of %d pings to %s, with a longest gap of %s", f, len(r.Lost), r.Sent, targets[i], r.LongestGap.Round(time.Millisecond))
@@ -82,6 +79,15 @@ func (s *site) readdressNodes(f model.Family, gap time.Duration, from *netns.NS,
 			s.T.Errorf("more than %s of the pings to %s are lost: %s", gap, targets[i], r)
 		}
 	}
+}
+
+// readdressNodes gives all nodes their dataIp of a family in one request, and waits until the gap has passed.
+func (s *site) readdressNodes(f model.Family, gap time.Duration) {
+	s.T.Helper()
+	before, err := s.Router(s.Ctx, "router")
+	s.NoError(err)
+	s.NoError(testbed.Readdress(s.Ctx, s.Bare.Bare, s.Server, f, s.Nodes()...))
+	time.Sleep(gap + 2*time.Second)
 	s.expectTunnelFamily(f)
 	after, err := s.Router(s.Ctx, "router")
 	s.NoError(err)

@@ -32,7 +32,7 @@ func moveOfTheTunnels(gap time.Duration) disturbance {
 	}
 	readdress := func(f model.Family) func(*workloadSite) {
 		return func(s *workloadSite) {
-			s.readdressNodes(f, gap, s.consumer.NS, s.web.ip, internet)
+			s.readdressNodes(f, gap)
 			s.waitManaged()
 		}
 	}
