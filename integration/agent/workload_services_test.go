@@ -65,6 +65,27 @@ func (s *workloadSite) addBalancer(name string, n testbed.Network, vip netip.Add
 	s.Create(s.Ctx, "loadbalancer", body)
 }
 
+// waitMembersUp waits for the members that failed their checks before anything listened. While all are DOWN, all get
+// connections, and the first that comes up ends those of the others.
+func (s *workloadSite) waitMembersUp() {
+	s.T.Helper()
+	s.Eventually("all members are UP", func() error {
+		for _, srv := range s.Servers {
+			for _, state := range []string{"DOWN", "UNKNOWN"} {
+				n, _, err := srv.Metric(s.Ctx, fmt.Sprintf("kvnet_members{state=%q}", state))
+				if err != nil {
+					return err
+				}
+				if n > 0 {
+					return fmt.Errorf("%v are %s", n, state)
+				}
+			}
+		}
+		return nil
+	})
+	s.settle()
+}
+
 // balancerRules begin with portBalanced, because a health check takes the port of the first.
 func (s *workloadSite) balancerRules(name string) (rules []testbed.Object) {
 	ports := []uint16{portBalanced}

@@ -117,7 +117,7 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addPeer(d)
 	s.addDistributedFloatingIP(d)
 	s.settle()
-	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Revoke: s.revoke}, s.paths()...)
+	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Listening: s.waitMembersUp, Revoke: s.revoke}, s.paths()...)
 	if d.nodes.Combined > 0 { // a dedicated gateway may die, and then relays nothing
 		s.ignoreAnnouncements()
 	}

@@ -31,6 +31,8 @@ type Config struct {
 	// Checks is how often Check will be called; by default, once. A packet can repair the state of its connection, so
 	// each check needs idle connections and silent hosts of its own.
 	Checks int
+	// Listening is called when the servers listen, before any flow opens.
+	Listening func()
 	// Revoke forbids the open flows of RevokedTCP and RevokedUDP, and returns when that is in force.
 	Revoke func()
 }
@@ -68,7 +70,7 @@ type expirer interface{ expired(ctx context.Context) }
 func Start(ctx context.Context, c Config, paths ...Path) (*Workload, error) {
 	w := &Workload{services: NewServices()}
 	w.ctx, w.cancel = context.WithCancel(ctx)
-	if err := w.open(paths, cmp.Or(c.Checks, 1)); err != nil {
+	if err := w.open(paths, c); err != nil {
 		w.Stop()
 		return nil, err
 	}
@@ -79,7 +81,7 @@ func Start(ctx context.Context, c Config, paths ...Path) (*Workload, error) {
 	return w, nil
 }
 
-func (w *Workload) open(paths []Path, checks int) error {
+func (w *Workload) open(paths []Path, config Config) error {
 	for _, p := range paths {
 		for _, server := range p.Servers {
 			if err := w.services.Serve(server, p.listenAddress()); err != nil {
@@ -87,12 +89,15 @@ func (w *Workload) open(paths []Path, checks int) error {
 			}
 		}
 	}
+	if config.Listening != nil {
+		config.Listening()
+	}
 	ctx, cancel := context.WithTimeout(w.ctx, ovs.Patience(startTimeout))
 	defer cancel()
 	flows := make([][]flow, len(paths))
 	var opening errgroup.Group
 	for i, p := range paths {
-		served := servedPath{Path: p, services: w.services, checks: checks, usedPorts: new(atomic.Int32)}
+		served := servedPath{Path: p, services: w.services, checks: cmp.Or(config.Checks, 1), usedPorts: new(atomic.Int32)}
 		opening.Go(func() error {
 			for _, kind := range p.Kinds {
 				c, err := served.open(ctx, kind)
