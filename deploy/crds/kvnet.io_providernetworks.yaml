@@ -182,8 +182,8 @@ spec:
                     type: string
                   hostName:
                     description: |-
-                      Whether each VM gets its name, up to the first dot, as host name. Defaults to true for a Network that was
-                      created since this field exists, and otherwise to false.
+                      Whether each VM gets its name, up to the first dot, as host name. Defaults to true in a Network,
+                      and to false in a ProviderNetwork.
                     type: boolean
                   ntpServers:
                     description: The NTP servers. At most 8.
@@ -211,15 +211,15 @@ spec:
                 type: boolean
               dnsDomain:
                 description: |-
-                  The domain in which kvnet answers for the names of VMs and Services. "" turns that off. Defaults to internal for a Network that
-                  was created after v0.5.0, and otherwise to off.
+                  The domain in which kvnet answers for the names of VMs and Services. "" turns that off. Defaults to internal in a Network,
+                  and to off with ipv4Mode External or in a ProviderNetwork.
                 maxLength: 125
                 pattern: ^([a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([-a-zA-Z0-9]{0,61}[a-zA-Z0-9])?)*)?$
                 type: string
               dnsServers:
                 description: |-
-                  The DNS servers that VMs are told, of either family. At most 8. The default is 8.8.8.8 and 8.8.4.4, but a Network that was created
-                  after v0.5.0 takes those of its Router's ProviderNetwork, if that has some.
+                  The DNS servers that VMs are told, of either family. At most 8. A Network defaults to those of its Router's ProviderNetwork.
+                  Without any, VMs get 8.8.8.8 and 8.8.4.4.
                 items:
                   maxLength: 45
                   type: string
