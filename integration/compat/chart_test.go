@@ -5,20 +5,25 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/go-openapi/spec"
 	"sigs.k8s.io/yaml"
 )
 
+// The changelog decides, because releases.txt can name a release only after its commit.
 func TestChartsHaveTheLastReleasesVersion(t *testing.T) {
-	all := releases(t)
-	want := all[len(all)-1].String()
+	heading := regexp.MustCompile(`(?m)^## (v\d\S*)$`).FindSubmatch(readFile(t, "../../CHANGELOG.md"))
+	if heading == nil {
+		t.Fatal("the changelog has no release")
+	}
+	want := string(heading[1])
 	for _, file := range []string{"../../deploy/chart/Chart.yaml", "../../deploy/cleanup/Chart.yaml"} {
 		var chart struct{ Version string }
 		check(t, yaml.Unmarshal(readFile(t, file), &chart))
 		if "v"+chart.Version != want {
-			t.Errorf("%s has version %s, but the last release is %s", file, chart.Version, want)
+			t.Errorf("%s has version %s, but the changelog's last release is %s", file, chart.Version, want)
 		}
 	}
 }
