@@ -58,15 +58,16 @@ func TestTheShortFileOfTheManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	short := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1]
+	short := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1] +
+		"nodes: [{hostname: w1, managementIp: 192.0.2.11, enableGateway: true, gatewayBridgeName: outside, phyIntfs: [{network: outside, intf: eth1}]}]\n"
 	u := newUser(t)
-	u.expect(0, short, "apply -f - --dry-run=client --url http://127.0.0.1:0", `router/edge valid \(dry run\)`)
-	u.expect(0, short, "apply -f - --dry-run", `router/edge created \(dry run\)`)
-	u.expect(1, short, "diff -f -", `(?s)--- live/network/blue\n\+\+\+ file/network/blue.*\+segmentId: auto`)
+	u.expect(0, short, "apply -f - --dry-run=client --url http://127.0.0.1:0", `router/r1 valid \(dry run\)`)
+	u.expect(0, short, "apply -f - --dry-run", `router/r1 created \(dry run\)`)
+	u.expect(1, short, "diff -f -", `(?s)--- live/network/net1\n\+\+\+ file/network/net1.*\+segmentId: auto`)
 	u.expect(0, "", "get all", "^No objects found.\n$")
 
-	u.expect(0, short, "apply -f -", "router/edge created")
-	u.expect(0, "", "get router edge -o wide --no-headers", `^edge +true +blue +outside +203\.0\.113\.1\d\d +\S+ +6e:\S+ +203\.0\.113\.1 `)
+	u.expect(0, short, "apply -f -", "router/r1 created")
+	u.expect(0, "", "get router r1 -o wide --no-headers", `^r1 +true +net1 +outside +172\.16\.0\.1\d\d +\S+ +6e:\S+ +172\.16\.0\.1 `)
 	const chosen = "get all -o jsonpath={.items[*]['segmentId','mac','external','ipAddress']}"
 	before := u.expect(0, "", chosen, `\d{7} .*10\.10\.0\.\d+`)
 	if out := u.expect(0, short, "apply -f -", "unchanged"); strings.Contains(out, "configured") {
@@ -74,37 +75,37 @@ func TestTheShortFileOfTheManual(t *testing.T) {
 	}
 	u.expect(0, short, "diff -f -", "^$")
 
-	edited := strings.NewReplacer("name: blue,", "name: blue, mtu: 1400,", "name: edge,", "name: edge, description: out,").Replace(short)
+	edited := strings.NewReplacer("name: net1,", "name: net1, mtu: 1400,", "name: r1,", "name: r1, description: out,").Replace(short)
 	u.expect(1, edited, "diff -f -", "(?s)-mtu: 1450\n\\+mtu: 1400.*\\+description: out")
-	u.expect(0, edited, "apply -f -", "(?s)network/blue configured.*router/edge configured")
+	u.expect(0, edited, "apply -f -", "(?s)network/net1 configured.*router/r1 configured")
 	if after := u.expect(0, "", chosen, ""); after != before {
 		t.Errorf("allocated values were %s and are %s", before, after)
 	}
 
-	const more = "floating-ips: [{vmName: vm1, routerName: edge}]\nloadbalancers: [{name: web, networkId: blue}]"
-	u.expect(0, more, "apply -f -", "(?s)loadbalancer/web created.*floating-ip/vm1 created")
-	u.expect(0, more, "apply -f -", "^loadbalancer/web unchanged\nfloating-ip/vm1 unchanged\n$")
-	u.expect(0, "", "get fip,lb --no-headers", `^floating-ip/vm1 +outside +203\.0\.113\.1\d\d .*\nloadbalancer/web +blue +10\.10\.0\.`)
+	const more = "floating-ips: [{vmName: web1, routerName: r1}]\nloadbalancers: [{name: web, networkId: net1}]"
+	u.expect(0, more, "apply -f -", "(?s)loadbalancer/web created.*floating-ip/web1 created")
+	u.expect(0, more, "apply -f -", "^loadbalancer/web unchanged\nfloating-ip/web1 unchanged\n$")
+	u.expect(0, "", "get fip,lb --no-headers", `^floating-ip/web1 +outside +172\.16\.0\.1\d\d .*\nloadbalancer/web +net1 +10\.10\.0\.`)
 	u.expect(0, "", "get ports -o wide", `NODE +STATE\n.* <none> +unbound\n`)
-	u.expect(0, "", "get networks -o jsonpath={.networks[?(@.mtu==1400)].name}", "^blue$")
+	u.expect(0, "", "get networks -o jsonpath={.networks[?(@.mtu==1400)].name}", "^net1$")
 	u.expect(2, "", "get networks -o jsonpath={.name", "--output")
 	u.expect(0, "", "version --url http://127.0.0.1:0,http://"+u.server.restListen, "^Client: dev\nServer test: dev\n$")
 	u.expect(1, "", "version --url http://127.0.0.1:0", "^Client: dev\nask the servers")
 
-	u.expect(0, short, "wait -f - --for create", "router/edge condition met")
-	u.expect(0, "", "wait network blue --for jsonpath={.mtu}=1400", "network/blue condition met")
-	u.expect(1, "", "wait network blue --for jsonpath={.mtu}=1450 --timeout 0", `the JSONPath value is "1400"`)
+	u.expect(0, short, "wait -f - --for create", "router/r1 condition met")
+	u.expect(0, "", "wait network net1 --for jsonpath={.mtu}=1400", "network/net1 condition met")
+	u.expect(1, "", "wait network net1 --for jsonpath={.mtu}=1450 --timeout 0", `the JSONPath value is "1400"`)
 	u.expect(1, "", "wait nodes --all --timeout 0", `node "w1": it is [A-Z]+`)
-	u.expect(1, "", "wait port vm1 --for delete --timeout 0", "it still exists")
+	u.expect(1, "", "wait port web1 --for delete --timeout 0", "it still exists")
 
-	u.expect(0, more, "delete -f - --dry-run", `floating-ip/vm1 deleted \(dry run\)`)
+	u.expect(0, more, "delete -f - --dry-run", `floating-ip/web1 deleted \(dry run\)`)
 	u.expect(2, "", "delete all --all -n red -A", "either --namespace or --all-namespaces")
 	u.expect(0, "", "get all -n red -A -o name", "node/w1")
-	u.expect(1, "", "delete fip vm1 nobody", `^there is no floating-ip "nobody"$`)
-	u.expect(0, "", "delete fip vm1 nobody --ignore-not-found", "^floating-ip/vm1 deleted\n$")
+	u.expect(1, "", "delete fip web1 nobody", `^there is no floating-ip "nobody"$`)
+	u.expect(0, "", "delete fip web1 nobody --ignore-not-found", "^floating-ip/web1 deleted\n$")
 	u.expect(0, more+"\n---\n"+short, "delete -f - --ignore-not-found", "node/w1 deleted")
-	u.expect(0, short, "wait -f - --for delete", "port/02:00:00:00:00:01 condition met")
-	u.expect(0, "", "get port vm1 --ignore-not-found", "^$")
+	u.expect(0, short, "wait -f - --for delete", "port/02:00:00:00:02:01 condition met")
+	u.expect(0, "", "get port web1 --ignore-not-found", "^$")
 	u.expect(2, "mtu: [", "diff -f -", "line 1")
 }
 

@@ -50,7 +50,7 @@ ip() { again command ip "$@"; }
 		t.Fatalf("%v, and the page shows %q:\n%s", err, shown, out)
 	}
 	// The outside has no route to the VMs, so its replies prove the translation.
-	for _, want := range []string{string(shown), "hello from vm2", "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
+	for _, want := range []string{string(shown), "hello from web2", "bytes from 172.16.0.1:", "bytes from 172.16.0.170:"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}

@@ -144,7 +144,7 @@ func TestMakeRunServesTheREADMEAndTheRESTTask(t *testing.T) {
 	if got, want := r.run(strings.Join(task[:len(task)-1], "")), strings.Repeat("HTTP/1.1 201 Created\r\n", 7); got != want {
 		t.Errorf("the task prints\n%s\nwant\n%s", got, want)
 	}
-	r.expect(r.run(check), `"name":"lb1"`)
+	r.expect(r.run(check), `"name":"lb1"`, "network/net1", "router/r1")
 
 	for port, want := range map[string]string{"8181": "make run PORT=8282", "8282": "in use by another process", "http": "PORT must be a number"} {
 		out, err := r.command(r.makeRun(port)).CombinedOutput()
@@ -156,6 +156,12 @@ func TestMakeRunServesTheREADMEAndTheRESTTask(t *testing.T) {
 
 	r.start(r.makeRun("8282"), "http://127.0.0.1:8282/")
 	r.expect(r.run(strings.ReplaceAll(check, "8181", "8282")), `"name":"lb1"`)
+
+	file := r.blocks("docs/reference/files.md", "yaml")[0]
+	applied := r.run("KVNET_PASSWORD=rocks bin/kvnet apply --url http://127.0.0.1:8282 -f - <<'END'\n" + file + "END")
+	if strings.Contains(applied, "created") || strings.Contains(applied, "Warning") {
+		t.Errorf("the first example of files.md should go on with the task's objects, but prints\n%s", applied)
+	}
 }
 
 func TestTheRESTTaskSendsPacketsInTheDemosLab(t *testing.T) {

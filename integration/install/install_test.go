@@ -75,7 +75,7 @@ func firstNetwork(t *testing.T, before, after string) {
 	t.Helper()
 	server := "command " + find(t, "docs/tasks/first-network.md", `(?m)^(kvnet server.*)$`) + ` >"$SCRATCH/server.log" 2>&1 &`
 	out := run(t, strings.Join([]string{before, server, find(t, "docs/tasks/first-network.md", shellBlocks), after}, "\n"))
-	for _, want := range []string{find(t, "docs/tasks/first-network.md", "(=> dropped .*)"), "bytes from 203.0.113.1:", "bytes from 203.0.113.150:"} {
+	for _, want := range []string{find(t, "docs/tasks/first-network.md", "(=> dropped .*)"), "bytes from 172.16.0.1:", "bytes from 172.16.0.170:"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
