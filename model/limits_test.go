@@ -2,8 +2,6 @@ package model
 
 import (
 	"errors"
-	"fmt"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -83,24 +81,6 @@ func TestEveryListAndTextHasALimitThatStoredObjectsMayExceed(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestTheManualListsEveryLimit(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/limits.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := []string{fmt.Sprintf("| any | each text | %d | bytes |", MaxText), fmt.Sprintf("| any | each list | %d | bytes of text |", MaxListText)}
-	for _, kind := range limitedKinds() {
-		for _, s := range Sizes(New(kind)) {
-			rows = append(rows, fmt.Sprintf("| %s | `%s` | %d | %s |", kind, s.Field, s.Limit, s.Unit))
-		}
-	}
-	for _, row := range rows {
-		if !strings.Contains(strings.ReplaceAll(string(page), ",", ""), row) {
-			t.Errorf("docs/reference/limits.md lacks the row %s", row)
-		}
 	}
 }
 

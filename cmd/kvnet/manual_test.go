@@ -6,18 +6,20 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"kvnet/model"
 )
 
-var updateManual = flag.Bool("update", false, "write the generated page")
+var updateManual = flag.Bool("update", false, "write the generated pages")
 
 func TestGeneratedFlags(t *testing.T) {
-	const file = "../../docs/reference/flags.md"
-	page := "<!-- Written by `make generate`. Do not edit. -->\n\n# Flags\n\n" +
+	page := "# Flags\n\n" +
 		"Each flag can also be [a variable or a key in a file](server.md#settings). For the [client commands](commands.md), see their `--help`.\n"
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "\n", " ")
 	for _, cmd := range []*cobra.Command{serverCommand(), agentCommand()} {
@@ -36,6 +38,39 @@ func TestGeneratedFlags(t *testing.T) {
 			page += fmt.Sprintf("| `--%s` | %s | %s |\n", f.Name, value, escape.Replace(meaning))
 		})
 	}
+	checkGeneratedPage(t, "flags.md", page)
+}
+
+func TestGeneratedObjectLimits(t *testing.T) {
+	page := "# Limits of objects\n\nThe fields have their names in [REST and files](rest-fields.md). [Sizes](limits.md#sizes) explains the units.\n\n" +
+		"| Object | Field | Limit | Unit |\n|---|---|---|---|\n" +
+		fmt.Sprintf("| any | each text | %d | bytes |\n| any | each list | %d | bytes of text |\n", model.MaxText, model.MaxListText)
+	for _, kind := range model.WantedKinds {
+		for _, size := range limitsOf(kind) {
+			page += fmt.Sprintf("| %s | `%s` | %d | %s |\n", kind, size.Field, size.Limit, size.Unit)
+		}
+	}
+	checkGeneratedPage(t, "object-limits.md", page)
+}
+
+// limitsOf returns the limits of a kind, without those that all texts and lists have.
+func limitsOf(kind model.Kind) []model.Size {
+	object := model.New(kind)
+	if policy, ok := object.(*model.FirewallPolicy); ok {
+		policy.Rules = []model.FirewallRule{{Direction: "egress"}} // Sizes leaves out empty texts
+	}
+	sizes := slices.DeleteFunc(model.Sizes(object), func(size model.Size) bool { return size.Unit == "bytes" && size.Limit == model.MaxText })
+	if kind == model.KindNetwork { // Validate checks this one, so Sizes lacks it
+		sizes = append(sizes, model.Size{Field: "dhcpOptions.bootFile", Unit: "bytes", Limit: model.MaxBootFile})
+	}
+	return sizes
+}
+
+// checkGeneratedPage compares a page of the reference with what it should contain.
+func checkGeneratedPage(t *testing.T, name, text string) {
+	t.Helper()
+	file := "../../docs/reference/" + name
+	page := "<!-- Written by `make generate`. Do not edit. -->\n\n" + text
 	if *updateManual {
 		if err := os.WriteFile(file, []byte(page), 0o644); err != nil {
 			t.Fatal(err)
