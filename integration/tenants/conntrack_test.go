@@ -224,7 +224,7 @@ func TestConnectionsOpenWhileAMemberHasTwoTargets(t *testing.T) {
 
 func openWhileClientMigrates(s *site, b *balancer) {
 	if !ovs.InKernel() {
-		s.T.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker (docs/develop/rare-cases.md)")
+		s.T.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker")
 	}
 	group := s.onlyTCPPort()
 	member := s.AddVM("member", b.members, w2, 21, group)

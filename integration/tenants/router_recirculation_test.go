@@ -138,7 +138,8 @@ type pathTrial struct {
 	tcp   [2]*probe.Connection // one for each end to reset
 	// serviceOf finds the server of a connection.
 	serviceOf func(*probe.Connection) *probe.Service
-	// fragmentsAreNew says that fragments get another source address than whole datagrams (docs/develop/rare-cases.md#forwarded-ports).
+	// fragmentsAreNew says that fragments get another source address than whole datagrams. Towards a forwarded port
+	// of its own router, those of a VM with a floating IP come from that address.
 	fragmentsAreNew bool
 	// uncounted says that its packets only have to arrive.
 	uncounted bool

@@ -20,6 +20,7 @@ func StaleMegaflows(version, datapathType string) bool {
 }
 
 // RefusedMeters reports whether the probe for meters may collide with those that a crash left in the kernel.
+// The commit 3fe7c5d32 fixes that.
 func RefusedMeters(version, datapathType string) bool {
 	return datapathType == kernel && bugFix{{3, 3}: 7, {3, 4}: 5, {3, 5}: 3, {3, 6}: 1}.missingFrom(version)
 }

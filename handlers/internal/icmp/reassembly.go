@@ -15,7 +15,8 @@ import (
 // Cutting each fragment by itself would leave small pieces in the middle of a datagram, which the conntrack
 // of the userspace datapath drops on the receiver's worker. So fragments are joined first.
 
-// Bounds of reassembly, for each router.
+// Bounds of reassembly, for each router, so that a guest's incomplete datagrams hold little memory.
+// The largest datagram has 54 fragments at an MTU of 1280.
 const (
 	reassemblyTimeout = 2 * time.Second
 	datagramsAtOnce   = 32
