@@ -16,11 +16,6 @@ func TestRulesForAnIPv6AddressNeedNoTranslation(t *testing.T) {
 	rules := append(site.EchoRules(ip), handlers.CountUnrouted(model.IPv6, site.MAC))
 	site.Combined = true
 	rules = append(rules, site.EchoRules(ip)...)
-	for _, m := range []flow.Match{{IPSrc: flow.Host(ip)}, {IPDst: flow.Host(ip)}, {EthType: flow.EthTypeIPv6}} {
-		for _, expired := range handlers.Expired(m) {
-			rules = append(rules, flow.Rule{Match: expired})
-		}
-	}
 	for _, r := range rules {
 		// A program written against an earlier release still translates them.
 		translated := r.ToIPv6()

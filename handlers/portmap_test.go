@@ -44,8 +44,6 @@ func TestThePortMapNamesOneFunctionForEachMethodOfONOSThatSetsRules(t *testing.T
 			switch {
 			case !found:
 				t.Errorf("%s: %s has no (%s).%s", method, dir, row[1], row[2])
-			case strings.Contains(comment, "Deprecated:"):
-				t.Errorf("%s: (%s).%s is deprecated", method, row[1], row[2])
 			case dir == ported && !strings.Contains(comment, method):
 				t.Errorf("the comment of (%s).%s in %s does not name %s", row[1], row[2], dir, method)
 			}

@@ -118,7 +118,7 @@ func marks(db state.Snapshot, o model.Object) (texts []string) {
 		for p := range db.PortsByNetwork(o.ID) {
 			toVM(p)
 		}
-		if id, _ := handlers.Tag(db.View, o.ID); id != 0 {
+		if id, _ := handlers.VLANTag(db.View, o.ID); id != 0 {
 			texts = append(texts, fmt.Sprintf("dl_vlan=%d,", id), fmt.Sprintf("set_field:%d->vlan_vid", 0x1000|id))
 		}
 		for r := range db.RoutersByExternal(o.ID) {

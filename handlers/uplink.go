@@ -39,8 +39,6 @@ type Uplinks struct {
 	SharedWith string
 	// Problem says that the network has no effect on the node because of that one.
 	Problem *model.Problem
-	// Missing is the message of Problem.
-	Missing Waiting
 }
 
 // UplinksOf returns the uplinks of a FLAT or VLAN network on a node.
@@ -76,7 +74,6 @@ var uplinks = state.NewFact(func(db state.View, k networkOnNode) Uplinks {
 	if n.Strict && u.Problem == nil && db.SegmentHeldDown(n, sameWire) {
 		u.Names, u.Problem = nil, waitfor.HoldDown(n)
 	}
-	u.Missing = messageOf(u.Problem)
 	return u
 })
 

@@ -60,11 +60,11 @@ func TestAYoungerNetworkDoesNotGetATakenVLANID(t *testing.T) {
 		l.Put(vlan("older", "101", "lan1", true))
 		l.Put(c.younger)
 		db := l.DB.Snapshot().View
-		if s, missing := handlers.SegmentOf(db, "w1", "older"); s != handlers.UplinkSegment(0, 101) || missing != "" {
-			t.Errorf("%s: the older has segment %#x and waits for %q", name, s, missing)
+		if s, missing := handlers.SegmentOn(db, "w1", "older"); s != handlers.UplinkSegment(0, 101) || missing != nil {
+			t.Errorf("%s: the older has segment %#x and waits for %v", name, s, missing)
 		}
-		if _, missing := handlers.SegmentOf(db, "w1", "a"); (missing == "") != c.works {
-			t.Errorf("%s: the younger waits for %q", name, missing)
+		if _, missing := handlers.SegmentOn(db, "w1", "a"); (missing == nil) != c.works {
+			t.Errorf("%s: the younger waits for %v", name, missing)
 		}
 	}
 }
@@ -78,8 +78,8 @@ func TestSegmentsOverlapOnlyOnACommonUplinkAndVLAN(t *testing.T) {
 	joined := [][2]string{{"one", "both"}, {"two", "both"}}
 	for a := range db.Networks() {
 		for b := range db.Networks() {
-			port, _ := handlers.SegmentOf(db, "w1", a.ID)
-			frame, _ := handlers.SegmentOf(db, "w1", b.ID)
+			port, _ := handlers.SegmentOn(db, "w1", a.ID)
+			frame, _ := handlers.SegmentOn(db, "w1", b.ID)
 			matches := slices.ContainsFunc(port.Overlapping(), func(r flow.Registers) bool {
 				return flow.Match{Registers: r}.Overlaps(flow.Match{Registers: frame.Exactly()})
 			})

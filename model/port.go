@@ -103,11 +103,6 @@ type PortStatus struct {
 // MaxVirtualAddresses is how many virtual addresses a port holds. Another one replaces the oldest.
 const MaxVirtualAddresses = 256
 
-// MaxVirtualIPs was that limit up to v0.7.0.
-//
-// Deprecated: use MaxVirtualAddresses.
-const MaxVirtualIPs = 32
-
 // Plugs returns where the VM runs, followed by its migration targets.
 func (s *PortStatus) Plugs() []Plug {
 	return append([]Plug{{DeviceID: s.DeviceID, Interface: s.Interface, Bridge: s.Bridge, ClusterIngress: s.ClusterIngress}}, s.Targets...)

@@ -136,8 +136,8 @@ func (f *fabric) whyNotDelivered(l leg) string {
 func (f *fabric) otherNetwork(s trace.Step, network string) string {
 	u := handlers.UplinksOf(f.DB.View, s.Bridge.Node, network)
 	switch tag, _ := handlers.VLANTag(f.DB.View, network); {
-	case u.Missing != "":
-		return fmt.Sprintf("network %s is not set up on %s: it waits for %s", network, s.Bridge.Node, u.Missing)
+	case u.Problem != nil:
+		return fmt.Sprintf("network %s is not set up on %s: it waits for %s", network, s.Bridge.Node, u.Problem.Message)
 	case tag != s.Packet.VLAN:
 		return fmt.Sprintf("the packet has %s, but network %s has %s", tagName(s.Packet.VLAN), network, tagName(tag))
 	case len(u.Names) == 0:

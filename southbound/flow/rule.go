@@ -58,10 +58,6 @@ type Announcement struct {
 	Frame string
 	// Refresh, if set, is a frame that leaves by Ports periodically, for a neighbour that has missed Frame.
 	Refresh string
-	// Zones has no effect.
-	//
-	// Deprecated: the reconciler finds the conntrack zones of rules in their actions.
-	Zones []uint16
 	// Roams is set if the MAC moves with the responder. Switches in between must then
 	// learn its port again, and packets still in flight from the old place can undo
 	// that. So the frame is repeated.
@@ -77,7 +73,7 @@ func (a *Announcement) Equal(o *Announcement) bool {
 		return a == o
 	}
 	return a.Address == o.Address && a.Scope == o.Scope && a.Frame == o.Frame && a.Refresh == o.Refresh && a.Roams == o.Roams && a.VM == o.VM &&
-		slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Actions, o.Actions) && slices.Equal(a.Zones, o.Zones)
+		slices.Equal(a.Ports, o.Ports) && slices.Equal(a.Actions, o.Actions)
 }
 
 // GroupType is the type of a group (OpenFlow 1.3.5, section 7.3.4.2).

@@ -345,7 +345,7 @@ func TestRoutersHaveGaugesExactlyWhenHandlersCanServeThem(t *testing.T) {
 		r.Peer = ptr(*r.Peer)
 		change(&r, &s)
 		w.put(&r, &s)
-		missing := handlers.SiteOf(w.db.Snapshot().View, "r1").Lacks(handlers.NeedSNATIP, handlers.NeedPeer, handlers.NeedGateway)
+		missing := handlers.SiteOf(w.db.Snapshot().View, "r1").Check(handlers.RequireSNATIP, handlers.RequirePeer, handlers.RequireGateway)
 		eventually(t, name, func() bool { return (len(values(t, g)) > 0) == (len(missing) == 0) })
 	}
 }

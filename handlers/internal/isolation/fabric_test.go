@@ -7,6 +7,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -31,7 +32,7 @@ type fabric struct {
 }
 
 // resolved stands for what gateways learn, which a trace does not: every next hop is known.
-var resolved = trace.Rule{Rule: flow.Rule{Table: flow.TableGwLearned, Actions: []flow.Action{handlers.Load(handlers.RegResolved, 1)}}}
+var resolved = trace.Rule{Rule: flow.Rule{Table: flow.TableGwLearned, Actions: []flow.Action{reg.Resolved.Load()}}}
 
 // socket is a port of a bridge.
 type socket struct {

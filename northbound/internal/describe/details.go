@@ -210,10 +210,10 @@ func (d *details) uplinks(db state.Snapshot, n *model.Network) {
 		switch {
 		case len(u.Names) > 0:
 			name = "uplink " + strings.Join(u.Names, " and ")
-		case u.Missing != "" && u.SharedWith != "":
+		case u.Problem != nil && u.SharedWith != "":
 			name = "VLAN id in use by network " + model.Shown(u.SharedWith)
-		case u.Missing != "":
-			name = "waiting for " + string(u.Missing)
+		case u.Problem != nil:
+			name = "waiting for " + u.Problem.Message
 		}
 		nodes[name] = append(nodes[name], node.Hostname)
 	}
