@@ -28,7 +28,7 @@ func kbps(ingress, egress int32) model.Bandwidth {
 func limitsOf(t *testing.T, l *handlertest.Lab, owner flow.Owner) (limits []string) {
 	t.Helper()
 	users := map[string]flow.Owner{}
-	handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			if r.Table <= flow.TableMetered {
 				continue

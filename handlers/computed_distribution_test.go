@@ -52,9 +52,9 @@ func TestTheRulesOfAVMsNodeNeedNoGateway(t *testing.T) {
 	l := distributedState(t, 2)
 	node := l.DB.Snapshot().Node("w1")
 	rulesOnNode := func() (rules []string) {
-		handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
-			if o == "fip/f1" && len(waiting) > 0 {
-				t.Errorf("the floating IP waits for %v", waiting)
+		handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
+			if o == "fip/f1" && len(set.Problems) > 0 {
+				t.Errorf("the floating IP waits for %v", set.Problems)
 			}
 			for _, r := range set.Rules {
 				// The SNAT address is a neighbour only while a gateway has it.

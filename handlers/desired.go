@@ -14,8 +14,6 @@ type (
 	Each = desired.Each
 	// Give is [desired.Give].
 	Give = desired.Give
-	// Waiting is [desired.Waiting].
-	Waiting = desired.Waiting
 	// Follower is [desired.Follower].
 	Follower[D any] = desired.Follower[D]
 )
@@ -41,9 +39,3 @@ func OwnerOf(handler string, parts ...string) flow.Owner { return desired.OwnerO
 func OwnerParts(handler string, o flow.Owner) (parts []string, ok bool) {
 	return desired.OwnerParts(handler, o)
 }
-
-// Waitf calls [desired.Waitf].
-func Waitf(format string, args ...any) Waiting { return desired.Waitf(format, args...) }
-
-// Waits calls [desired.Waits].
-func Waits(missing Waiting) []Waiting { return desired.Waits(missing) }

@@ -42,9 +42,9 @@ func bridgeNames(db state.View) map[model.DPID]string {
 // dump prints a handler's rules and groups by bridge and owner, in the order in which a packet meets them.
 func dump(t *testing.T, db state.View, h handlers.Handler) string {
 	names, sections := bridgeNames(db), map[string]string{}
-	handlers.Compute(db, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
-		if len(waiting) != 0 {
-			t.Errorf("%s waits for %v: the example is not whole", o, waiting)
+	handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+		if len(set.Problems) != 0 {
+			t.Errorf("%s waits for %v: the example is not whole", o, set.Problems)
 		}
 		line := func(sw model.DPID, x fmt.Stringer) {
 			sections[fmt.Sprintf("# %s: %s", names[sw], o)] += x.String() + "\n"

@@ -21,7 +21,7 @@ func TestNoOwnerOfIPv6HasARuleForIPv4(t *testing.T) {
 	checked := map[string]bool{}
 	check := func(fatalf func(string, ...any), db state.View) {
 		for _, h := range all.Handlers() {
-			handlers.Compute(db, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+			handlers.Compute(db, func(o flow.Owner, set flow.Set) {
 				if !strings.HasSuffix(string(o), "/"+handlers.IPv6Owner) {
 					return
 				}

@@ -11,7 +11,7 @@ import (
 
 func TestIPPacketsReachTheControllerOnlyThroughAMeter(t *testing.T) {
 	metered := map[uint16]int{}
-	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			punts := slices.ContainsFunc(r.Actions, func(a flow.Action) bool {
 				out, ok := a.(flow.Output)

@@ -13,7 +13,7 @@ import (
 // through the tables in order, and ends at the first rule that is refused.
 func TestRulesWithAMeterAreInTheLastTables(t *testing.T) {
 	metered := 0
-	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			meter := slices.ContainsFunc(r.Actions, func(a flow.Action) bool { _, ok := a.(flow.Meter); return ok })
 			if meter {

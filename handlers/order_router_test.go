@@ -30,7 +30,7 @@ func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testin
 		}
 		owners, first := map[place]flow.Owner{}, map[place]flow.Rule{}
 		var rules []flow.Rule
-		handlers.Compute(db, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+		handlers.Compute(db, func(o flow.Owner, set flow.Set) {
 			for _, r := range set.Rules {
 				at := place{r.Switch, r.Key()}
 				switch other, taken := first[at]; {

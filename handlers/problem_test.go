@@ -20,10 +20,7 @@ func TestEveryProblemOfARandomStateNamesItsCause(t *testing.T) {
 			w.step()
 		}
 		db := w.db.Snapshot().View
-		handlers.Compute(db, func(o flow.Owner, set flow.Set, messages []handlers.Waiting) {
-			if len(set.Problems) != len(messages) {
-				t.Fatalf("%s waits for %q, but has %d typed problems", o, messages, len(set.Problems))
-			}
+		handlers.Compute(db, func(o flow.Owner, set flow.Set) {
 			for _, p := range set.Problems {
 				if !p.Code.Waits() || p.Code == model.CodeWaiting || p.Cause.Kind == "" {
 					t.Fatalf("%s: %+v has no precise code or no cause", o, *p)

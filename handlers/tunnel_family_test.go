@@ -73,12 +73,12 @@ func TestTheDumpsOfIPv6TunnelsAreWhatTheHandlersCompute(t *testing.T) {
 // computeAll returns the text of all rules, and of all that owners wait for.
 func computeAll(db state.View) (rules, waits string) {
 	var ruleText, waitText strings.Builder
-	handlers.Compute(db, func(_ flow.Owner, set flow.Set, waiting []handlers.Waiting) {
+	handlers.Compute(db, func(_ flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			ruleText.WriteString(r.String() + "\n")
 		}
-		for _, w := range waiting {
-			waitText.WriteString(string(w) + "\n")
+		for _, p := range set.Problems {
+			waitText.WriteString(p.Message + "\n")
 		}
 	}, all.Handlers()...)
 	return ruleText.String(), waitText.String()

@@ -53,7 +53,7 @@ func wholeState(t *testing.T) *handlertest.Lab {
 // Snat-T do, and take their place.
 func sending(t *testing.T, db state.Snapshot) map[string]bool {
 	out := map[string]bool{}
-	handlers.Compute(db.View, func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(db.View, func(_ flow.Owner, set flow.Set) {
 		for _, g := range set.Groups {
 			for _, b := range g.Buckets {
 				one := g
@@ -76,8 +76,8 @@ func sending(t *testing.T, db state.Snapshot) map[string]bool {
 				}
 			}
 		}
-		set.Rules = slices.DeleteFunc(set.Rules, sendsNothing)
-		for line := range strings.Lines(handlertest.Text(set, nil)) {
+		set.Rules, set.Problems = slices.DeleteFunc(set.Rules, sendsNothing), nil
+		for line := range strings.Lines(handlertest.Text(set)) {
 			line, _, _ = strings.Cut(line, ",userdata=") // the agent gets the same packets with another record
 			out[strings.TrimSpace(asSNAT.Replace(line))] = true
 		}

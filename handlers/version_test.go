@@ -21,7 +21,7 @@ const versionsFile = "testdata/rules-versions.txt"
 func TestOtherRulesHaveAnotherVersion(t *testing.T) {
 	var lines []string
 	for _, db := range []state.Snapshot{wholeState(t).DB.Snapshot(), pageState(t).DB.Snapshot(), guardedPageState(t).DB.Snapshot()} {
-		handlers.Compute(db.View, func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) {
+		handlers.Compute(db.View, func(_ flow.Owner, set flow.Set) {
 			for _, r := range set.Rules {
 				lines = append(lines, fmt.Sprint(r.Switch, r))
 			}

@@ -38,7 +38,7 @@ var asInTheOriginal = map[[2]string]string{
 // others.
 func Find(db state.View, hs ...handlers.Handler) (unknown, accepted []Pair) {
 	claims := map[place]claim{}
-	handlers.Compute(db, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(db, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			at := placeOf(r)
 			if c, ok := claims[at]; !ok || o < c.owner {

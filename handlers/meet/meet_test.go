@@ -17,7 +17,7 @@ func handler(claims map[flow.Owner]string) handlers.Handler {
 			if err != nil {
 				panic(err)
 			}
-			give(o, flow.Set{Rules: []flow.Rule{r}}, nil)
+			give(o, flow.Set{Rules: []flow.Rule{r}})
 		}
 	})}}
 }

@@ -146,7 +146,7 @@ func (w *worker) replaceRules() error {
 	for _, b := range bridges {
 		want[b.id] = map[flow.Key]*flow.Rule{}
 	}
-	handlers.Compute(w.DB.Snapshot().View, func(owner flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(w.DB.Snapshot().View, func(owner flow.Owner, set flow.Set) {
 		emitted := map[string]bool{}
 		for _, r := range set.Rules {
 			rules, here := want[r.Switch]

@@ -204,7 +204,7 @@ func (l *leader) store(objects ...model.Object) (w work) {
 	snap, changes := l.sub.Take()
 	for _, u := range l.follower.Update(snap.View, changes) {
 		if !u.Gone() {
-			l.follower.Compute(u, func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) {
+			l.follower.Compute(u, func(_ flow.Owner, set flow.Set) {
 				w.rules += len(set.Rules)
 				for i := range set.Rules {
 					w.actions += len(set.Rules[i].Actions)

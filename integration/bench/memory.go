@@ -38,14 +38,14 @@ func onlyOn(h handlers.Handler, d model.DPID) handlers.Handler {
 	each := slices.Clone(h.Each)
 	for i, e := range each {
 		each[i].Compute = func(db state.View, s state.Subject, give handlers.Give) {
-			e.Compute(db, s, func(o flow.Owner, all flow.Set, waiting []handlers.Waiting) {
-				var set flow.Set
+			e.Compute(db, s, func(o flow.Owner, all flow.Set) {
+				set := flow.Set{Problems: all.Problems}
 				for _, r := range all.Rules {
 					if r.Switch == d {
 						set.Rules = append(set.Rules, r)
 					}
 				}
-				give(o, set, waiting)
+				give(o, set)
 			})
 		}
 	}

@@ -23,7 +23,7 @@ func BenchmarkUnusedFeatures(b *testing.B) {
 	for b.Loop() {
 		for i, hs := range [][]handlers.Handler{without, with} {
 			start := time.Now()
-			handlers.Compute(db.CacheFacts(), func(_ flow.Owner, set flow.Set, _ []handlers.Waiting) { rules[i] += len(set.Rules) }, hs...)
+			handlers.Compute(db.CacheFacts(), func(_ flow.Owner, set flow.Set) { rules[i] += len(set.Rules) }, hs...)
 			took[i] += time.Since(start)
 		}
 	}

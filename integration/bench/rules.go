@@ -40,7 +40,7 @@ func kvnetRules(d model.DPID, n int) (sets, error) {
 		return nil, err
 	}
 	out, seen := sets{}, map[flow.Key]bool{}
-	handlers.Compute(db.Snapshot().CacheFacts(), func(o flow.Owner, wanted flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(db.Snapshot().CacheFacts(), func(o flow.Owner, wanted flow.Set) {
 		for _, r := range wanted.Rules {
 			if r.Switch != d || n == 0 || r.Table == flow.TableGwMetered || seen[r.Key()] {
 				continue
@@ -65,7 +65,7 @@ func given(s sets) handlers.Handler {
 	owners := slices.Sorted(maps.Keys(s))
 	return handlers.Handler{Name: "given", Each: []handlers.Each{handlers.ForEach(
 		func(*model.Network) []flow.Owner { return owners },
-		func(_ state.View, _ string, o flow.Owner, give handlers.Give) { give(o, s[o], nil) },
+		func(_ state.View, _ string, o flow.Owner, give handlers.Give) { give(o, s[o]) },
 	)}}
 }
 

@@ -1,8 +1,6 @@
 package desired
 
 import (
-	"slices"
-
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -24,31 +22,18 @@ type Each struct {
 // Give replaces everything that an owner wants on the switches, and what it is still
 // waiting for. Rules that are missing from set are removed. An owner belongs to one
 // object: no function gives for the owners of another one.
-type Give func(o flow.Owner, set flow.Set, waiting []Waiting)
+type Give func(o flow.Owner, set flow.Set)
 
 // Emit calls give with the problems that keep an owner from having all its rules. It skips nil problems.
-// The receiver finds them in the set, and their messages in its last argument.
+// The receiver finds them in the set.
 func (give Give) Emit(o flow.Owner, set flow.Set, problems ...*model.Problem) {
-	var waiting []Waiting
 	for _, p := range problems {
 		if p != nil {
-			set.Problems, waiting = append(set.Problems, p), append(waiting, Waiting(p.Message))
+			set.Problems = append(set.Problems, p)
 		}
 	}
-	give(o, set, waiting)
+	give(o, set)
 }
-
-// ProblemsOf returns the problems in the arguments of a Give, also if its caller had only messages.
-func ProblemsOf(set flow.Set, waiting []Waiting) []*model.Problem {
-	problems := slices.Clip(set.Problems)
-	for _, w := range waiting[min(len(problems), len(waiting)):] {
-		problems = append(problems, &model.Problem{Code: model.CodeWaiting, Message: string(w)})
-	}
-	return problems
-}
-
-// Waiting is the message of a problem, for example "network ext-net". New code uses model.Problem.
-type Waiting string
 
 // For computes f for each object of T's kind. f depends on nothing but its arguments.
 func For[T model.Object](f func(db state.View, o T, give Give)) Each {

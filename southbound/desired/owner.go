@@ -1,7 +1,6 @@
 package desired
 
 import (
-	"fmt"
 	"net/url"
 	"strings"
 
@@ -35,15 +34,4 @@ func OwnerParts(handler string, o flow.Owner) (parts []string, ok bool) {
 		parts = append(parts, s)
 	}
 	return parts, true
-}
-
-// Waitf makes a Waiting.
-func Waitf(format string, args ...any) Waiting { return Waiting(fmt.Sprintf(format, args...)) }
-
-// Waits are the things that an owner waits for if one may be missing.
-func Waits(missing Waiting) []Waiting {
-	if missing == "" {
-		return nil
-	}
-	return []Waiting{missing}
 }

@@ -59,7 +59,7 @@ func (w *wishes) handler() handlers.Handler {
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		give(o, w.sets[o], nil)
+		give(o, w.sets[o])
 	})}}
 }
 

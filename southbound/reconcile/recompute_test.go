@@ -27,7 +27,7 @@ func TestFullRecomputeComputesAFactOnceForEachSnapshot(t *testing.T) {
 			owners.Add(1)
 			time.Sleep(time.Millisecond) // so that changes arrive during a full recompute
 			r := rule(t, 1, fmt.Sprintf("table=0,priority=%d,actions=drop", networks.Of(db, "")))
-			give(flow.Owner("count/"+n.ID), flow.Set{Rules: []flow.Rule{r}}, nil)
+			give(flow.Owner("count/"+n.ID), flow.Set{Rules: []flow.Rule{r}})
 		})
 		w := newWorld(t, func(c *Config) {
 			c.Handlers, c.FullAuditInterval = []handlers.Handler{{Name: "count", Each: []handlers.Each{reader}}}, 5*time.Millisecond

@@ -173,9 +173,9 @@ func TestCountersOfARealSwitchArriveInTheGauges(t *testing.T) {
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br-int", gw1Switch, "vm", "int-to-ext")
 	var set flow.Set
-	handlers.Compute(w.db.Snapshot().View, func(o flow.Owner, s flow.Set, waiting []handlers.Waiting) {
-		if len(waiting) > 0 {
-			t.Fatalf("%s waits for %v", o, waiting)
+	handlers.Compute(w.db.Snapshot().View, func(o flow.Owner, s flow.Set) {
+		if len(s.Problems) > 0 {
+			t.Fatalf("%s waits for %v", o, s.Problems)
 		}
 		if o == "snat/r1" {
 			set = s

@@ -45,10 +45,10 @@ func (f *Follower) Update() {
 		before := u.Data
 		u.Data = nil
 		if !u.Gone() {
-			f.units.Compute(u, func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
+			f.units.Compute(u, func(o flow.Owner, set flow.Set) {
 				f.Computed = append(f.Computed, o)
 				u.Data, given[o] = append(u.Data, o), true
-				f.Sets[o] = Text(set, waiting)
+				f.Sets[o] = Text(set)
 			})
 		}
 		for _, o := range before {
@@ -67,8 +67,8 @@ func (f *Follower) Update() {
 // FromScratch computes what all owners have from the state alone.
 func FromScratch(db state.View, hs ...handlers.Handler) map[flow.Owner]string {
 	sets := map[flow.Owner]string{}
-	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
-		if text := Text(set, waiting); text != "" {
+	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set) {
+		if text := Text(set); text != "" {
 			sets[o] = text
 		}
 	}, hs...)
@@ -78,7 +78,7 @@ func FromScratch(db state.View, hs ...handlers.Handler) map[flow.Owner]string {
 // Text writes what an owner has, one line each in order: the switch (its datapath
 // id without leading zeros) and the rule or group, its announcement, and what the
 // owner waits for.
-func Text(set flow.Set, waiting []handlers.Waiting) string {
+func Text(set flow.Set) string {
 	var lines []string
 	for _, r := range set.Rules {
 		lines = append(lines, fmt.Sprintf("%x %s", uint64(r.Switch), r))
@@ -94,8 +94,8 @@ func Text(set flow.Set, waiting []handlers.Waiting) string {
 	for _, g := range set.Groups {
 		lines = append(lines, fmt.Sprintf("%x %s", uint64(g.Switch), g))
 	}
-	for _, x := range waiting {
-		lines = append(lines, "waits for "+string(x))
+	for _, p := range set.Problems {
+		lines = append(lines, "waits for "+p.Message)
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")

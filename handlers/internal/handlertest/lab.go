@@ -118,7 +118,7 @@ func (l *Lab) Computes(change func()) []flow.Owner {
 
 // Set computes what an owner must have.
 func (l *Lab) Set(owner flow.Owner, h handlers.Handler) (out flow.Set) {
-	handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set, _ []handlers.Waiting) {
+	handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		if o == owner {
 			out = set
 		}

@@ -72,9 +72,9 @@ func newFabric(c *cluster) *fabric {
 	if c.sharedRules {
 		db = db.SharingRules()
 	}
-	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set, waiting []handlers.Waiting) {
-		if slices.ContainsFunc(waiting, func(w handlers.Waiting) bool { return !strings.Contains(string(w), missingPolicy) }) {
-			c.T.Errorf("%s waits for %v", o, waiting)
+	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set) {
+		if slices.ContainsFunc(set.Problems, func(p *model.Problem) bool { return !strings.Contains(p.Message, missingPolicy) }) {
+			c.T.Errorf("%s waits for %v", o, set.Problems)
 		}
 		for _, r := range set.Rules {
 			for _, r.Switch = range switchesOf(db, r) {

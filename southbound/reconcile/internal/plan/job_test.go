@@ -31,7 +31,7 @@ type planner struct {
 
 func portRules(db state.View, p *model.Port, give desired.Give) {
 	r := flow.Rule{Switch: 1, Table: 100, Match: flow.Match{EthDst: p.MAC}}
-	give(desired.OwnerOf("fixed", p.Key()), flow.Set{Rules: []flow.Rule{r}}, nil)
+	give(desired.OwnerOf("fixed", p.Key()), flow.Set{Rules: []flow.Rule{r}})
 	n := db.Network(p.NetworkID)
 	if n == nil {
 		return
@@ -47,7 +47,7 @@ func portRules(db state.View, p *model.Port, give desired.Give) {
 		r.Priority += uint16(router.MAC[5])
 	}
 	shared := flow.Rule{Table: 101, Match: r.Match, Shared: &flow.Sharing{Scope: maskScope(n.ID)}}
-	give(desired.OwnerOf("port", p.Key()), flow.Set{Rules: []flow.Rule{r, shared}}, nil)
+	give(desired.OwnerOf("port", p.Key()), flow.Set{Rules: []flow.Rule{r, shared}})
 }
 
 // maskScope has the switches whose bits are set in the MTU of the network with its name.
@@ -321,7 +321,7 @@ func TestVerificationFindsAndRepairsAMissedChange(t *testing.T) {
 func TestOnlySwitchesWhoseRulesChangeGetAVersion(t *testing.T) {
 	copies := desired.For(func(_ state.View, n *model.Network, emit desired.Give) {
 		rules := []flow.Rule{{Switch: 1}, {Switch: 2, Priority: uint16(n.MTU)}, {Switch: 3}}
-		emit("a", flow.Set{Rules: rules}, nil)
+		emit("a", flow.Set{Rules: rules})
 	})
 	p := plannerOf(t, state.New(), desired.Handler{Each: []desired.Each{copies}})
 	p.put(jobNetwork(0, 0))

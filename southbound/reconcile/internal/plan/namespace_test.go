@@ -155,7 +155,7 @@ var nodeHandler = desired.Handler{Each: []desired.Each{desired.For(func(db state
 	for n := range db.Networks() {
 		set.Rules = append(set.Rules, flow.Rule{Switch: 1, Table: nodeTable, Priority: uint16(n.MTU)})
 	}
-	emit("node", set, nil)
+	emit("node", set)
 })}}
 
 func TestANodeKeepsTheRulesThatAnotherTeamStillNeeds(t *testing.T) {

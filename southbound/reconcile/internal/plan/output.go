@@ -51,10 +51,10 @@ func (o *output) all() []placement {
 // collect encodes what some handlers emit. What equals the former output is taken from there, so pointers tell what has changed.
 func (p *Planner) collect(former *output, run func(desired.Give)) (_ *output, rules int) {
 	out := &output{placements: make([]placement, 0, len(former.all()))}
-	run(func(owner flow.Owner, set flow.Set, waiting []desired.Waiting) {
+	run(func(owner flow.Owner, set flow.Set) {
 		p.cfg.Computed.Inc()
 		rules += len(set.Rules)
-		for _, problem := range desired.ProblemsOf(set, waiting) {
+		for _, problem := range set.Problems {
 			out.problems = append(out.problems, Problem{owner, problem})
 		}
 		var conflicts []string
