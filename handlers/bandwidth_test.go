@@ -12,6 +12,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -28,7 +29,7 @@ func kbps(ingress, egress int32) model.Bandwidth {
 func limitsOf(t *testing.T, l *handlertest.Lab, owner flow.Owner) (limits []string) {
 	t.Helper()
 	users := map[string]flow.Owner{}
-	handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
+	desired.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			if r.Table <= flow.TableMetered {
 				continue
@@ -62,7 +63,7 @@ func TestAPortOverridesTheBandwidthOfItsNetworkForEachDirection(t *testing.T) {
 	} {
 		put(l, l.DB.Snapshot().Network("flat1"), func(n *model.Network) { n.Bandwidth = c.network })
 		put(l, p, func(p *model.Port) { p.Bandwidth = c.port })
-		if got := limitsOf(t, l, handlers.OwnerOf("switching", "port", p.Key())); !slices.Equal(got, c.want) {
+		if got := limitsOf(t, l, desired.OwnerOf("switching", "port", p.Key())); !slices.Equal(got, c.want) {
 			t.Errorf("network %v, port %v: limits %q, want %q", c.network.Rates(), c.port.Rates(), got, c.want)
 		}
 	}
@@ -93,7 +94,7 @@ func TestATenantCannotChooseAMACThatSharesAnothersMeter(t *testing.T) {
 				p := handlertest.Port(0, "flat1", "", workers[i])
 				p.MAC, p.Bandwidth = mac, kbps(10, 20)
 				l.Put(p)
-				if len(limitsOf(t, l, handlers.OwnerOf("switching", "port", p.Key()))) < 2 {
+				if len(limitsOf(t, l, desired.OwnerOf("switching", "port", p.Key()))) < 2 {
 					t.Errorf("port %d has no limits", i)
 				}
 				alone[handlers.FirstMeterOf(l.DB.Snapshot().View, &model.Port{MAC: mac, DeviceID: "elsewhere"}, "elsewhere")] = true

@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -35,7 +36,7 @@ func newBalancedCloud(t *testing.T) *handlertest.Lab {
 }
 
 func rulesOn(l *handlertest.Lab, sw model.DPID) (rules []flow.Rule) {
-	handlers.Compute(l.DB.Snapshot().View, func(_ flow.Owner, set flow.Set) {
+	desired.Compute(l.DB.Snapshot().View, func(_ flow.Owner, set flow.Set) {
 		rules = append(rules, slices.DeleteFunc(slices.Clone(set.Rules), func(r flow.Rule) bool { return r.Switch != sw })...)
 	}, all.Handlers()...)
 	return rules

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -52,7 +52,7 @@ func TestTheRulesOfAVMsNodeNeedNoGateway(t *testing.T) {
 	l := distributedState(t, 2)
 	node := l.DB.Snapshot().Node("w1")
 	rulesOnNode := func() (rules []string) {
-		handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
+		desired.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 			if o == "fip/f1" && len(set.Problems) > 0 {
 				t.Errorf("the floating IP waits for %v", set.Problems)
 			}

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 )
 
 func TestADuplicateChangesNoRuleOfTheOlderObject(t *testing.T) {
@@ -77,7 +77,7 @@ func TestRoutersFloatingIPsAndBalancersFollowAVirtualAddress(t *testing.T) {
 		holder, other := x[0], x[1]
 		l.EditStatus(other, func(st *model.PortStatus) { st.VirtualIPs = nil })
 		l.EditStatus(holder, func(st *model.PortStatus) { st.VirtualIPs = []netip.Addr{ip} })
-		for _, owner := range []string{"snat/r1/port/", "fip/f", string(handlers.OwnerOf("lb", "lb-net1", "member"))} {
+		for _, owner := range []string{"snat/r1/port/", "fip/f", string(desired.OwnerOf("lb", "lb-net1", "member"))} {
 			if got := strings.Join(l.Lines(owner), "\n"); !strings.Contains(got, "nw_dst=10.10.0.100,actions=set_field:"+holder+"->eth_dst") {
 				t.Errorf("%s doesn't deliver to %s:\n%s", owner, holder, got)
 			}

@@ -14,6 +14,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -40,9 +41,9 @@ func bridgeNames(db state.View) map[model.DPID]string {
 }
 
 // dump prints a handler's rules and groups by bridge and owner, in the order in which a packet meets them.
-func dump(t *testing.T, db state.View, h handlers.Handler) string {
+func dump(t *testing.T, db state.View, h desired.Handler) string {
 	names, sections := bridgeNames(db), map[string]string{}
-	handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+	desired.Compute(db, func(o flow.Owner, set flow.Set) {
 		if len(set.Problems) != 0 {
 			t.Errorf("%s waits for %v: the example is not whole", o, set.Problems)
 		}

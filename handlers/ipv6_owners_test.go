@@ -13,6 +13,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -21,7 +22,7 @@ func TestNoOwnerOfIPv6HasARuleForIPv4(t *testing.T) {
 	checked := map[string]bool{}
 	check := func(fatalf func(string, ...any), db state.View) {
 		for _, h := range all.Handlers() {
-			handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+			desired.Compute(db, func(o flow.Owner, set flow.Set) {
 				if !strings.HasSuffix(string(o), "/"+handlers.IPv6Owner) {
 					return
 				}

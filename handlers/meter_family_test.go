@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 func TestIPPacketsReachTheControllerOnlyThroughAMeter(t *testing.T) {
 	metered := map[uint16]int{}
-	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
+	desired.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			punts := slices.ContainsFunc(r.Actions, func(a flow.Action) bool {
 				out, ok := a.(flow.Output)

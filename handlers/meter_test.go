@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -13,7 +13,7 @@ import (
 // through the tables in order, and ends at the first rule that is refused.
 func TestRulesWithAMeterAreInTheLastTables(t *testing.T) {
 	metered := 0
-	handlers.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
+	desired.Compute(guardedPageState(t).DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			meter := slices.ContainsFunc(r.Actions, func(a flow.Action) bool { _, ok := a.(flow.Meter); return ok })
 			if meter {

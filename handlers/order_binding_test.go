@@ -14,6 +14,7 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -151,7 +152,7 @@ func TestNoTwoRulesOfAWorkerDisagreeAboutAFrame(t *testing.T) {
 		}
 		owners, first := map[place]flow.Owner{}, map[place]flow.Rule{}
 		var rules []flow.Rule
-		handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+		desired.Compute(db, func(o flow.Owner, set flow.Set) {
 			for _, r := range set.Rules {
 				at := place{r.Switch, r.Key()}
 				switch other, taken := first[at]; {
@@ -196,7 +197,7 @@ func TestRandomStatesReachEveryTable(t *testing.T) {
 			w.populate()
 			db := w.db.Snapshot().View
 			onWorker := workerBridges(db)
-			handlers.Compute(db, func(_ flow.Owner, set flow.Set) {
+			desired.Compute(db, func(_ flow.Owner, set flow.Set) {
 				for _, r := range set.Rules {
 					reached[place{onWorker[r.Switch], r.Table}], reached[place{onWorker[r.Switch], r.Goto}] = true, true
 				}

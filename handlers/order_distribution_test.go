@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -56,7 +57,7 @@ func TestOnlyTheNodeThatAFloatingIPShowsAnswersForIt(t *testing.T) {
 			if node := handlers.AnsweringNode(db, db.FloatingIP("f1")); sites[0].Hostname != node {
 				t.Fatalf("it shows %q, and %q answers", node, sites[0].Hostname)
 			}
-			handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+			desired.Compute(db, func(o flow.Owner, set flow.Set) {
 				for _, r := range set.Rules {
 					switch {
 					case o != "fip/f1" || r.Announce == nil:

@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -30,7 +31,7 @@ func TestNoRuleOfAGatewayDisagreesWithWhatARouterDoesBeyondTranslation(t *testin
 		}
 		owners, first := map[place]flow.Owner{}, map[place]flow.Rule{}
 		var rules []flow.Rule
-		handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+		desired.Compute(db, func(o flow.Owner, set flow.Set) {
 			for _, r := range set.Rules {
 				at := place{r.Switch, r.Key()}
 				switch other, taken := first[at]; {

@@ -11,12 +11,12 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -559,7 +559,7 @@ func TestEveryRuleOfARandomStateIsValidAndSaidOnceByItsOwner(t *testing.T) {
 			w.step()
 		}
 		given := map[flow.Owner]bool{}
-		handlers.Compute(w.db.Snapshot().View, func(o flow.Owner, set flow.Set) {
+		desired.Compute(w.db.Snapshot().View, func(o flow.Owner, set flow.Set) {
 			if given[o] {
 				t.Fatalf("two objects give rules to %s", o)
 			}
@@ -596,7 +596,7 @@ func TestEveryOwnerExistsForAnObject(t *testing.T) {
 		w.write(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 		w.write(&model.SecurityGroup{ID: "a/b"})
 		db := w.db.Snapshot().View
-		handlers.Compute(db, func(o flow.Owner, _ flow.Set) {
+		desired.Compute(db, func(o flow.Owner, _ flow.Set) {
 			for _, kind := range model.WantedKinds {
 				if slices.ContainsFunc(db.Keys(kind), func(key string) bool { return all.OwnersOf(kind, key)(o) }) {
 					return

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/handlers"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -17,7 +17,7 @@ func TestOwnersAreNamedByHandlerAndObject(t *testing.T) {
 		"snat/a%2Fb":                     {"a/b"},
 		"snat/..%2Fx":                    {"../x"},
 	} {
-		if got := handlers.OwnerOf("snat", parts...); got != want {
+		if got := desired.OwnerOf("snat", parts...); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -26,7 +26,7 @@ func TestOwnersAreNamedByHandlerAndObject(t *testing.T) {
 func TestOwnersOfDifferentObjectsDiffer(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := rapid.SliceOfN(rapid.String(), 1, 3).Draw(t, "parts")
-		got, ok := handlers.OwnerParts("snat", handlers.OwnerOf("snat", parts...))
+		got, ok := desired.OwnerParts("snat", desired.OwnerOf("snat", parts...))
 		if !ok || !slices.Equal(got, parts) {
 			t.Fatalf("%q became %q, %v", parts, got, ok)
 		}
@@ -35,7 +35,7 @@ func TestOwnersOfDifferentObjectsDiffer(t *testing.T) {
 
 func TestOtherOwnersHaveNoParts(t *testing.T) {
 	for _, o := range []flow.Owner{"", "snat", "snatch/r1", "network/r1", "snat/%zz"} {
-		if parts, ok := handlers.OwnerParts("snat", o); ok {
+		if parts, ok := desired.OwnerParts("snat", o); ok {
 			t.Errorf("%s has parts %q", o, parts)
 		}
 	}

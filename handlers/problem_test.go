@@ -5,9 +5,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -20,7 +20,7 @@ func TestEveryProblemOfARandomStateNamesItsCause(t *testing.T) {
 			w.step()
 		}
 		db := w.db.Snapshot().View
-		handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+		desired.Compute(db, func(o flow.Owner, set flow.Set) {
 			for _, p := range set.Problems {
 				if !p.Code.Waits() || p.Code == model.CodeWaiting || p.Cause.Kind == "" {
 					t.Fatalf("%s: %+v has no precise code or no cause", o, *p)

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -73,7 +73,7 @@ func TestTheDumpsOfIPv6TunnelsAreWhatTheHandlersCompute(t *testing.T) {
 // computeAll returns the text of all rules, and of all that owners wait for.
 func computeAll(db state.View) (rules, waits string) {
 	var ruleText, waitText strings.Builder
-	handlers.Compute(db, func(_ flow.Owner, set flow.Set) {
+	desired.Compute(db, func(_ flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			ruleText.WriteString(r.String() + "\n")
 		}

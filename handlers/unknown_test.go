@@ -12,6 +12,7 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -53,7 +54,7 @@ func wholeState(t *testing.T) *handlertest.Lab {
 // Snat-T do, and take their place.
 func sending(t *testing.T, db state.Snapshot) map[string]bool {
 	out := map[string]bool{}
-	handlers.Compute(db.View, func(_ flow.Owner, set flow.Set) {
+	desired.Compute(db.View, func(_ flow.Owner, set flow.Set) {
 		for _, g := range set.Groups {
 			for _, b := range g.Buckets {
 				one := g

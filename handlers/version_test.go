@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -21,7 +22,7 @@ const versionsFile = "testdata/rules-versions.txt"
 func TestOtherRulesHaveAnotherVersion(t *testing.T) {
 	var lines []string
 	for _, db := range []state.Snapshot{wholeState(t).DB.Snapshot(), pageState(t).DB.Snapshot(), guardedPageState(t).DB.Snapshot()} {
-		handlers.Compute(db.View, func(_ flow.Owner, set flow.Set) {
+		desired.Compute(db.View, func(_ flow.Owner, set flow.Set) {
 			for _, r := range set.Rules {
 				lines = append(lines, fmt.Sprint(r.Switch, r))
 			}

@@ -40,7 +40,7 @@ import (
 
 // feature is one function of the network.
 type feature struct {
-	rules  func() handlers.Handler
+	rules  func() desired.Handler
 	owners []owner
 	// service, if set, creates what the feature runs on the leader during one term.
 	service func(env) service
@@ -275,8 +275,8 @@ var features = []feature{
 }
 
 // Handlers returns one of each handler.
-func Handlers() []handlers.Handler {
-	out := make([]handlers.Handler, len(features))
+func Handlers() []desired.Handler {
+	out := make([]desired.Handler, len(features))
 	for i, f := range features {
 		out[i] = f.rules()
 	}

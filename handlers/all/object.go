@@ -7,6 +7,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -19,7 +20,7 @@ func ObjectOf(o flow.Owner) (kind model.Kind, key, part string) {
 		if !x.reported {
 			continue
 		}
-		parts, _ := handlers.OwnerParts(handler, o)
+		parts, _ := desired.OwnerParts(handler, o)
 		at := slices.Index(strings.Split(x.pattern, "/"), "=")
 		if at >= len(parts) || !begins(name, x.pattern, url.PathEscape(parts[at])) {
 			continue

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -22,7 +22,7 @@ func TestOwnersTellTheirObject(t *testing.T) {
 		&model.FloatingIP{ID: "f2", RouterName: "r1", FloatingIP: netip.MustParseAddr("172.16.0.8"), VMName: new("vm")})
 	db := l.DB.Snapshot()
 	whole := map[string]bool{}
-	handlers.Compute(db.View, func(o flow.Owner, set flow.Set) {
+	desired.Compute(db.View, func(o flow.Owner, set flow.Set) {
 		kind, key, part := all.ObjectOf(o)
 		switch {
 		case kind == "" && len(set.Problems) == 0 && (strings.HasPrefix(string(o), "icmp/") || strings.HasPrefix(string(o), "external/")):
@@ -73,7 +73,7 @@ func TestOwnerNamesMapToObjects(t *testing.T) {
 // Rules of an owner that its feature does not declare are missing from `kvnet describe`.
 func TestEveryOwnerIsDeclared(t *testing.T) {
 	db := handlertest.NewCloud(t, all.Handlers()...).DB.Snapshot()
-	handlers.Compute(db.View, func(o flow.Owner, _ flow.Set) {
+	desired.Compute(db.View, func(o flow.Owner, _ flow.Set) {
 		for _, kind := range model.WantedKinds {
 			for s := range state.Objects(kind).In(db.View) {
 				if all.OwnersOf(kind, s.Key)(o) {

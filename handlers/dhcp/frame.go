@@ -71,7 +71,7 @@ func (q request) frame(r *reply) ([]byte, error) {
 		dst, ip = packet.Broadcast, net.IPv4bcast
 	}
 	to, _ := netip.AddrFromSlice(ip.To4())
-	return packet.IPv4{
+	return packet.IP{
 		Link: packet.Ethernet{Src: serverMAC, Dst: dst, VLAN: q.tag},
 		Src:  r.server, Dst: to, Protocol: flow.ProtoUDP, TTL: ttl,
 	}.Frame(&layers.UDP{SrcPort: serverPort, DstPort: clientPort}, r.encode())

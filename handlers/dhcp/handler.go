@@ -9,6 +9,7 @@ import (
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -16,8 +17,8 @@ import (
 const Name = "dhcp"
 
 // New makes the handler. It has an owner for each port that kvnet serves.
-func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{rule.For(requests)}}
+func New() desired.Handler {
+	return desired.Handler{Name: Name, Each: []desired.Each{rule.For(requests)}}
 }
 
 // requests sends a port's DHCP requests to the controller, and nowhere else: no other server can answer them.

@@ -18,6 +18,7 @@ import (
 	"kvnet/internal/localdns"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -58,8 +59,8 @@ func lease(priority uint16, holder reg.Value) flow.Lease {
 }
 
 // New makes the handler. It has owners for the networks with a dnsDomain, their ports and their workers.
-func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{rule.For(node), rule.ForFamilies(network), rule.For(port)}}
+func New() desired.Handler {
+	return desired.Handler{Name: Name, Each: []desired.Each{rule.For(node), rule.ForFamilies(network), rule.For(port)}}
 }
 
 // hasNames reports whether a network has a dnsDomain.

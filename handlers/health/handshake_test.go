@@ -46,7 +46,7 @@ func (m *scripted) PacketThrough(_ context.Context, sw model.DPID, _ []flow.Acti
 		return nil
 	}
 	out.Ack, out.SrcPort, out.DstPort = out.Ack+in.Seq, out.SrcPort+in.DstPort, in.SrcPort
-	response, err := packet.IPv4{Link: packet.Ethernet{Dst: d.Link.Src}, Src: d.Dst, Dst: d.Src, Protocol: flow.ProtoTCP, TTL: 64}.Frame(out, nil)
+	response, err := packet.IP{Link: packet.Ethernet{Dst: d.Link.Src}, Src: d.Dst, Dst: d.Src, Protocol: flow.ProtoTCP, TTL: 64}.Frame(out, nil)
 	m.checker.HandlePacketIn(sw, 1, response)
 	return err
 }

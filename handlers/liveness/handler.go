@@ -18,8 +18,8 @@ const Name = desired.ProbeHandler
 
 // New makes the handler of the rule that brings answers to a gateway's own questions to
 // the controller. Each gateway has one, because any of them may have to ask.
-func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{rule.For(node)}}
+func New() desired.Handler {
+	return desired.Handler{Name: Name, Each: []desired.Each{rule.For(node)}}
 }
 
 // node sends the leader the ARP replies to the gateway's own MAC and to no address, which only a probe brings about.

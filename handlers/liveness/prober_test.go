@@ -15,10 +15,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/southbound/packet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,7 +47,7 @@ type lab struct {
 	mu      sync.Mutex
 	began   time.Time
 	sent    []time.Duration // questions, not those of gw2 to itself
-	answers func(port string, asked arp.Packet) []arp.Packet
+	answers func(port string, asked packet.ARP) []packet.ARP
 	deaf    bool // answers don't come from gw2 to the server
 	fail    int  // packets that can't be sent
 	others  bool // another server hears gw1
@@ -62,13 +62,13 @@ func (l *lab) PacketOut(_ context.Context, sw model.DPID, port string, frame []b
 		l.fail--
 		return errors.New("the queue is full")
 	}
-	a, err := arp.Parse(frame)
-	if err != nil || sw != asking || a.Op != arp.Request || a.SenderMAC != askingMAC || a.SenderIP != netip.IPv4Unspecified() {
+	a, err := packet.ParseARP(frame)
+	if err != nil || sw != asking || a.Op != packet.ARPRequest || a.SenderMAC != askingMAC || a.SenderIP != netip.IPv4Unspecified() {
 		l.t.Errorf("asked %+v by switch %s, %v", a, sw, err)
 	}
 	if a.TargetIP == upstreamIP {
 		if port == outer && model.MAC(frame[:6]) == upstreamMAC && !l.noWitness {
-			go l.arrive(arp.ReplyFrame(arp.Packet{SenderMAC: upstreamMAC, SenderIP: upstreamIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
+			go l.arrive(packet.ReplyFrame(packet.ARP{SenderMAC: upstreamMAC, SenderIP: upstreamIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
 		}
 		return nil
 	}
@@ -77,7 +77,7 @@ func (l *lab) PacketOut(_ context.Context, sw model.DPID, port string, frame []b
 	}
 	l.sent = append(l.sent, time.Since(l.began))
 	for _, answer := range l.answers(port, a) {
-		go l.arrive(arp.ReplyFrame(answer))
+		go l.arrive(packet.ReplyFrame(answer))
 	}
 	return nil
 }
@@ -112,19 +112,19 @@ func (l *lab) arrive(frame []byte) {
 }
 
 // served is the answer of the old gateway to what arrives by port.
-func served(port string, a arp.Packet) []arp.Packet {
+func served(port string, a packet.ARP) []packet.ARP {
 	mac := oldMAC
 	if port == inner {
 		mac = routerMAC
 	}
-	return []arp.Packet{{SenderMAC: mac, SenderIP: a.TargetIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}}
+	return []packet.ARP{{SenderMAC: mac, SenderIP: a.TargetIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}}
 }
 
-func silence(string, arp.Packet) []arp.Packet { return nil }
+func silence(string, packet.ARP) []packet.ARP { return nil }
 
 // only answers on one side.
-func only(side string) func(string, arp.Packet) []arp.Packet {
-	return func(port string, a arp.Packet) []arp.Packet {
+func only(side string) func(string, packet.ARP) []packet.ARP {
+	return func(port string, a packet.ARP) []packet.ARP {
 		if port != side {
 			return nil
 		}
@@ -207,17 +207,17 @@ func (l *lab) expect(after time.Duration, want decide.Answer) {
 
 func TestASilentGatewayIsAskedOnAllNetworks(t *testing.T) {
 	for name, c := range map[string]struct {
-		answers func(string, arp.Packet) []arp.Packet
+		answers func(string, packet.ARP) []packet.ARP
 		want    decide.Answer
 	}{
 		"it answers everywhere":   {served, decide.Serves},
 		"it answers nowhere":      {silence, decide.Fails},
 		"it answers only outside": {only(outer), decide.Fails},
 		"it answers only inside":  {only(inner), decide.Fails},
-		"another machine's answers": {func(p string, a arp.Packet) []arp.Packet {
+		"another machine's answers": {func(p string, a packet.ARP) []packet.ARP {
 			a.SenderMAC = askingMAC
 			a.SenderIP = a.TargetIP
-			return []arp.Packet{a}
+			return []packet.ARP{a}
 		}, decide.Fails},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -309,7 +309,7 @@ func TestAGatewayIsAskedForWhatItHadWhenItFellSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, nil)
 		l.connect(old)
-		l.answers = func(port string, a arp.Packet) []arp.Packet {
+		l.answers = func(port string, a packet.ARP) []packet.ARP {
 			if a.TargetIP != snatIP && a.TargetIP != gatewayIP {
 				return nil
 			}

@@ -5,13 +5,13 @@ import (
 	"net/netip"
 
 	"kvnet/handlers"
-	"kvnet/handlers/arp"
 	"kvnet/handlers/network"
 	"kvnet/handlers/snat"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 )
 
 // voice is an address for which a gateway answers ARP on behalf of a router.
@@ -75,7 +75,7 @@ func questionFor(snap state.Snapshot, asker *model.Node, v voice) (q question, o
 	}
 	// From the router's MAC the answer would never arrive: switches on the way have
 	// learned that it is at the gateway that is asked.
-	q.frame = arp.Tagged(arp.ProbeFrame(handlers.ExternalMAC(db, asker), v.mac, v.ip), v.tag)
+	q.frame = packet.Tagged(packet.ProbeFrame(handlers.ExternalMAC(db, asker), v.mac, v.ip), v.tag)
 	q.sign = sign{asker.GatewayDPID(), v.ip, v.mac, v.tag}
 	return q, len(q.ports) > 0
 }
@@ -88,6 +88,6 @@ func echo(db state.View, asker *model.Node, number uint32) question {
 	ip := netip.AddrFrom4([4]byte{0, byte(number >> 16), byte(number >> 8), byte(number)})
 	return question{
 		sign:  sign{sw: asker.GatewayDPID(), ip: ip, mac: own},
-		frame: arp.ReplyFrame(arp.Packet{SenderMAC: own, SenderIP: ip, TargetMAC: own, TargetIP: netip.IPv4Unspecified()}),
+		frame: packet.ReplyFrame(packet.ARP{SenderMAC: own, SenderIP: ip, TargetMAC: own, TargetIP: netip.IPv4Unspecified()}),
 	}
 }

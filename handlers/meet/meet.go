@@ -3,8 +3,8 @@ package meet
 import (
 	"fmt"
 
-	"kvnet/handlers"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -36,9 +36,9 @@ var asInTheOriginal = map[[2]string]string{
 // place only that of the first owner counts, as on the switch. accepted are pairs that
 // meet in the original too, with their kinds in the order of the list, unknown all
 // others.
-func Find(db state.View, hs ...handlers.Handler) (unknown, accepted []Pair) {
+func Find(db state.View, hs ...desired.Handler) (unknown, accepted []Pair) {
 	claims := map[place]claim{}
-	handlers.Compute(db, func(o flow.Owner, set flow.Set) {
+	desired.Compute(db, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			at := placeOf(r)
 			if c, ok := claims[at]; !ok || o < c.owner {
@@ -83,13 +83,13 @@ func placeOf(r flow.Rule) place { return place{uint64(r.Switch), r.Key()} }
 
 // kindOf names the rules that may meet others; "" are those that must not.
 func kindOf(o flow.Owner, r flow.Rule) string {
-	if parts, ok := handlers.OwnerParts("lb", o); ok {
+	if parts, ok := desired.OwnerParts("lb", o); ok {
 		if len(parts) == 1 && r.Table == flow.TableGwEntry && r.Match.EthType == flow.EthTypeARP {
 			return "L-2"
 		}
 		return ""
 	}
-	if _, ok := handlers.OwnerParts("snat", o); ok && r.Table == flow.TableGwEntry && r.Priority == flow.PriorityStatefulSNAT {
+	if _, ok := desired.OwnerParts("snat", o); ok && r.Table == flow.TableGwEntry && r.Priority == flow.PriorityStatefulSNAT {
 		if r.Match.EthDst.IsZero() {
 			return "Snat-D"
 		}

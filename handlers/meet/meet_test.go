@@ -3,15 +3,15 @@ package meet
 import (
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 // handler has a rule for each owner.
-func handler(claims map[flow.Owner]string) handlers.Handler {
-	return handlers.Handler{Each: []handlers.Each{handlers.For(func(_ state.View, _ *model.Node, give handlers.Give) {
+func handler(claims map[flow.Owner]string) desired.Handler {
+	return desired.Handler{Each: []desired.Each{desired.For(func(_ state.View, _ *model.Node, give desired.Give) {
 		for o, text := range claims {
 			r, err := flow.ParseRule(text)
 			if err != nil {

@@ -8,14 +8,15 @@ import (
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 )
 
 const name = "network"
 
 // New makes the handler that attaches routers to their internal networks. It has an owner for each
 // router, and for each of its networks.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(router), rule.ForEach(internal, gateways), rule.For(standIn)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.ForFamilies(router), rule.ForEach(internal, gateways), rule.For(standIn)}}
 }
 
 func internal(r *model.Router) []string { return r.Internal }

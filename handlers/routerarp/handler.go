@@ -6,6 +6,7 @@ import (
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -14,8 +15,8 @@ const Name = "routerarp"
 
 // New makes the handler of the rules that bring ARP packets and neighbour advertisements of upstream
 // routers to the controller.
-func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{rule.For(router), rule.For(gateway)}}
+func New() desired.Handler {
+	return desired.Handler{Name: Name, Each: []desired.Each{rule.For(router), rule.For(gateway)}}
 }
 
 // router computes the rules of one router. They stay when the MAC is known, so that a

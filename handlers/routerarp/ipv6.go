@@ -6,13 +6,12 @@ import (
 	"github.com/mdlayher/ndp"
 
 	"kvnet/handlers"
-	"kvnet/handlers/arp"
 	"kvnet/handlers/internal/offload"
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
-	frames "kvnet/southbound/packet"
+	"kvnet/southbound/packet"
 )
 
 // An IPv6 upstream router is probed in the same rounds, by neighbour solicitations. The switch learns its MAC itself, so
@@ -55,13 +54,13 @@ func (p *path) solicitations() (out [][]byte) {
 			break
 		}
 	}
-	to, link := p.hop.ip, frames.Ethernet{Src: p.mac, Dst: p.responder}
+	to, link := p.hop.ip, packet.Ethernet{Src: p.mac, Dst: p.responder}
 	if p.responder.IsZero() {
-		to = frames.SolicitedNode(to)
-		link.Dst = frames.MulticastMAC(to)
+		to = packet.SolicitedNode(to)
+		link.Dst = packet.MulticastMAC(to)
 	}
 	for _, source := range sources {
-		frame, _ := frames.NDFrame(link, source, to, &ndp.NeighborSolicitation{ // it fails only for IPv4 addresses
+		frame, _ := packet.NDFrame(link, source, to, &ndp.NeighborSolicitation{ // it fails only for IPv4 addresses
 			TargetAddress: p.hop.ip, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: p.mac[:]}},
 		})
 		out = append(out, frame)
@@ -70,12 +69,12 @@ func (p *path) solicitations() (out [][]byte) {
 }
 
 // parseReply returns an ARP packet, or a neighbour advertisement as the reply to a probe.
-func parseReply(frame []byte) (arp.Packet, bool) {
-	d, _ := frames.ParseIP(frame)
+func parseReply(frame []byte) (packet.ARP, bool) {
+	d, _ := packet.ParseIP(frame)
 	if m, ok := d.ND().(*ndp.NeighborAdvertisement); ok {
-		a := arp.Packet{Op: arp.Reply, VLAN: d.Link.VLAN, SenderMAC: d.Link.Src, SenderIP: m.TargetAddress, TargetIP: netip.IPv6Unspecified()}
+		a := packet.ARP{Op: packet.ARPReply, VLAN: d.Link.VLAN, SenderMAC: d.Link.Src, SenderIP: m.TargetAddress, TargetIP: netip.IPv6Unspecified()}
 		return a, m.Solicited
 	}
-	a, err := arp.Parse(frame)
+	a, err := packet.ParseARP(frame)
 	return a, err == nil
 }

@@ -4,15 +4,15 @@ import (
 	"context"
 	"time"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
+	"kvnet/southbound/packet"
 )
 
 // judge looks at an ARP packet. Only an answer that was asked for counts, so that
 // nobody takes the upstream router's place by speaking unasked (row A-2 of
 // docs/develop/deviations.md); what is said unasked makes the prober ask (row A-4).
-func (w *work) judge(pk packet) {
-	if pk.arp.Op == arp.Reply && pk.arp.TargetIP.IsUnspecified() {
+func (w *work) judge(pk packetIn) {
+	if pk.arp.Op == packet.ARPReply && pk.arp.TargetIP.IsUnspecified() {
 		w.probeReply(pk)
 		return
 	}
@@ -25,16 +25,16 @@ func (w *work) judge(pk packet) {
 		if p.learning || !w.cameBy(pk, p.target.port, p.target.vlan) {
 			continue
 		}
-		if pk.arp.Op == arp.Reply && pk.arp.TargetIP == p.target.snat {
+		if pk.arp.Op == packet.ARPReply && pk.arp.TargetIP == p.target.snat {
 			w.answer(p, mac, now)
-		} else if pk.arp.Gratuitous() || pk.arp.Op == arp.Request {
+		} else if pk.arp.Gratuitous() || pk.arp.Op == packet.ARPRequest {
 			w.hint(p, mac, now)
 		}
 	}
 }
 
 // cameBy reports whether a packet has entered by a port and with a tag.
-func (w *work) cameBy(pk packet, port string, vlan uint16) bool {
+func (w *work) cameBy(pk packetIn, port string, vlan uint16) bool {
 	p := w.snap.SwitchPort(pk.sw, port)
 	return p != nil && p.Number == pk.inPort && pk.arp.VLAN == vlan
 }

@@ -13,7 +13,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
-	frames "kvnet/southbound/packet"
+	"kvnet/southbound/packet"
 )
 
 // lan runs a Prober in fake time against simulated gateways and an upstream router.
@@ -26,7 +26,7 @@ type lan struct {
 	mu       sync.Mutex
 	revision int64
 	wire
-	probes, requests []frames.ARP
+	probes, requests []packet.ARP
 	broadcasts       int
 	seen             []string // every different observation
 }
@@ -120,7 +120,7 @@ func (l *lan) PacketIntoTables(_ context.Context, sw model.DPID, frame []byte) e
 func (l *lan) PacketOut(_ context.Context, sw model.DPID, _ string, frame []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a, _ := frames.ParseARP(frame)
+	a, _ := packet.ParseARP(frame)
 	to, isProbe := model.MAC(frame[:6]), a.SenderIP.IsUnspecified()
 	if own := gatewayMAC(int(sw - 0xa0)); a.SenderMAC != own || model.MAC(frame[6:12]) != own {
 		l.t.Errorf("switch %s sends from another MAC than its own: %x", sw, frame)
@@ -130,13 +130,13 @@ func (l *lan) PacketOut(_ context.Context, sw model.DPID, _ string, frame []byte
 	} else {
 		l.requests = append(l.requests, a)
 	}
-	if to == frames.Broadcast {
+	if to == packet.Broadcast {
 		l.broadcasts++
 	}
 	var replies [][]byte
 	for _, mac := range l.hosts {
-		if !l.cut[sw] && (!isProbe || !l.ignoresProbes) && (to == mac || to == frames.Broadcast) {
-			replies = append(replies, frames.ReplyFrame(frames.ARP{SenderMAC: mac, SenderIP: peerIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
+		if !l.cut[sw] && (!isProbe || !l.ignoresProbes) && (to == mac || to == packet.Broadcast) {
+			replies = append(replies, packet.ReplyFrame(packet.ARP{SenderMAC: mac, SenderIP: peerIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
 		}
 	}
 	l.deliver(sw, patchNo, replies...)

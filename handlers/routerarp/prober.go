@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/packet"
 )
 
 // Sender sends frames. It must not block: it queues the frame or fails.
@@ -65,16 +65,16 @@ type ProberConfig struct {
 // docs/develop/deviations.md).
 type Prober struct {
 	config  ProberConfig
-	queue   chan packet
+	queue   chan packetIn
 	running atomic.Bool
 	dropped atomic.Uint64
 }
 
-// packet is an ARP packet that came to the controller.
-type packet struct {
+// packetIn is an ARP packet that came to the controller.
+type packetIn struct {
 	sw     model.DPID
 	inPort uint32
-	arp    arp.Packet
+	arp    packet.ARP
 }
 
 // NewProber makes a Prober.
@@ -85,7 +85,7 @@ func NewProber(c ProberConfig) *Prober {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	return &Prober{config: c, queue: make(chan packet, c.QueueLen)}
+	return &Prober{config: c, queue: make(chan packetIn, c.QueueLen)}
 }
 
 // HandlePacketIn takes in a packet that the rules of this handler or of package liveness have sent. It never blocks;
@@ -100,7 +100,7 @@ func (p *Prober) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 		return
 	}
 	select {
-	case p.queue <- packet{sw, inPort, a}:
+	case p.queue <- packetIn{sw, inPort, a}:
 	default:
 		p.dropped.Add(1)
 	}

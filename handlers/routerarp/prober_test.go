@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/packet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -145,8 +145,8 @@ func reply(mac model.MAC) []byte { return arpReply(mac, peerIP, snatIP) }
 
 // arpReply makes a reply from a request, by changing operation and target.
 func arpReply(mac model.MAC, from, to netip.Addr) []byte {
-	b := arp.RequestFrame(mac, from, to)
-	b[21] = byte(arp.Reply)
+	b := packet.RequestFrame(mac, from, to)
+	b[21] = byte(packet.ARPReply)
 	return b
 }
 
@@ -181,7 +181,7 @@ func TestAsksOftenAtFirstThenEachMinuteUntilTheAnswer(t *testing.T) {
 			want = append(want, first+s*time.Second)
 		}
 		l.wantTimes(want...)
-		if request := (sent{first, gwSwitch, "int-to-ext", string(arp.RequestFrame(model.FirstExternalMAC, snatIP, peerIP))}); l.sent[0] != request {
+		if request := (sent{first, gwSwitch, "int-to-ext", string(packet.RequestFrame(model.FirstExternalMAC, snatIP, peerIP))}); l.sent[0] != request {
 			t.Errorf("sent %+v, want %+v", l.sent[0], request)
 		}
 		if n := len(l.sent[0].frame); n != 60 {
@@ -279,13 +279,13 @@ func TestThePeerInAVLANIsAskedWithItsTag(t *testing.T) {
 		l.apply(state.Event{Kind: model.KindNetwork, Key: "ext", Object: &model.Network{ID: "ext", Type: model.NetworkVLAN, SegmentID: "100"}})
 		l.connect(gwSwitch)
 		l.pass(time.Second)
-		if want := string(arp.Tagged(arp.RequestFrame(model.FirstExternalMAC, snatIP, peerIP), 100)); l.sent[0].frame != want {
+		if want := string(packet.Tagged(packet.RequestFrame(model.FirstExternalMAC, snatIP, peerIP), 100)); l.sent[0].frame != want {
 			t.Errorf("asked %x, want %x", l.sent[0].frame, want)
 		}
 		l.receive(gwSwitch, patchNo, reply(peerMAC))
-		l.receive(gwSwitch, patchNo, arp.Tagged(reply(peerMAC), 101))
+		l.receive(gwSwitch, patchNo, packet.Tagged(reply(peerMAC), 101))
 		l.wantLearnt() // they speak of other networks
-		l.receive(gwSwitch, patchNo, arp.Tagged(reply(peerMAC), 100))
+		l.receive(gwSwitch, patchNo, packet.Tagged(reply(peerMAC), 100))
 		l.wantLearnt(peerMAC)
 	})
 }
@@ -300,7 +300,7 @@ func TestAGatewayAsksWithTheMACThatIsDecidedForIt(t *testing.T) {
 		l.apply(state.Event{Kind: model.KindNodeStatus, Key: "gw1", Object: &model.NodeStatus{Hostname: "gw1", State: model.NodeComplete, ExternalMAC: mac}})
 		l.pass(time.Second)
 		l.wantTimes(first, time.Second+first)
-		if want := string(arp.RequestFrame(mac, snatIP, peerIP)); l.sent[1].frame != want {
+		if want := string(packet.RequestFrame(mac, snatIP, peerIP)); l.sent[1].frame != want {
 			t.Errorf("asked %x, want %x", l.sent[1].frame, want)
 		}
 	})
@@ -317,13 +317,13 @@ func TestOnlyAnswersThatWereAskedForCount(t *testing.T) {
 		"from another port":             {gwSwitch, 11, reply(peerMAC)},
 		"from another address":          {gwSwitch, patchNo, arpReply(peerMAC, netip.MustParseAddr("172.16.0.2"), snatIP)},
 		"to another address":            {gwSwitch, patchNo, arpReply(peerMAC, peerIP, netip.MustParseAddr("172.16.0.2"))},
-		"a request":                     {gwSwitch, patchNo, arp.RequestFrame(peerMAC, peerIP, snatIP)},
-		"with a tag":                    {gwSwitch, patchNo, arp.Tagged(reply(peerMAC), 100)},
+		"a request":                     {gwSwitch, patchNo, packet.RequestFrame(peerMAC, peerIP, snatIP)},
+		"with a tag":                    {gwSwitch, patchNo, packet.Tagged(reply(peerMAC), 100)},
 		"with a broadcast MAC":          {gwSwitch, patchNo, reply(broadcast)},
 		"with the MAC of zeros":         {gwSwitch, patchNo, reply(model.MAC{})},
 		"cut off":                       {gwSwitch, patchNo, reply(peerMAC)[:40]},
-		"a gratuitous ARP":              {gwSwitch, patchNo, arp.GratuitousFrame(peerMAC, peerIP)},
-		"a gratuitous ARP of the SNAT ": {gwSwitch, patchNo, arp.GratuitousFrame(peerMAC, snatIP)},
+		"a gratuitous ARP":              {gwSwitch, patchNo, packet.GratuitousFrame(peerMAC, peerIP)},
+		"a gratuitous ARP of the SNAT ": {gwSwitch, patchNo, packet.GratuitousFrame(peerMAC, snatIP)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -360,8 +360,8 @@ func known(t *testing.T) *lab {
 
 func TestAnotherMACIsVerifiedBeforeItIsBelieved(t *testing.T) {
 	for name, frame := range map[string][]byte{
-		"gratuitous reply (A-4)":   arp.GratuitousFrame(newMAC, peerIP),
-		"gratuitous request (A-4)": arp.RequestFrame(newMAC, peerIP, peerIP),
+		"gratuitous reply (A-4)":   packet.GratuitousFrame(newMAC, peerIP),
+		"gratuitous request (A-4)": packet.RequestFrame(newMAC, peerIP, peerIP),
 		"unasked reply (A-2)":      reply(newMAC),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -383,7 +383,7 @@ func TestAnotherMACIsVerifiedBeforeItIsBelieved(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := known(t)
 			defer l.end()
-			l.receive(gwSwitch, patchNo, arp.GratuitousFrame(newMAC, peerIP))
+			l.receive(gwSwitch, patchNo, packet.GratuitousFrame(newMAC, peerIP))
 			l.receive(gwSwitch, patchNo, reply(peerMAC))
 			l.receive(gwSwitch, patchNo, reply(newMAC))
 			l.wantLearnt()
@@ -393,7 +393,7 @@ func TestAnotherMACIsVerifiedBeforeItIsBelieved(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := known(t)
 			defer l.end()
-			l.receive(gwSwitch, patchNo, arp.GratuitousFrame(newMAC, peerIP))
+			l.receive(gwSwitch, patchNo, packet.GratuitousFrame(newMAC, peerIP))
 			l.pass(verifyWindow + time.Millisecond)
 			l.receive(gwSwitch, patchNo, reply(newMAC))
 			l.wantLearnt()
@@ -403,7 +403,7 @@ func TestAnotherMACIsVerifiedBeforeItIsBelieved(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := known(t)
 			defer l.end()
-			l.receive(gwSwitch, patchNo, arp.GratuitousFrame(peerMAC, peerIP))
+			l.receive(gwSwitch, patchNo, packet.GratuitousFrame(peerMAC, peerIP))
 			l.receive(gwSwitch, patchNo, reply(peerMAC))
 			l.wantTimes()
 		})
@@ -415,7 +415,7 @@ func TestVerificationIsLimitedToOneRequestIn5s(t *testing.T) {
 		l := known(t)
 		defer l.end()
 		for range 190 {
-			l.receive(gwSwitch, patchNo, arp.GratuitousFrame(newMAC, peerIP))
+			l.receive(gwSwitch, patchNo, packet.GratuitousFrame(newMAC, peerIP))
 			l.pass(100 * time.Millisecond)
 		}
 		m := time.Minute
@@ -427,10 +427,10 @@ func TestAHintRightAfterARequestIsVerifiedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := known(t)
 		defer l.end()
-		l.receive(gwSwitch, patchNo, arp.GratuitousFrame(newMAC, peerIP))
+		l.receive(gwSwitch, patchNo, packet.GratuitousFrame(newMAC, peerIP))
 		l.receive(gwSwitch, patchNo, reply(peerMAC)) // the old one still answers
 		l.pass(time.Second)
-		l.receive(gwSwitch, patchNo, arp.GratuitousFrame(newMAC, peerIP))
+		l.receive(gwSwitch, patchNo, packet.GratuitousFrame(newMAC, peerIP))
 		l.pass(5 * time.Second)
 		l.wantTimes(time.Minute, time.Minute+5*time.Second)
 		l.receive(gwSwitch, patchNo, reply(newMAC))
@@ -463,11 +463,11 @@ func TestPacketsOfAnEarlierLeadershipAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := known(t)
 		l.end()
-		a, err := arp.Parse(arp.GratuitousFrame(newMAC, peerIP))
+		a, err := packet.ParseARP(packet.GratuitousFrame(newMAC, peerIP))
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.prober.queue <- packet{gwSwitch, patchNo, a}
+		l.prober.queue <- packetIn{gwSwitch, patchNo, a}
 		l.lead()
 		defer l.end()
 		l.pass(time.Minute)
@@ -479,10 +479,10 @@ func TestPacketsOfAnEarlierLeadershipAreForgotten(t *testing.T) {
 // counts, not what it said unasked.
 func TestAPeerThatComesUpIsAskedAtOnce(t *testing.T) {
 	for name, frame := range map[string][]byte{
-		"gratuitous ARP":                arp.GratuitousFrame(peerMAC, peerIP),
-		"a question for the router":     arp.RequestFrame(peerMAC, peerIP, snatIP),
-		"a question for somebody else":  arp.RequestFrame(peerMAC, peerIP, netip.MustParseAddr("172.16.0.77")),
-		"a question with another's MAC": arp.RequestFrame(newMAC, peerIP, snatIP),
+		"gratuitous ARP":                packet.GratuitousFrame(peerMAC, peerIP),
+		"a question for the router":     packet.RequestFrame(peerMAC, peerIP, snatIP),
+		"a question for somebody else":  packet.RequestFrame(peerMAC, peerIP, netip.MustParseAddr("172.16.0.77")),
+		"a question with another's MAC": packet.RequestFrame(newMAC, peerIP, snatIP),
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -511,7 +511,7 @@ func TestAPeerThatIsHeardRightAfterARequestIsAskedASecondLater(t *testing.T) {
 		l.pass(63*time.Second + first)
 		l.sent = nil
 		for range 35 {
-			l.receive(gwSwitch, patchNo, arp.GratuitousFrame(peerMAC, peerIP))
+			l.receive(gwSwitch, patchNo, packet.GratuitousFrame(peerMAC, peerIP))
 			l.pass(100 * time.Millisecond)
 		}
 		l.wantTimes(64*time.Second+first, 65*time.Second+first, 66*time.Second+first)

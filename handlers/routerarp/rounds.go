@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvnet/model"
-	frames "kvnet/southbound/packet"
+	"kvnet/southbound/packet"
 )
 
 // In a round, all gateways send an upstream router an ARP probe (RFC 5227). It has no sender address and comes
@@ -87,7 +87,7 @@ func (w *work) startRound(h *nextHop, now time.Time) {
 		// What cannot be sent leaves the outcome unknown.
 		p.probed = inUse && p.live
 		for _, frame := range p.probes() {
-			p.probed = p.probed && w.config.Sender.PacketOut(ctx, p.sw, p.port, frames.Tagged(frame, p.vlan)) == nil
+			p.probed = p.probed && w.config.Sender.PacketOut(ctx, p.sw, p.port, packet.Tagged(frame, p.vlan)) == nil
 		}
 		p.looped = p.last != replied && w.config.Tables.PacketIntoTables(ctx, p.sw, p.loopFrame()) == nil
 	}
@@ -97,7 +97,7 @@ func (p *path) probes() [][]byte {
 	if p.hop.ip.Is6() {
 		return p.solicitations()
 	}
-	return [][]byte{frames.ProbeFrame(p.mac, cmp.Or(p.responder, frames.Broadcast), p.hop.ip)}
+	return [][]byte{packet.ProbeFrame(p.mac, cmp.Or(p.responder, packet.Broadcast), p.hop.ip)}
 }
 
 func (p *path) returnPath() returnPath { return returnPath{p.sw, model.FamilyOf(p.hop.ip)} }
@@ -105,13 +105,13 @@ func (p *path) returnPath() returnPath { return returnPath{p.sw, model.FamilyOf(
 // loopFrame looks like the reply to a gateway's probe. If it comes back, so would a real one.
 func (p *path) loopFrame() []byte {
 	if p.hop.ip.Is6() {
-		return frames.AdvertisementFrame(frames.Ethernet{Dst: p.mac}, netip.IPv6Unspecified(), model.WithMAC(model.LinkLocal, p.mac))
+		return packet.AdvertisementFrame(packet.Ethernet{Dst: p.mac}, netip.IPv6Unspecified(), model.WithMAC(model.LinkLocal, p.mac))
 	}
-	return frames.ReplyFrame(frames.ARP{SenderIP: netip.IPv4Unspecified(), TargetMAC: p.mac, TargetIP: netip.IPv4Unspecified()})
+	return packet.ReplyFrame(packet.ARP{SenderIP: netip.IPv4Unspecified(), TargetMAC: p.mac, TargetIP: netip.IPv4Unspecified()})
 }
 
 // probeReply takes in a reply to any probe of a gateway, or its loopFrame.
-func (w *work) probeReply(pk packet) {
+func (w *work) probeReply(pk packetIn) {
 	w.returned[returnPath{pk.sw, model.FamilyOf(pk.arp.TargetIP)}] = time.Now()
 	mac := pk.arp.SenderMAC
 	for _, p := range w.paths[peerKey{pk.sw, pk.arp.SenderIP}] {

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/packet"
 )
 
 // work is one run of a Prober. All of it belongs to Run's goroutine, but for the
@@ -218,7 +218,7 @@ func (w *work) send(p *probe) bool {
 func (w *work) request(p *probe) bool {
 	ctx, cancel := context.WithTimeout(w.ctx, sendTimeout)
 	defer cancel()
-	frame := arp.Tagged(arp.RequestFrame(p.target.mac, p.target.snat, p.target.ip), p.target.vlan)
+	frame := packet.Tagged(packet.RequestFrame(p.target.mac, p.target.snat, p.target.ip), p.target.vlan)
 	if err := w.config.Sender.PacketOut(ctx, p.target.sw, p.target.port, frame); err != nil {
 		if w.ctx.Err() == nil {
 			w.log.Warn("cannot send an ARP request to an upstream router", "router", p.router, "peer", p.target.ip, "switch", p.target.sw, "error", err)

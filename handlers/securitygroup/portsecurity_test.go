@@ -43,7 +43,7 @@ func checksSources(t *testing.T, w1 *worker) {
 			c.install()
 
 			udpFrom := func(src netip.Addr) []byte {
-				frame, err := frames.IPv4{
+				frame, err := frames.IP{
 					Link: frames.Ethernet{Src: mac, Dst: macOf(network, peer)}, Src: src, Dst: peer, Protocol: flow.ProtoUDP, TTL: 64,
 				}.Frame(&layers.UDP{SrcPort: 1, DstPort: 2}, nil)
 				if err != nil {

@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/securitygroup"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -27,7 +27,7 @@ func TestGroupsOfTwoNamespacesShareNoRule(t *testing.T) {
 		red[number("red", list)] = true
 	}
 	isRed, seen := map[flow.Key]bool{}, map[bool]bool{}
-	handlers.Compute(l.DB.Snapshot().View, func(_ flow.Owner, set flow.Set) {
+	desired.Compute(l.DB.Snapshot().View, func(_ flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			for _, a := range r.Actions {
 				c, ok := a.(flow.Conjunction)

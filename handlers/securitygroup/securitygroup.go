@@ -7,6 +7,7 @@ import (
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -16,8 +17,8 @@ const name = "securitygroup"
 // for each port: one for its VM, one for its firewall policies, and one for the groups whose rules are about its address. And one
 // for each member of a balancer that is checked. A worker has two more: for firewall policies, and for the connection log.
 // The prefixes of long policies have one for the whole cluster.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{
 		rule.ForFamilies(node), rule.ForFamilies(group), rule.ForFamilies(port),
 		shared.ForMembers(check), rule.For(network),
 		shared.Separately(rule.ForFamilies(portPolicies)), rule.ForFamilies(firewall), rule.For(longLists), rule.For(connectionLog),

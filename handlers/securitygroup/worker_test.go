@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/guard"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/internal/switching"
@@ -20,6 +19,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/internal/testenv"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -146,7 +146,7 @@ func (w *worker) replaceRules() error {
 	for _, b := range bridges {
 		want[b.id] = map[flow.Key]*flow.Rule{}
 	}
-	handlers.Compute(w.DB.Snapshot().View, func(owner flow.Owner, set flow.Set) {
+	desired.Compute(w.DB.Snapshot().View, func(owner flow.Owner, set flow.Set) {
 		emitted := map[string]bool{}
 		for _, r := range set.Rules {
 			rules, here := want[r.Switch]

@@ -8,6 +8,7 @@ import (
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -16,8 +17,8 @@ const Name = "tenant"
 
 // New makes the handler. It has an owner for each node, for each tunnel network on a worker, and for each
 // port.
-func New() handlers.Handler {
-	return handlers.Handler{Name: Name, Each: []handlers.Each{
+func New() desired.Handler {
+	return desired.Handler{Name: Name, Each: []desired.Each{
 		rule.For(network), rule.For(sources), rule.For(worker), shared.ForTunnelWorkers(networkOnWorker), rule.For(port),
 	}}
 }

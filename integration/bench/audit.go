@@ -9,8 +9,8 @@ import (
 	"os/exec"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/snat"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/reconcile"
@@ -70,7 +70,7 @@ func MeasureAudit(ctx context.Context) (m AuditMemory, err error) {
 	}
 	m.Rules = memoryRules
 	for _, full := range []bool{false, true} {
-		c := reconcile.Config{DB: db, Handlers: []handlers.Handler{onlyOn(snat.New(), gatewayTun)}, Logger: quiet(),
+		c := reconcile.Config{DB: db, Handlers: []desired.Handler{onlyOn(snat.New(), gatewayTun)}, Logger: quiet(),
 			AuditInterval: 2 * time.Second, FullAuditInterval: time.Hour}
 		if full {
 			c.AuditInterval, c.FullAuditInterval = c.FullAuditInterval, c.AuditInterval

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 )
@@ -45,7 +45,7 @@ func (*agreeable) Groups(context.Context) ([]openflow.GroupEntry, error) { retur
 func (*agreeable) Close(string) {}
 
 // startEngine runs an engine without audits until stop is called.
-func startEngine(db *state.DB, hs []handlers.Handler) (e *reconcile.Engine, stop func()) {
+func startEngine(db *state.DB, hs []desired.Handler) (e *reconcile.Engine, stop func()) {
 	e = reconcile.New(reconcile.Config{DB: db, Handlers: hs, Logger: quiet(),
 		AuditInterval: time.Hour, FullAuditInterval: time.Hour})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/integration/freeport"
 	"kvnet/integration/server"
@@ -27,6 +26,7 @@ import (
 	"kvnet/northbound/effect"
 	"kvnet/northbound/events"
 	restapi "kvnet/northbound/rest"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -159,12 +159,12 @@ type leader struct {
 	t        testing.TB
 	db       *state.DB
 	sub      *state.Subscription
-	follower *handlers.Follower[struct{}]
+	follower *desired.Follower[struct{}]
 	revision int64
 }
 
 func newLeader(t testing.TB) *leader {
-	l := &leader{t: t, db: state.New(), follower: handlers.Follow[struct{}](all.Handlers()...)}
+	l := &leader{t: t, db: state.New(), follower: desired.Follow[struct{}](all.Handlers()...)}
 	l.sub, _ = l.db.Subscribe()
 	t.Cleanup(l.sub.Close)
 	objects := []model.Object{

@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/snat"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -34,10 +34,10 @@ type Memory struct {
 }
 
 // onlyOn is a handler that wants only the rules of one switch.
-func onlyOn(h handlers.Handler, d model.DPID) handlers.Handler {
+func onlyOn(h desired.Handler, d model.DPID) desired.Handler {
 	each := slices.Clone(h.Each)
 	for i, e := range each {
-		each[i].Compute = func(db state.View, s state.Subject, give handlers.Give) {
+		each[i].Compute = func(db state.View, s state.Subject, give desired.Give) {
 			e.Compute(db, s, func(o flow.Owner, all flow.Set) {
 				set := flow.Set{Problems: all.Problems}
 				for _, r := range all.Rules {
@@ -49,7 +49,7 @@ func onlyOn(h handlers.Handler, d model.DPID) handlers.Handler {
 			})
 		}
 	}
-	return handlers.Handler{Name: h.Name, Each: each}
+	return desired.Handler{Name: h.Name, Each: each}
 }
 
 // MeasureMemory installs the rules that SNAT has on the gateway's br-tun, one for
@@ -67,7 +67,7 @@ func MeasureMemory(ctx context.Context) (Memory, error) {
 	if err != nil {
 		return Memory{}, err
 	}
-	engine, stop := startEngine(db, []handlers.Handler{onlyOn(snat.New(), gatewayTun)})
+	engine, stop := startEngine(db, []desired.Handler{onlyOn(snat.New(), gatewayTun)})
 	defer stop()
 	var sent atomic.Int64
 	done := make(chan time.Time, 1)

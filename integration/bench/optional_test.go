@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -14,16 +14,16 @@ import (
 func BenchmarkUnusedFeatures(b *testing.B) {
 	db := newLeader(b).db.Snapshot().View
 	with := all.Handlers()
-	without := slices.DeleteFunc(all.Handlers(), func(h handlers.Handler) bool { return h.Name == "dns" || h.Name == "clusteringress" })
+	without := slices.DeleteFunc(all.Handlers(), func(h desired.Handler) bool { return h.Name == "dns" || h.Name == "clusteringress" })
 	if len(without) != len(with)-2 {
 		b.Fatal("a handler has another name")
 	}
 	var rules [2]int
 	var took [2]time.Duration
 	for b.Loop() {
-		for i, hs := range [][]handlers.Handler{without, with} {
+		for i, hs := range [][]desired.Handler{without, with} {
 			start := time.Now()
-			handlers.Compute(db.CacheFacts(), func(_ flow.Owner, set flow.Set) { rules[i] += len(set.Rules) }, hs...)
+			desired.Compute(db.CacheFacts(), func(_ flow.Owner, set flow.Set) { rules[i] += len(set.Rules) }, hs...)
 			took[i] += time.Since(start)
 		}
 	}

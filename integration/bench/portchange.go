@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 )
 
 const (
@@ -81,8 +81,8 @@ func PortChanges(ctx context.Context, ports int) ([]time.Duration, error) {
 
 // gatewayHandlers are those whose rules a gateway has. The ways between workers have rules for
 // pairs, which would be some million with so many ports of so few networks.
-func gatewayHandlers() []handlers.Handler {
-	return slices.DeleteFunc(all.Handlers(), func(h handlers.Handler) bool { return h.Name == "tenant" })
+func gatewayHandlers() []desired.Handler {
+	return slices.DeleteFunc(all.Handlers(), func(h desired.Handler) bool { return h.Name == "tenant" })
 }
 
 func await(ctx context.Context, sent <-chan time.Time, limit time.Duration) (time.Time, error) {

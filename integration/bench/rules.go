@@ -14,12 +14,12 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -40,7 +40,7 @@ func kvnetRules(d model.DPID, n int) (sets, error) {
 		return nil, err
 	}
 	out, seen := sets{}, map[flow.Key]bool{}
-	handlers.Compute(db.Snapshot().CacheFacts(), func(o flow.Owner, wanted flow.Set) {
+	desired.Compute(db.Snapshot().CacheFacts(), func(o flow.Owner, wanted flow.Set) {
 		for _, r := range wanted.Rules {
 			if r.Switch != d || n == 0 || r.Table == flow.TableGwMetered || seen[r.Key()] {
 				continue
@@ -61,11 +61,11 @@ func kvnetRules(d model.DPID, n int) (sets, error) {
 
 // given is a handler whose owners want rules that are made already, as long as the
 // network "on" exists.
-func given(s sets) handlers.Handler {
+func given(s sets) desired.Handler {
 	owners := slices.Sorted(maps.Keys(s))
-	return handlers.Handler{Name: "given", Each: []handlers.Each{handlers.ForEach(
+	return desired.Handler{Name: "given", Each: []desired.Each{desired.ForEach(
 		func(*model.Network) []flow.Owner { return owners },
-		func(_ state.View, _ string, o flow.Owner, give handlers.Give) { give(o, s[o]) },
+		func(_ state.View, _ string, o flow.Owner, give desired.Give) { give(o, s[o]) },
 	)}}
 }
 
@@ -163,7 +163,7 @@ func newInstaller(ctx context.Context, socket string, s sets) (i *installer, sto
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen for the switch: %w", err)
 	}
-	engine, stopEngine := startEngine(i.db, []handlers.Handler{given(s)})
+	engine, stopEngine := startEngine(i.db, []desired.Handler{given(s)})
 	i.engine = engine
 	server := openflow.NewServer(openflow.Config{Observer: i.db, Events: i, Logger: quiet()})
 	serving, cancel := context.WithCancel(ctx)

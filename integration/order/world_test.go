@@ -18,10 +18,10 @@ import (
 	"go.uber.org/goleak"
 
 	"kvnet/cluster/leader"
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
@@ -147,7 +147,7 @@ func (w *world) expected(snap state.Snapshot) map[model.DPID][]string {
 	}
 	cells := map[model.DPID]map[flow.Key][]claim{}
 	groups := map[model.DPID]map[uint32]flow.Group{} // no two owners have one
-	handlers.Compute(snap.View, func(o flow.Owner, set flow.Set) {
+	desired.Compute(snap.View, func(o flow.Owner, set flow.Set) {
 		for _, r := range set.Rules {
 			if cells[r.Switch] == nil {
 				cells[r.Switch] = map[flow.Key][]claim{}

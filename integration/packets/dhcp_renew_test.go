@@ -31,7 +31,7 @@ func TestRebindingAFormerAddressGetsANAK(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	frame, err := packet.IPv4{
+	frame, err := packet.IP{
 		Link: packet.Ethernet{Src: mac, Dst: packet.Broadcast},
 		Src:  former, Dst: netip.MustParseAddr("255.255.255.255"), Protocol: flow.ProtoUDP, TTL: 64,
 	}.Frame(&layers.UDP{SrcPort: dhcpv4.ClientPort, DstPort: dhcpv4.ServerPort}, request.ToBytes())

@@ -23,6 +23,7 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/ovstest"
 	"kvnet/southbound/ovsdb"
@@ -144,7 +145,7 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 		}
 		objects = append(objects, p)
 		for _, handler := range []string{"tenant", "switching"} {
-			list = append(list, reconcile.OwnerProblem{Owner: handlers.OwnerOf(handler, "port", p.Key()), Problem: cause})
+			list = append(list, reconcile.OwnerProblem{Owner: desired.OwnerOf(handler, "port", p.Key()), Problem: cause})
 		}
 	}
 	c := checkerOf(t, objects...)

@@ -12,9 +12,9 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv4"
 
 	"kvnet/handlers"
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/southbound/flow"
+	"kvnet/southbound/packet"
 	"kvnet/southbound/tap"
 	"kvnet/southbound/trace"
 )
@@ -44,7 +44,7 @@ func (c *checker) dhcp(ctx context.Context) error {
 	x := tap.Experiment{Wait: dhcpWait}
 	var segments []segment
 	for s, uplink := range c.segments() {
-		frame, err := tap.Frame(trace.Packet{EthSrc: mac, EthDst: arp.Broadcast, VLAN: s.tag, Protocol: flow.ProtoUDP,
+		frame, err := tap.Frame(trace.Packet{EthSrc: mac, EthDst: packet.Broadcast, VLAN: s.tag, Protocol: flow.ProtoUDP,
 			Src: netip.IPv4Unspecified(), Dst: netip.AddrFrom4([4]byte{255, 255, 255, 255}), SrcPort: dhcpv4.ClientPort, DstPort: dhcpv4.ServerPort}, discover.ToBytes())
 		if err != nil {
 			return err

@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/reconcile"
 )
 
@@ -71,7 +71,7 @@ func TestAFindingThatAnotherObjectCausesEndsWithThatObjectsOwn(t *testing.T) {
 	c.Latest = &Latest{}
 	network := c.DB.Network("red")
 	waits := []reconcile.OwnerProblem{{
-		Owner:   handlers.OwnerOf("switching", "port", healthy.Key()),
+		Owner:   desired.OwnerOf("switching", "port", healthy.Key()),
 		Problem: &model.Problem{Code: model.CodeInvalid, Cause: model.RefOf(network), Field: "mtu", Message: "its mtu is invalid"},
 	}}
 	c.allWaiting(waits)
@@ -83,7 +83,7 @@ func TestAFindingThatAnotherObjectCausesEndsWithThatObjectsOwn(t *testing.T) {
 
 func TestAPortWithoutItsFirewallPolicyHasAProblem(t *testing.T) {
 	c, healthy, down := siteWithLinkDown(t)
-	waits := []reconcile.OwnerProblem{{Owner: handlers.OwnerOf("securitygroup", "port", healthy.Key()), Problem: model.NotFound(model.KindFirewallPolicy, "team")}}
+	waits := []reconcile.OwnerProblem{{Owner: desired.OwnerOf("securitygroup", "port", healthy.Key()), Problem: model.NotFound(model.KindFirewallPolicy, "team")}}
 	x := newObjectChecker(c.Sources, c.byObject(waits))
 	expect(t, x.findings(healthy), "problem waiting: it does not exist | VM vm1")
 	expect(t, x.findings(down), "problem plug: its link is down")

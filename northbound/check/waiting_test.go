@@ -6,6 +6,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/reconcile"
 )
 
@@ -19,7 +20,7 @@ func TestThePortsThatWaitForRoomInAPlainNetworkAreOneFinding(t *testing.T) {
 	cached := c.DB.CacheFacts()
 	for p := range c.DB.Ports() {
 		if problem := handlers.CheckPlainLimit(cached, p); problem != nil {
-			waits = append(waits, reconcile.OwnerProblem{Owner: handlers.OwnerOf("plain", "port", p.Key()), Problem: problem})
+			waits = append(waits, reconcile.OwnerProblem{Owner: desired.OwnerOf("plain", "port", p.Key()), Problem: problem})
 		}
 	}
 	c.allWaiting(waits)

@@ -11,6 +11,7 @@ import (
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -119,7 +120,7 @@ func (f *fabric) does(s trace.Step, after trace.Packet, stays bool) (text string
 	if text := f.decides(s); text != "" {
 		return text, false
 	}
-	if parts, ok := handlers.OwnerParts("securitygroup/group", r.Owner); ok {
+	if parts, ok := desired.OwnerParts("securitygroup/group", r.Owner); ok {
 		return "security group " + f.groupNames(parts[0]) + " allows it", false
 	}
 	if text := f.limitStep(s); text != "" {

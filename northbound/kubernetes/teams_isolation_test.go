@@ -11,12 +11,12 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -148,7 +148,7 @@ func (l *teamLab) hostileStep() func(*rapid.T) {
 func (l *teamLab) rulesOfBlue(t rapid.TB) map[string]bool {
 	db := decided(t, l.db.Snapshot())
 	ofBlue, actions, others := map[string]bool{}, map[string]string{}, map[string][]string{}
-	handlers.Compute(db.View.CacheFacts(), func(owner flow.Owner, set flow.Set) {
+	desired.Compute(db.View.CacheFacts(), func(owner flow.Owner, set flow.Set) {
 		kind, key, _ := all.ObjectOf(owner)
 		o := db.Get(kind, key)
 		for _, rule := range set.Rules {

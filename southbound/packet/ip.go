@@ -8,9 +8,6 @@ import (
 	"github.com/gopacket/gopacket/layers"
 )
 
-// IPv4 is IP by its former name.
-type IPv4 = IP
-
 // IP holds the link and network headers of a frame of either family.
 type IP struct {
 	Link         Ethernet
@@ -61,7 +58,7 @@ func (e Ethernet) WrapIPv4(datagram []byte) ([]byte, error) {
 
 // Datagram is a parsed IP frame. Its slices point into the frame and exclude padding.
 type Datagram struct {
-	IPv4
+	IP
 	Bytes   []byte // from the IP header on
 	Payload []byte // from the transport header on
 	Missing int    // the number of bytes by which the frame was truncated
@@ -79,7 +76,7 @@ func ParseIPv4(frame []byte) (d Datagram, ok bool) {
 	if ip.Version != 4 || ip.Flags&layers.IPv4MoreFragments != 0 || ip.FragOffset != 0 {
 		return d, false
 	}
-	d.IPv4 = IPv4{
+	d.IP = IP{
 		Link: link, Src: netip.AddrFrom4([4]byte(ip.SrcIP)), Dst: netip.AddrFrom4([4]byte(ip.DstIP)),
 		Protocol: uint8(ip.Protocol), TTL: ip.TTL, DontFragment: ip.Flags&layers.IPv4DontFragment != 0,
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/gopacket/gopacket/layers"
 )
 
-func udpFrame(t testing.TB, vlan uint16) (IPv4, []byte) {
+func udpFrame(t testing.TB, vlan uint16) (IP, []byte) {
 	t.Helper()
-	h := IPv4{Link: Ethernet{Src: gateway, Dst: Broadcast, VLAN: vlan}, Src: snat, Dst: peer, Protocol: 17, TTL: 9, DontFragment: true}
+	h := IP{Link: Ethernet{Src: gateway, Dst: Broadcast, VLAN: vlan}, Src: snat, Dst: peer, Protocol: 17, TTL: 9, DontFragment: true}
 	frame, err := h.Frame(&layers.UDP{SrcPort: 1, DstPort: 2}, []byte("hello"))
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +23,7 @@ func TestIPv4RoundTrip(t *testing.T) {
 	for _, vlan := range []uint16{0, 4095} {
 		h, frame := udpFrame(t, vlan)
 		d, ok := ParseIPv4(frame)
-		if !ok || d.IPv4 != h || len(d.Bytes) != 33 || d.TCP() != nil || d.ICMP() != nil {
+		if !ok || d.IP != h || len(d.Bytes) != 33 || d.TCP() != nil || d.ICMP() != nil {
 			t.Fatalf("parsed %+v as %+v, %v", h, d, ok)
 		}
 		if udp := d.UDP(); udp == nil || udp.DstPort != 2 || string(udp.Payload) != "hello" {
@@ -36,7 +36,7 @@ func TestIPv4RoundTrip(t *testing.T) {
 }
 
 func TestFrameRejectsMissingAddresses(t *testing.T) {
-	if frame, err := (IPv4{}).Frame(&layers.UDP{}, nil); err == nil {
+	if frame, err := (IP{}).Frame(&layers.UDP{}, nil); err == nil {
 		t.Errorf("built %x", frame)
 	}
 }
@@ -76,7 +76,7 @@ func TestOtherARPAddressTypesAreRejected(t *testing.T) {
 
 func FuzzParseIPv4(f *testing.F) {
 	for protocol, transport := range map[uint8]gopacket.SerializableLayer{1: &layers.ICMPv4{}, 6: &layers.TCP{}, 17: &layers.UDP{}} {
-		frame, err := IPv4{Src: snat, Dst: peer, Protocol: protocol}.Frame(transport, make([]byte, 40))
+		frame, err := IP{Src: snat, Dst: peer, Protocol: protocol}.Frame(transport, make([]byte, 40))
 		if err != nil {
 			f.Fatal(err)
 		}

@@ -26,7 +26,7 @@ func ParseIP(frame []byte) (d Datagram, ok bool) {
 		return d, false
 	}
 	ip := header.IPv6(rest)
-	d.IPv4 = IP{
+	d.IP = IP{
 		Link: link, Src: netip.AddrFrom16(ip.SourceAddress().As16()), Dst: netip.AddrFrom16(ip.DestinationAddress().As16()),
 		Protocol: ip.NextHeader(), TTL: ip.HopLimit(),
 	}

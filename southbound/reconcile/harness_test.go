@@ -16,9 +16,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
@@ -47,8 +47,8 @@ func newGate(o flow.Owner) *gate {
 }
 
 // handler computes the owner "w/x" for each network "x".
-func (w *wishes) handler() handlers.Handler {
-	return handlers.Handler{Name: "w", Each: []handlers.Each{handlers.For(func(_ state.View, n *model.Network, give handlers.Give) {
+func (w *wishes) handler() desired.Handler {
+	return desired.Handler{Name: "w", Each: []desired.Each{desired.For(func(_ state.View, n *model.Network, give desired.Give) {
 		o := flow.Owner("w/" + n.ID)
 		if g := w.gate.Load(); g != nil && g.owner == o {
 			select {
@@ -101,7 +101,7 @@ func newWorld(t *testing.T, change func(*Config)) *world {
 	if testing.Verbose() {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	w.cfg = Config{DB: w.db, Handlers: []handlers.Handler{w.wishes.handler()}, Logger: log,
+	w.cfg = Config{DB: w.db, Handlers: []desired.Handler{w.wishes.handler()}, Logger: log,
 		AuditInterval: time.Hour, FullAuditInterval: time.Hour, AssembleHold: time.Millisecond}
 	if change != nil {
 		change(&w.cfg)

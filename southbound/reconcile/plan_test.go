@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow"
@@ -270,11 +270,11 @@ func TestFirstPlanEndsWithItsContextAndIsNotSent(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	computed := 0
-	each := handlers.For(func(state.View, *model.Network, handlers.Give) {
+	each := desired.For(func(state.View, *model.Network, desired.Give) {
 		computed++
 		cancel()
 	})
-	e := New(Config{DB: db, Handlers: []handlers.Handler{{Name: "w", Each: []handlers.Each{each}}}})
+	e := New(Config{DB: db, Handlers: []desired.Handler{{Name: "w", Each: []desired.Each{each}}}})
 	if err := e.Run(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
 )
@@ -23,14 +23,14 @@ func TestFullRecomputeComputesAFactOnceForEachSnapshot(t *testing.T) {
 			}
 			return n
 		})
-		reader := handlers.For(func(db state.View, n *model.Network, give handlers.Give) {
+		reader := desired.For(func(db state.View, n *model.Network, give desired.Give) {
 			owners.Add(1)
 			time.Sleep(time.Millisecond) // so that changes arrive during a full recompute
 			r := rule(t, 1, fmt.Sprintf("table=0,priority=%d,actions=drop", networks.Of(db, "")))
 			give(flow.Owner("count/"+n.ID), flow.Set{Rules: []flow.Rule{r}})
 		})
 		w := newWorld(t, func(c *Config) {
-			c.Handlers, c.FullAuditInterval = []handlers.Handler{{Name: "count", Each: []handlers.Each{reader}}}, 5*time.Millisecond
+			c.Handlers, c.FullAuditInterval = []desired.Handler{{Name: "count", Each: []desired.Each{reader}}}, 5*time.Millisecond
 		})
 		recompute := func(n int64) {
 			goal := owners.Load() + n

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/handlers/arp"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/internal/simtest"
 	"kvnet/southbound/openflow/oftest"
+	"kvnet/southbound/packet"
 	"kvnet/southbound/reconcile/internal/announce"
 )
 
@@ -38,26 +38,26 @@ func (w *world) gateways() {
 // addressRule answers for the address on a switch.
 func addressRule(t *testing.T, d model.DPID) flow.Rule {
 	r := responderRule(t, d, address.String())
-	r.Announce.Frame = string(arp.GratuitousFrame(ownMAC, address))
+	r.Announce.Frame = string(packet.GratuitousFrame(ownMAC, address))
 	return r
 }
 
 // sent counts the ARP packets of a kind that left a switch.
-func sent(s *oftest.Switch, kind func(arp.Packet) bool) (n int) {
+func sent(s *oftest.Switch, kind func(packet.ARP) bool) (n int) {
 	for _, p := range s.PacketOuts() {
-		if a, err := arp.Parse(p.Frame); err == nil && kind(a) {
+		if a, err := packet.ParseARP(p.Frame); err == nil && kind(a) {
 			n++
 		}
 	}
 	return n
 }
 
-func isQuestion(a arp.Packet) bool {
-	return a.Op == arp.Request && a.SenderIP.IsUnspecified() && a.SenderMAC == ownMAC && a.TargetIP == address
+func isQuestion(a packet.ARP) bool {
+	return a.Op == packet.ARPRequest && a.SenderIP.IsUnspecified() && a.SenderMAC == ownMAC && a.TargetIP == address
 }
 
-func isDefence(a arp.Packet) bool {
-	return a.Op == arp.Request && a.SenderIP == address && a.TargetIP == address && a.SenderMAC == ownMAC
+func isDefence(a packet.ARP) bool {
+	return a.Op == packet.ARPRequest && a.SenderIP == address && a.TargetIP == address && a.SenderMAC == ownMAC
 }
 
 // A gateway was cut off, and its address has moved. It may answer until its rules are
@@ -79,10 +79,10 @@ func TestAnAddressIsDefendedUntilTheFormerGatewayIsClean(t *testing.T) {
 			t.Error("the address is defended against nobody")
 		}
 		// An answer about something else is not from a rival.
-		answer := arp.Packet{SenderMAC: formerMAC, SenderIP: peer, TargetMAC: ownMAC, TargetIP: netip.IPv4Unspecified()}
-		s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
+		answer := packet.ARP{SenderMAC: formerMAC, SenderIP: peer, TargetMAC: ownMAC, TargetIP: netip.IPv4Unspecified()}
+		s2.PacketIn(1, 31, 0, packet.ReplyFrame(answer))
 		answer.SenderIP = address
-		s2.PacketIn(1, 31, 0, arp.ReplyFrame(answer))
+		s2.PacketIn(1, 31, 0, packet.ReplyFrame(answer))
 		until(t, "the address is defended", func() bool { return sent(s2, isDefence) == defences })
 
 		s1.Connect(t, w.addr)

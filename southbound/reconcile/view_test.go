@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -25,7 +25,7 @@ func planned(t testing.TB, sets map[flow.Owner]flow.Set) *Engine {
 	if err := db.Replace(1, objects); err != nil {
 		t.Fatal(err)
 	}
-	e := New(Config{DB: db, Handlers: []handlers.Handler{w.handler()}})
+	e := New(Config{DB: db, Handlers: []desired.Handler{w.handler()}})
 	var running sync.WaitGroup
 	running.Go(func() { _ = e.Run(t.Context()) })
 	t.Cleanup(running.Wait)

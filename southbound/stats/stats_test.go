@@ -20,6 +20,7 @@ import (
 	"kvnet/internal/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/ovstest"
@@ -173,7 +174,7 @@ func TestCountersOfARealSwitchArriveInTheGauges(t *testing.T) {
 	ovs := ovstest.Start(t)
 	ovs.AddBridge("br-int", gw1Switch, "vm", "int-to-ext")
 	var set flow.Set
-	handlers.Compute(w.db.Snapshot().View, func(o flow.Owner, s flow.Set) {
+	desired.Compute(w.db.Snapshot().View, func(o flow.Owner, s flow.Set) {
 		if len(s.Problems) > 0 {
 			t.Fatalf("%s waits for %v", o, s.Problems)
 		}

@@ -3,11 +3,11 @@ package traffic
 import (
 	"net/netip"
 
-	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/southbound/desired"
 )
 
 func (p *plan) loadBalancer(lb *model.LoadBalancer) {
@@ -21,8 +21,8 @@ func (p *plan) loadBalancer(lb *model.LoadBalancer) {
 	}
 	for as, list := range rules {
 		for _, r := range list {
-			parts, balances := handlers.OwnerParts(loadbalancer.Name, r.Owner) // else it is a health check
-			member := &api.MemberTraffic{}                                     // a former one counts only in the total
+			parts, balances := desired.OwnerParts(loadbalancer.Name, r.Owner) // else it is a health check
+			member := &api.MemberTraffic{}                                    // a former one counts only in the total
 			if len(parts) > 2 && members[parts[2]] != nil {
 				member = members[parts[2]]
 			}

@@ -17,14 +17,15 @@ import (
 	"kvnet/handlers/securitygroup"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 const name = "clusteringress"
 
 // New makes the handler. It has an owner for each port of a network with clusterIngress.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(port)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.For(port)}}
 }
 
 const (

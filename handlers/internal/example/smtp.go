@@ -6,12 +6,13 @@ import (
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 // New makes the handler. It has an owner for each router.
-func New() handlers.Handler {
-	return handlers.Handler{Name: "smtp", Each: []handlers.Each{rule.For(router)}}
+func New() desired.Handler {
+	return desired.Handler{Name: "smtp", Each: []desired.Each{rule.For(router)}}
 }
 
 func router(db state.View, r *model.Router, out *rule.Output) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/handlers"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -18,14 +18,14 @@ type Follower struct {
 	// Computed are the owners that were computed. Who looks at it clears it first.
 	Computed []flow.Owner
 
-	units       *handlers.Follower[[]flow.Owner]
+	units       *desired.Follower[[]flow.Owner]
 	sub         *state.Subscription
 	sharesRules bool
 }
 
 // Follow starts a Follower of an empty state.
-func Follow(db *state.DB, hs ...handlers.Handler) *Follower {
-	f := &Follower{Sets: map[flow.Owner]string{}, units: handlers.Follow[[]flow.Owner](hs...)}
+func Follow(db *state.DB, hs ...desired.Handler) *Follower {
+	f := &Follower{Sets: map[flow.Owner]string{}, units: desired.Follow[[]flow.Owner](hs...)}
 	f.sub, _ = db.Subscribe()
 	return f
 }
@@ -65,9 +65,9 @@ func (f *Follower) Update() {
 }
 
 // FromScratch computes what all owners have from the state alone.
-func FromScratch(db state.View, hs ...handlers.Handler) map[flow.Owner]string {
+func FromScratch(db state.View, hs ...desired.Handler) map[flow.Owner]string {
 	sets := map[flow.Owner]string{}
-	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set) {
+	desired.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set) {
 		if text := Text(set); text != "" {
 			sets[o] = text
 		}

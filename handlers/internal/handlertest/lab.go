@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
@@ -22,7 +22,7 @@ type Lab struct {
 }
 
 // New makes a Lab of an empty state.
-func New(t *testing.T, hs ...handlers.Handler) *Lab {
+func New(t *testing.T, hs ...desired.Handler) *Lab {
 	db := state.New()
 	l := &Lab{T: t, DB: db, follower: Follow(db, hs...)}
 	t.Cleanup(l.follower.Close)
@@ -30,7 +30,7 @@ func New(t *testing.T, hs ...handlers.Handler) *Lab {
 }
 
 // NewSharing is New for tests that count owners. As in a server, handlers emit a shared rule once, so its text names no switch.
-func NewSharing(t *testing.T, hs ...handlers.Handler) *Lab {
+func NewSharing(t *testing.T, hs ...desired.Handler) *Lab {
 	l := New(t, hs...)
 	l.follower.sharesRules = true
 	return l
@@ -38,7 +38,7 @@ func NewSharing(t *testing.T, hs ...handlers.Handler) *Lab {
 
 // NewCloud makes a Lab of two gateways, two workers, networks of all kinds with
 // ports, and the router r1 with the networks net1 and flat1, all decided.
-func NewCloud(t *testing.T, hs ...handlers.Handler) *Lab {
+func NewCloud(t *testing.T, hs ...desired.Handler) *Lab {
 	l := New(t, hs...)
 	l.Put(
 		Node(model.NodeGateway, "gw1", 1), Node(model.NodeGateway, "gw2", 2),
@@ -117,8 +117,8 @@ func (l *Lab) Computes(change func()) []flow.Owner {
 }
 
 // Set computes what an owner must have.
-func (l *Lab) Set(owner flow.Owner, h handlers.Handler) (out flow.Set) {
-	handlers.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
+func (l *Lab) Set(owner flow.Owner, h desired.Handler) (out flow.Set) {
+	desired.Compute(l.DB.Snapshot().View, func(o flow.Owner, set flow.Set) {
 		if o == owner {
 			out = set
 		}

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/internal/offload"
 	"kvnet/internal/testsample"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 // Record returns the record that an owner's rules send to the agent, or nil.
-func (l *Lab) Record(owner flow.Owner, h handlers.Handler) []byte {
+func (l *Lab) Record(owner flow.Owner, h desired.Handler) []byte {
 	for _, r := range l.Set(owner, h).Rules {
 		for _, a := range r.Actions {
 			if send, ok := a.(flow.ToControllerWithData); ok {

@@ -15,14 +15,15 @@ import (
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 const name = "icmp"
 
 // New makes the handler. It has an owner for each router, and for each of its secondary sites.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(router), shared.ForFloatingNodes(secondary)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.ForFamilies(router), shared.ForFloatingNodes(secondary)}}
 }
 
 func router(db state.View, r *model.Router, out *rule.Output) {

@@ -10,6 +10,7 @@ import (
 	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -72,7 +73,7 @@ func newFabric(c *cluster) *fabric {
 	if c.sharedRules {
 		db = db.SharingRules()
 	}
-	handlers.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set) {
+	desired.Compute(db.CacheFacts(), func(o flow.Owner, set flow.Set) {
 		if slices.ContainsFunc(set.Problems, func(p *model.Problem) bool { return !strings.Contains(p.Message, missingPolicy) }) {
 			c.T.Errorf("%s waits for %v", o, set.Problems)
 		}

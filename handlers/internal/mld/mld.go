@@ -13,14 +13,15 @@ import (
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 const name = "mld"
 
 // New makes the handler of the rules that send queries to the controller. It has an owner for each dual-stack router.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(func(db state.View, r *model.Router, out *rule.Output) {
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.For(func(db state.View, r *model.Router, out *rule.Output) {
 		rule.IfIPv6(db, r, out, router)
 	})}}
 }

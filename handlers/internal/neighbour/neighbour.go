@@ -13,6 +13,7 @@ import (
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
@@ -20,8 +21,8 @@ import (
 const name = "neighbour"
 
 // New makes the handler. It has two owners for each node with responders, so that a switch can refuse one alone.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(node)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.For(node)}}
 }
 
 func node(db state.View, n *model.Node, out *rule.Output) {

@@ -17,13 +17,14 @@ import (
 	"kvnet/handlers/internal/shared"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 )
 
 const name = "plain"
 
 // New makes the handler. It has an owner for each plain network, and for each of its ports.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(network), rule.For(port)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.For(network), rule.For(port)}}
 }
 
 // These priorities are above those of other networks, whose matches would otherwise split the megaflows.

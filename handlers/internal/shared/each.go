@@ -8,13 +8,14 @@ import (
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 )
 
 // MemberFunc writes the rules for one address of a load balancer's member.
 type MemberFunc func(db state.View, lb string, ip netip.Addr, out *rule.Output)
 
 // ForMembers runs a function for each member of a load balancer, in each family that it serves.
-func ForMembers(f MemberFunc) handlers.Each {
+func ForMembers(f MemberFunc) desired.Each {
 	return rule.ForEach((*model.LoadBalancer).MembersByFamily, func(db state.View, lb string, m model.Member, out *rule.Output) {
 		db = db.In(m.Family)
 		switch ip := handlers.MemberAddress(db, lb, m.Listed); {
@@ -29,7 +30,7 @@ func ForMembers(f MemberFunc) handlers.Each {
 
 // ForTunnelWorkers computes f for each tunnel network on each worker with a port of it. A function for a whole worker
 // would run again for the changes of all its networks, and one for a whole network would be a long step of the planner.
-func ForTunnelWorkers(f func(db state.View, network, worker string, out *rule.Output)) handlers.Each {
+func ForTunnelWorkers(f func(db state.View, network, worker string, out *rule.Output)) desired.Each {
 	return rule.ForSubjects(tunnelWorkers, func(db state.View, s state.Subject, out *rule.Output) {
 		f(db, s.Key, s.Part.(string), out)
 	})
@@ -48,7 +49,7 @@ var tunnelWorkers = state.DerivedParts(model.KindNetwork, func(db state.View, ne
 })
 
 // Separately keeps a function for ports out of the unit that the others share, so that a failover or a policy's edit reruns it alone.
-func Separately(e handlers.Each) handlers.Each {
+func Separately(e desired.Each) desired.Each {
 	e.Subjects = state.Parts(func(*model.Port) []struct{} { return []struct{}{{}} })
 	return e
 }

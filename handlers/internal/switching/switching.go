@@ -8,14 +8,15 @@ import (
 	"kvnet/handlers/internal/shared"
 	"kvnet/internal/counted"
 	"kvnet/model"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 const name = "switching"
 
 // New makes the handler. It has an owner for each port, for each worker, and for each tunnel network on it.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.For(port), rule.For(node), shared.ForTunnelWorkers(tunnelFloods)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.For(port), rule.For(node), shared.ForTunnelWorkers(tunnelFloods)}}
 }
 
 // Counters count a port's traffic: on its interface if that is known, and else by its MAC.

@@ -13,14 +13,15 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )
 
 const name = "virtualip"
 
 // New makes the handler. It has an owner for each port with allowed addresses, and for its routers.
-func New() handlers.Handler {
-	return handlers.Handler{Name: name, Each: []handlers.Each{rule.ForFamilies(port), rule.ForFamilies(unheld), rule.For(macReports)}}
+func New() desired.Handler {
+	return desired.Handler{Name: name, Each: []desired.Each{rule.ForFamilies(port), rule.ForFamilies(unheld), rule.For(macReports)}}
 }
 
 // port handles the claims to a port's allowed addresses.

@@ -1,2 +1,0 @@
-// Package arp holds aliases for the ARP frames of southbound/packet.
-package arp
