@@ -72,11 +72,38 @@ func dualStackPageState(t *testing.T) state.View {
 	return l.DB.Snapshot().View
 }
 
+func TestEchoAndCountingRulesForIPv6NameNothingOfIPv4(t *testing.T) {
+	ip := netip.MustParseAddr("2001:db8::1")
+	site := handlers.Site{MAC: model.MAC{2, 0, 0, 0, 0, 1}}
+	rules := append(site.EchoRules(ip), handlers.CountUnrouted(model.IPv6, site.MAC))
+	site.Combined = true
+	for _, r := range append(rules, site.EchoRules(ip)...) {
+		if r.Match.EthType != flow.EthTypeIPv6 || matchesIPv4(r.Match) || actsOnIPv4(r.Actions) {
+			t.Errorf("%s is no rule for IPv6", r)
+		}
+	}
+}
+
 func matchesIPv4(m flow.Match) bool {
 	return m.EthType == flow.EthTypeIPv4 || m.IPProto == flow.ProtoICMP || m.IPSrc.Addr().Is4() || m.IPDst.Addr().Is4()
 }
 
 // actsOnIPv4 reports whether an action has another form for IPv6.
 func actsOnIPv4(actions []flow.Action) bool {
-	return !slices.Equal(actions, flow.ActionsToIPv6(actions))
+	isAddress := func(f flow.Field) bool { return f == flow.FieldIPSrc || f == flow.FieldIPDst }
+	return slices.ContainsFunc(actions, func(action flow.Action) bool {
+		switch a := action.(type) {
+		case flow.SetIP:
+			return isAddress(a.Field)
+		case flow.Move:
+			return isAddress(a.From) || isAddress(a.To)
+		case flow.Load:
+			return a.Field == flow.FieldICMPType
+		case flow.Learn:
+			return !a.IPv6
+		case flow.Clone:
+			return actsOnIPv4(a.Actions())
+		}
+		return false
+	})
 }
