@@ -71,7 +71,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	if err := w.db.Replace(1, nil); err != nil {
 		t.Fatal(err)
 	}
-	w.engine = reconcile.New(reconcile.Config{DB: w.db, Handlers: all.Handlers(), ShareRules: true, Logger: log, Metrics: reconcile.NewMetrics(w.registry),
+	w.engine = reconcile.New(reconcile.Config{DB: w.db, Handlers: all.Handlers(), Logger: log, Metrics: reconcile.NewMetrics(w.registry),
 		AuditInterval: time.Second, FullAuditInterval: 200 * time.Millisecond, WaveTimeout: 100 * time.Millisecond,
 		DeleteHold: 20 * time.Millisecond, AssembleHold: time.Millisecond, RefusedBackoff: 20 * time.Millisecond})
 	decider := leader.NewDecider(leader.DeciderConfig{DB: w.db, Store: w.store, TunnelFamily: w.family, Logger: log, Grace: 10 * time.Millisecond, CutGrace: 5 * time.Millisecond, AnswerGrace: 5 * time.Millisecond, LostGrace: 10 * time.Millisecond})

@@ -299,7 +299,7 @@ func (c *cloud) sources(t *testing.T) Sources {
 	if err := db.Replace(1, c.objects); err != nil {
 		t.Fatal(err)
 	}
-	e := reconcile.New(reconcile.Config{DB: db, Handlers: all.Handlers(), ShareRules: true, Logger: slog.New(slog.DiscardHandler), Metrics: reconcile.NewMetrics(prometheus.NewRegistry())})
+	e := reconcile.New(reconcile.Config{DB: db, Handlers: all.Handlers(), Logger: slog.New(slog.DiscardHandler), Metrics: reconcile.NewMetrics(prometheus.NewRegistry())})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -25,11 +25,9 @@ import (
 // Config says how an Engine works. Zero durations take the defaults.
 type Config struct {
 	DB       *state.DB
-	Handlers []desired.Handler
+	Handlers []desired.Handler // one that wraps others must keep flow.Rule.Shared
 	Logger   *slog.Logger
 	Metrics  *Metrics // nil: the counters are not published
-	// ShareRules lets handlers give a rule once for many switches. One that wraps others must then keep flow.Rule.Shared.
-	ShareRules bool
 	// AddHoldDowns stores new hold-downs and returns the store's revision. It needs EndHoldDowns to run.
 	// If it is nil, nothing is held down after a restore, and the next leader does not learn what a lost node has.
 	AddHoldDowns func(context.Context, []*model.HoldDown) (int64, error)
@@ -117,7 +115,7 @@ func New(c Config) *Engine {
 	m := c.Metrics
 	e := &Engine{cfg: c, announcer: announce.New(c.Logger, c.runsAt), targets: map[model.DPID]*target{}}
 	e.changedUplinks = map[decide.UplinkChange]changedUplink{}
-	e.planner = plan.New(plan.Config{Handlers: c.Handlers, ShareRules: c.ShareRules, Logger: c.Logger, Computed: m.recomputed, Differences: m.differences})
+	e.planner = plan.New(plan.Config{Handlers: c.Handlers, Logger: c.Logger, Computed: m.recomputed, Differences: m.differences})
 	e.syncers = switchsync.Config{
 		Logger: c.Logger, Budget: switchsync.NewBudget(),
 		AuditInterval: min(c.AuditInterval, c.FullAuditInterval),

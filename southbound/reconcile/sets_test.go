@@ -40,7 +40,7 @@ type setWorld struct {
 func newSetWorld(t *testing.T, audits time.Duration) *setWorld {
 	w := &setWorld{switches: map[model.DPID]*oftest.Switch{}, numbers: map[model.DPID]uint32{}}
 	w.world = newWorld(t, func(c *Config) {
-		c.ShareRules, c.AuditInterval, c.FullAuditInterval, c.DeleteHold = true, audits, 3*audits, time.Millisecond
+		c.AuditInterval, c.FullAuditInterval, c.DeleteHold = audits, 3*audits, time.Millisecond
 	})
 	for d := model.DPID(1); d <= 3; d++ {
 		w.switches[d], w.numbers[d] = w.connect(oftest.New(d, "p")), 1

@@ -128,7 +128,7 @@ func (h *handover) keepConnected(s *oftest.Switch) {
 func (h *handover) elect() {
 	h.resign()
 	e := reconcile.New(reconcile.Config{
-		DB: h.DB, Handlers: all.Handlers(), ShareRules: true, Logger: discard, AuditInterval: 24 * time.Hour, FullAuditInterval: 24 * time.Hour,
+		DB: h.DB, Handlers: all.Handlers(), Logger: discard, AuditInterval: 24 * time.Hour, FullAuditInterval: 24 * time.Hour,
 		AddHoldDowns: h.addHoldDowns,
 	})
 	h.mu.Lock()

@@ -213,7 +213,7 @@ func TestAJobThatFreezesBehindAFailoverLosesNoEdit(t *testing.T) {
 	p := newPlanner(t, 4*unitsPerStep)
 	p.put(&model.RouterStatus{Name: "0", Gateway: "g"})
 	p.put(jobNetwork(0, 20))
-	p.freeze(p.jobs[1], p.view())
+	p.freeze(p.jobs[1], p.snap.SharingRules())
 	p.turns(100)
 	p.expect("at the end", [3]uint16{21})
 }

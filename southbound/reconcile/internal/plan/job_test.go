@@ -66,7 +66,7 @@ var portHandler = desired.Handler{Each: []desired.Each{desired.For(portRules)}}
 
 func plannerOf(t testing.TB, db *state.DB, handlers ...desired.Handler) planner {
 	p := New(Config{
-		Handlers: handlers, ShareRules: true, Logger: slog.New(slog.DiscardHandler),
+		Handlers: handlers, Logger: slog.New(slog.DiscardHandler),
 		Computed: prometheus.NewCounter(prometheus.CounterOpts{}), Differences: prometheus.NewCounter(prometheus.CounterOpts{}),
 	})
 	sub, snap := db.Subscribe()

@@ -22,9 +22,7 @@ import (
 // Config configures a Planner.
 type Config struct {
 	Handlers []desired.Handler
-	// ShareRules lets handlers emit a rule once for many switches.
-	ShareRules bool
-	Logger     *slog.Logger
+	Logger   *slog.Logger
 	// Computed counts owners, and Differences the objects that fail verification.
 	Computed, Differences prometheus.Counter
 }
@@ -71,9 +69,7 @@ func earlier(a, b Position) Position {
 
 // New returns a planner. Its work begins with Start, and ends with Close.
 func New(c Config) *Planner {
-	if c.ShareRules {
-		c.Handlers = combineUnits(c.Handlers)
-	}
+	c.Handlers = combineUnits(c.Handlers)
 	var kinds []model.Kind
 	for _, h := range c.Handlers {
 		for _, e := range h.Each {
@@ -97,7 +93,7 @@ func New(c Config) *Planner {
 // Start queues the computation of a whole state.
 func (p *Planner) Start(snap state.Snapshot) {
 	p.snap = snap
-	p.enqueue(p.units.Renew(p.view()), routine, origin{infrastructure: true})
+	p.enqueue(p.units.Renew(p.snap.SharingRules()), routine, origin{infrastructure: true})
 	p.taken = Position{Update: 1, Revision: snap.Revision()}
 }
 
@@ -105,7 +101,7 @@ func (p *Planner) Start(snap state.Snapshot) {
 // Most changes need no other.
 func (p *Planner) Update(snap state.Snapshot, changes []model.Change) Publication {
 	before := p.snap
-	viewBefore := p.view()
+	viewBefore := p.snap.SharingRules()
 	p.snap = snap
 	shares := p.batchFailovers(p.split(before, changes))
 	p.freezeOverdue(viewBefore, shares)
@@ -149,13 +145,6 @@ func (p *Planner) kindOf(u *unit) model.Kind {
 		return s.kind
 	}
 	return p.kinds[u.Source]
-}
-
-func (p *Planner) view() state.View {
-	if p.cfg.ShareRules {
-		return p.snap.SharingRules()
-	}
-	return p.snap.View
 }
 
 // combineUnits runs all functions for a port together, and those for a derived part. They are numerous and read much

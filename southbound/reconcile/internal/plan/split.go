@@ -60,7 +60,7 @@ func (p *Planner) split(before state.Snapshot, changes []model.Change) []*share 
 			groups[group] = append(groups[group], s.changes...)
 		}
 	}
-	for group, units := range p.units.UpdateGroups(p.view(), groups) {
+	for group, units := range p.units.UpdateGroups(p.snap.SharingRules(), groups) {
 		var common []*unit
 		if slices.ContainsFunc(members[group], func(s *share) bool { return !s.keepsForeignUnits() }) {
 			common = x.assignToTeams(units, p.kindOf, members[group][0].urgency == failover)

@@ -48,7 +48,7 @@ func (p *Planner) Close() {
 
 // verify pauses after each unit. The state may change meanwhile.
 func (p *Planner) verify(pause func(struct{}) bool) {
-	db := p.view()
+	db := p.snap.SharingRules()
 	surplus := p.units.Len() - len(p.scopes)
 	for _, h := range p.cfg.Handlers {
 		for _, each := range h.Each {
@@ -61,14 +61,14 @@ func (p *Planner) verify(pause func(struct{}) bool) {
 		}
 	}
 	if surplus != 0 {
-		p.repair("all", p.units.Renew(p.view()))
+		p.repair("all", p.units.Renew(p.snap.SharingRules()))
 		return
 	}
 	var cached Position
 	for _, u := range slices.Collect(p.units.Units()) {
 		if cached != p.taken {
 			// Without a cache, each port would compute the facts of its whole network again.
-			db = p.view().CacheFacts()
+			db = p.snap.SharingRules().CacheFacts()
 			cached = p.taken
 		}
 		if !u.Gone() && p.differs(db, u) {
