@@ -55,13 +55,6 @@ func (g gateway) portChecks() {
 		Do(reportOrigin...)
 }
 
-// Priorities of UDP in flow.TableGwEntry, above the rules that take its fragments.
-const (
-	priorityUDP = flow.PriorityStatefulSNAT + 2 + iota
-	priorityStoredUDP
-	priorityHelperUDP
-)
-
 // datagrams starts a rule for the UDP that leaves by SNAT. Fragments show no ports, and are not checked.
 func (g gateway) datagrams(priority uint16) rule.Draft {
 	return g.fromVMs.In(flow.TableGwEntry, priority).UDP().Fragment(flow.FragmentNo)
@@ -101,7 +94,7 @@ func (g gateway) remappedPorts(db state.View) {
 	outbound := g.fromVMs.In(flow.TableGwEntry, flow.PriorityBeginningEnd)
 	outbound.Opening().Do(withMark(translate, handlers.MarkUnchecked)...)
 	outbound.Flags(flow.TCPFin, flow.TCPSyn).Do(translate)
-	g.datagrams(priorityUDP).Do(translate)
+	g.datagrams(flow.PrioritySNATUDP).Do(translate)
 	if g.hasNetworks {
 		g.portChecks()
 		g.udpPortChecks()
@@ -120,7 +113,7 @@ func (g gateway) remappedPorts(db state.View) {
 			return d.FromIP(p.VM.Addr()).FromPorts(flow.ExactPort(p.VM.Port())).ToIP(p.Far.Addr()).ToPorts(flow.ExactPort(p.Far.Port()))
 		}
 		if p.UDP { // its entry outlasts the flow, so it must not take a member's later response
-			withEnds(g.datagrams(priorityStoredUDP)).Do(act.Clone(restore), translate)
+			withEnds(g.datagrams(flow.PrioritySNATStoredUDP)).Do(act.Clone(restore), translate)
 			continue
 		}
 		withEnds(g.toRouter.In(flow.TableGwMembers, flow.PriorityLBAnswer).Flags(0, flow.TCPSyn)).

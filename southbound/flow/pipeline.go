@@ -79,6 +79,13 @@ const (
 	PriorityUnknown            uint16 = 1     // kvnet's own
 )
 
+// Priorities of the UDP that leaves by SNAT, in TableGwEntry. They are above the rules that take its fragments.
+const (
+	PrioritySNATUDP = PriorityStatefulSNAT + 2 + iota
+	PrioritySNATStoredUDP
+	PrioritySNATHelperUDP
+)
+
 // Cookies and the ids of groups and meters of kvnet's own. The low 56 bits of a cookie are a hash of
 // the rule as sent (southbound/reconcile).
 const (

@@ -39,7 +39,7 @@ func readingOf(entries []openflow.FlowEntry) reading {
 			} else if m.IPDst.IsSingleIP() {
 				add(r.snatDown, m.IPDst.Addr(), e)
 			}
-		case flow.PriorityStatefulSNAT + 2, flow.PriorityStatefulSNAT + 3, flow.PriorityStatefulSNAT + 4: // outgoing UDP has its own rules
+		case flow.PrioritySNATUDP, flow.PrioritySNATStoredUDP, flow.PrioritySNATHelperUDP: // outgoing UDP has its own rules
 			if m.IPProto == flow.ProtoUDP && !m.EthDst.IsZero() {
 				add(r.snatUp, m.EthDst, e)
 			}
