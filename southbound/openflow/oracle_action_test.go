@@ -9,7 +9,7 @@ import (
 	ofp "github.com/contiv/libOpenflow/openflow13"
 
 	"kvnet/southbound/flow"
-	"kvnet/southbound/openflow/wire"
+	"kvnet/southbound/internal/ofwire"
 )
 
 // encodeActions encodes actions, which are valid and have their ports' numbers.
@@ -44,12 +44,12 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	case flow.SetUint:
 		return encodeSetUint(a)
 	case flow.Move:
-		from, to := wire.ActionFields[a.From], wire.ActionFields[a.To]
+		from, to := actionFields[a.From], actionFields[a.To]
 		bits := cmp.Or(uint16(a.Bits), 8*uint16(from.Len))
 		src, dst := field(from, nil, nil), field(to, nil, nil)
 		return ofp.NewNXActionRegMove(bits, uint16(a.FromBit), uint16(a.ToBit), &src, &dst), nil
 	case flow.Load:
-		f, ok := wire.ActionFields[a.Field]
+		f, ok := actionFields[a.Field]
 		if !ok {
 			return nil, fmt.Errorf("load into %s isn't known", a.Field)
 		}
@@ -60,7 +60,7 @@ func encodeAction(a flow.Action) (ofp.Action, error) {
 	case flow.PushVLAN:
 		return ofp.NewActionPushVlan(flow.EthTypeVLAN), nil
 	case flow.Resubmit:
-		return ofp.NewNXActionResubmitTableAction(wire.SamePort, a.Table), nil
+		return ofp.NewNXActionResubmitTableAction(ofwire.SamePort, a.Table), nil
 	case flow.ResubmitFrom:
 		return ofp.NewNXActionResubmitTableAction(uint16(a.Port.Number), a.Table), nil
 	case flow.ToControllerID:
@@ -95,7 +95,7 @@ func encodeSetUint(a flow.SetUint) (ofp.Action, error) {
 	case flow.FieldTunID, flow.FieldMetadata:
 		return setField(a.Field, u64(a.Value))
 	case flow.FieldVLANVID:
-		return setField(a.Field, u16(wire.VLANPresent|uint16(a.Value)))
+		return setField(a.Field, u16(vlanPresent|uint16(a.Value)))
 	}
 	return setField(a.Field, u16(uint16(a.Value)))
 }
@@ -103,7 +103,7 @@ func encodeSetUint(a flow.SetUint) (ofp.Action, error) {
 func encodeCT(a flow.CT) ofp.Action {
 	ct := ofp.NewNXActionConnTrack().ZoneImm(a.Zone)
 	if a.SameZone {
-		zone := field(wire.FieldCTZone, nil, nil)
+		zone := field(flow.FieldCTZone.OXM(), nil, nil)
 		ct.ZoneRange(&zone, ofp.NewNXRange(0, 15))
 	}
 	if a.Commit {
@@ -121,11 +121,11 @@ func encodeCT(a flow.CT) ofp.Action {
 		ct.AddAction(nat)
 	}
 	if a.MarkFrom != "" {
-		src, dst := field(wire.ActionFields[a.MarkFrom], nil, nil), field(flow.FieldCTMark.OXM(), nil, nil)
+		src, dst := field(actionFields[a.MarkFrom], nil, nil), field(flow.FieldCTMark.OXM(), nil, nil)
 		ct.AddAction(ofp.NewNXActionRegMove(32, 0, 0, &src, &dst))
 	}
 	if a.LabelFrom != "" {
-		src := field(wire.ActionFields[a.LabelFrom], nil, nil)
+		src := field(actionFields[a.LabelFrom], nil, nil)
 		dst := field(flow.FieldCTLabel.OXM(), nil, nil)
 		ct.AddAction(ofp.NewNXActionRegMove(32, 0, uint16(a.LabelBit), &src, &dst))
 	}
@@ -139,9 +139,9 @@ func encodeNAT(n flow.NAT) ofp.Action {
 	nat := ofp.NewNXActionCTNAT()
 	switch n.Kind {
 	case flow.NATSource:
-		nat.Flags = wire.NATFlagSrc
+		nat.Flags = ofwire.NATFlagSrc
 	case flow.NATDestination:
-		nat.Flags = wire.NATFlagDst
+		nat.Flags = ofwire.NATFlagDst
 	}
 	if n.IPMin.IsValid() {
 		nat.SetRangeIPv4Min(n.IPMin.AsSlice())
@@ -162,7 +162,7 @@ func ip4(a netip.Addr) value { b := a.As4(); return b[:] }
 // field builds a field for a match (or, without mask, for set_field). The
 // library's own constructors know no mask for transport ports and ARP addresses,
 // no ICMP fields, and set OFPVID_PRESENT for "no tag" too.
-func field(f wire.Field, v, mask value) ofp.MatchField {
+func field(f ofwire.Field, v, mask value) ofp.MatchField {
 	m := ofp.MatchField{Class: f.Class, Field: f.Number, Length: f.Len, Value: v}
 	if mask != nil {
 		m.HasMask, m.Mask, m.Length = true, mask, 2*f.Len

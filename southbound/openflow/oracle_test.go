@@ -9,7 +9,7 @@ import (
 	ofp "github.com/contiv/libOpenflow/openflow13"
 
 	"kvnet/southbound/flow"
-	"kvnet/southbound/openflow/wire"
+	"kvnet/southbound/internal/ofwire"
 )
 
 // This file encodes rules with libOpenflow, for comparison with what Encoder makes.
@@ -57,54 +57,54 @@ func libraryDeleteStrict(e EncodedRule) Message {
 // the order of their numbers, which has each after its prerequisites.
 func encodeMatch(m flow.Match) *ofp.Match {
 	out := ofp.NewMatch()
-	add := func(set bool, f wire.Field, v, mask value) {
+	add := func(set bool, f ofwire.Field, v, mask value) {
 		if set {
 			out.AddField(field(f, v, mask))
 		}
 	}
-	add(!m.InPort.IsZero(), wire.FieldInPort, u32(m.InPort.Number), nil)
-	add(m.Metadata.Mask != 0, wire.FieldMetadata, u64(m.Metadata.Value), maskUnlessFull(u64(m.Metadata.Mask)))
-	add(!m.EthDst.IsZero(), wire.FieldEthDst, m.EthDst[:], nil)
-	add(!m.EthSrc.IsZero(), wire.FieldEthSrc, m.EthSrc[:], nil)
-	add(m.EthType != 0, wire.FieldEthType, u16(m.EthType), nil)
+	add(!m.InPort.IsZero(), flow.FieldInPort.OXM(), u32(m.InPort.Number), nil)
+	add(m.Metadata.Mask != 0, flow.FieldMetadata.OXM(), u64(m.Metadata.Value), maskUnlessFull(u64(m.Metadata.Mask)))
+	add(!m.EthDst.IsZero(), flow.FieldEthDst.OXM(), m.EthDst[:], nil)
+	add(!m.EthSrc.IsZero(), flow.FieldEthSrc.OXM(), m.EthSrc[:], nil)
+	add(m.EthType != 0, flow.FieldEthType.OXM(), u16(m.EthType), nil)
 	if id, ok := m.VLAN.ID(); ok {
-		add(true, wire.FieldVLANVID, u16(wire.VLANPresent|id), nil)
+		add(true, flow.FieldVLANVID.OXM(), u16(vlanPresent|id), nil)
 	} else {
-		add(m.VLAN == flow.NoVLAN, wire.FieldVLANVID, u16(0), nil)
+		add(m.VLAN == flow.NoVLAN, flow.FieldVLANVID.OXM(), u16(0), nil)
 	}
 	whole := m
 	if m.Connection {
 		m.IPProto, m.IPSrc, m.IPDst, m.TPSrc, m.TPDst = 0, netip.Prefix{}, netip.Prefix{}, flow.PortMask{}, flow.PortMask{}
 	}
-	add(m.IPProto != 0, wire.FieldIPProto, u8(m.IPProto), nil)
-	addPrefix(out, wire.FieldIPv4Src, m.IPSrc)
-	addPrefix(out, wire.FieldIPv4Dst, m.IPDst)
+	add(m.IPProto != 0, flow.FieldIPProto.OXM(), u8(m.IPProto), nil)
+	addPrefix(out, flow.FieldIPSrc.OXM(), m.IPSrc)
+	addPrefix(out, flow.FieldIPDst.OXM(), m.IPDst)
 	add(m.IPTTL.Set, flow.FieldIPTTL.OXM(), u8(m.IPTTL.Value), nil)
 	if src, dst, ok := portFields(m.IPProto); ok {
 		add(m.TPSrc.Mask != 0, src, u16(m.TPSrc.Value), maskUnlessFull(u16(m.TPSrc.Mask)))
 		add(m.TPDst.Mask != 0, dst, u16(m.TPDst.Value), maskUnlessFull(u16(m.TPDst.Mask)))
 	}
-	add(m.ICMPType.Set, wire.FieldICMPType, u8(m.ICMPType.Value), nil)
-	add(m.ICMPCode.Set, wire.FieldICMPCode, u8(m.ICMPCode.Value), nil)
-	add(m.ARPOp != 0, wire.FieldARPOp, u16(m.ARPOp), nil)
-	addPrefix(out, wire.FieldARPSPA, m.ARPSPA)
-	addPrefix(out, wire.FieldARPTPA, m.ARPTPA)
-	add(!m.ARPSHA.IsZero(), wire.FieldARPSHA, m.ARPSHA[:], nil)
-	add(m.TunID.Set, wire.FieldTunnelID, u64(m.TunID.Value), nil)
+	add(m.ICMPType.Set, flow.FieldICMPType.OXM(), u8(m.ICMPType.Value), nil)
+	add(m.ICMPCode.Set, flow.FieldICMPCode.OXM(), u8(m.ICMPCode.Value), nil)
+	add(m.ARPOp != 0, flow.FieldARPOp.OXM(), u16(m.ARPOp), nil)
+	addPrefix(out, flow.FieldARPSPA.OXM(), m.ARPSPA)
+	addPrefix(out, flow.FieldARPTPA.OXM(), m.ARPTPA)
+	add(!m.ARPSHA.IsZero(), flow.FieldARPSHA.OXM(), m.ARPSHA[:], nil)
+	add(m.TunID.Set, flow.FieldTunID.OXM(), u64(m.TunID.Value), nil)
 	for n, r := range m.Registers.All() {
-		add(r.Mask != 0, wire.FieldRegister(n), u32(r.Value), maskUnlessFull(u32(r.Mask)))
+		add(r.Mask != 0, registerField(n), u32(r.Value), maskUnlessFull(u32(r.Mask)))
 	}
-	add(m.ConjID != 0, wire.FieldConjID, u32(m.ConjID), nil)
-	add(m.CTState.Mask != 0, wire.FieldCTState, u32(m.CTState.Value), maskUnlessFull(u32(m.CTState.Mask)))
-	fragment := wire.Fragments[m.Fragment]
-	add(m.Fragment != 0, wire.FieldFragment, u8(fragment[0]), maskUnlessFull(u8(fragment[1])))
-	add(m.TCPFlags.Mask != 0, wire.FieldTCPFlags, u16(m.TCPFlags.Value), maskUnlessFull(u16(m.TCPFlags.Mask)))
+	add(m.ConjID != 0, flow.FieldConjID.OXM(), u32(m.ConjID), nil)
+	add(m.CTState.Mask != 0, flow.FieldCTState.OXM(), u32(m.CTState.Value), maskUnlessFull(u32(m.CTState.Mask)))
+	fragment := fragments[m.Fragment]
+	add(m.Fragment != 0, flow.FieldFragment.OXM(), u8(fragment[0]), maskUnlessFull(u8(fragment[1])))
+	add(m.TCPFlags.Mask != 0, flow.FieldTCPFlags.OXM(), u16(m.TCPFlags.Value), maskUnlessFull(u16(m.TCPFlags.Mask)))
 	if m.Connection {
-		add(whole.IPProto != 0, wire.FieldCTIPProto, u8(whole.IPProto), nil)
-		addPrefix(out, wire.FieldCTIPv4Src, whole.IPSrc)
-		addPrefix(out, wire.FieldCTIPv4Dst, whole.IPDst)
-		add(whole.TPSrc.Mask != 0, wire.FieldCTTPSrc, u16(whole.TPSrc.Value), maskUnlessFull(u16(whole.TPSrc.Mask)))
-		add(whole.TPDst.Mask != 0, wire.FieldCTTPDst, u16(whole.TPDst.Value), maskUnlessFull(u16(whole.TPDst.Mask)))
+		add(whole.IPProto != 0, flow.FieldCTIPProto.OXM(), u8(whole.IPProto), nil)
+		addPrefix(out, flow.FieldCTIPSrc.OXM(), whole.IPSrc)
+		addPrefix(out, flow.FieldCTIPDst.OXM(), whole.IPDst)
+		add(whole.TPSrc.Mask != 0, flow.FieldCTTPSrc.OXM(), u16(whole.TPSrc.Value), maskUnlessFull(u16(whole.TPSrc.Mask)))
+		add(whole.TPDst.Mask != 0, flow.FieldCTTPDst.OXM(), u16(whole.TPDst.Value), maskUnlessFull(u16(whole.TPDst.Mask)))
 	}
 	add(m.PktMark.Mask != 0, flow.FieldPktMark.OXM(), u32(m.PktMark.Value), maskUnlessFull(u32(m.PktMark.Mask)))
 	if m.TunSrc.Addr().Is4() {
@@ -119,7 +119,7 @@ func encodeMatch(m flow.Match) *ofp.Match {
 
 // addPrefix adds an address. A whole address goes without mask, as Open vSwitch
 // writes it.
-func addPrefix(m *ofp.Match, f wire.Field, p netip.Prefix) {
+func addPrefix(m *ofp.Match, f ofwire.Field, p netip.Prefix) {
 	if p.IsValid() {
 		m.AddField(field(f, ip4(p.Addr()), maskUnlessFull(u32(^uint32(0)<<(32-p.Bits())))))
 	}
@@ -212,14 +212,36 @@ func libraryBundleAdd(xid, id uint32, m Message) ([]byte, error) {
 }
 
 // portFields are the fields of the ports of a protocol.
-func portFields(proto uint8) (src, dst wire.Field, ok bool) {
+func portFields(proto uint8) (src, dst ofwire.Field, ok bool) {
 	switch proto {
 	case flow.ProtoTCP:
-		return wire.FieldTCPSrc, wire.FieldTCPDst, true
+		return flow.FieldTCPSrc.OXM(), flow.FieldTCPDst.OXM(), true
 	case flow.ProtoUDP:
-		return wire.FieldUDPSrc, wire.FieldUDPDst, true
+		return flow.FieldUDPSrc.OXM(), flow.FieldUDPDst.OXM(), true
 	case flow.ProtoSCTP:
-		return wire.FieldSCTPSrc, wire.FieldSCTPDst, true
+		return flow.FieldSCTPSrc.OXM(), flow.FieldSCTPDst.OXM(), true
 	}
-	return wire.Field{}, wire.Field{}, false
+	return ofwire.Field{}, ofwire.Field{}, false
 }
+
+// vlanPresent is the bit of VLAN_VID that says that there is a tag.
+const vlanPresent uint16 = 0x1000
+
+// actionFields are the fields that move and load name, by Nicira's numbers.
+var actionFields = flow.NXMHeaders()
+
+func registerField(n int) ofwire.Field {
+	return ofwire.Field{Class: ofwire.ClassNXM1, Number: uint8(n), Len: 4}
+}
+
+// fragments are the values of flow.FieldFragment with their masks. Its bit 0 says that the packet
+// is a fragment, bit 1 that it is a later one.
+var fragments = func() map[flow.Fragment][2]uint8 {
+	all := map[flow.Fragment][2]uint8{}
+	for _, f := range []flow.Fragment{flow.FragmentNo, flow.FragmentYes, flow.FragmentFirst, flow.FragmentLater, flow.FragmentNotLater} {
+		for _, v := range (&flow.Match{Fragment: f}).Fields {
+			all[f] = [2]uint8{uint8(v.Value), uint8(v.Mask)}
+		}
+	}
+	return all
+}()

@@ -116,7 +116,7 @@ func (m *Mod) decodePacketOut(b []byte) error {
 	if 24+n > len(b) {
 		return fmt.Errorf("packet-out with %d bytes of actions: %w", n, errGarbage)
 	}
-	actions, err := wire.DecodeActions(b[24 : 24+n])
+	actions, err := flow.DecodeActions(b[24 : 24+n])
 	if err != nil {
 		return fmt.Errorf("packet-out: %w", err)
 	}

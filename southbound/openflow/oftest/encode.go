@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvnet/model"
+	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow/wire"
 )
 
@@ -60,7 +61,7 @@ func packetIn(inPort uint32, table uint8, cookie uint64, frame []byte) []byte {
 	b = append(b, 1, table) // OFPR_ACTION
 	b = be.AppendUint64(b, cookie)
 	b = append(b, 0, 1, 0, 12)
-	b = be.AppendUint32(b, wire.FieldInPort.Header())
+	b = be.AppendUint32(b, flow.FieldInPort.OXM().Header())
 	b = be.AppendUint32(b, inPort)
 	b = append(b, 0, 0, 0, 0)
 	b = append(b, 0, 0)

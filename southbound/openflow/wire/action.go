@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"kvnet/southbound/flow"
-	"kvnet/southbound/internal/ofwire"
 )
 
 // Types of instructions (OpenFlow 1.3.5, section 7.2.4).
@@ -13,46 +12,6 @@ const (
 	InstructionApply uint16 = 4
 	InstructionMeter uint16 = 6
 )
-
-// Types, subtypes and flags of actions.
-const (
-	ActionOutput       = ofwire.ActionOutput
-	ActionPushVLAN     = ofwire.ActionPushVLAN
-	ActionPopVLAN      = ofwire.ActionPopVLAN
-	ActionGroup        = ofwire.ActionGroup
-	ActionSetField     = ofwire.ActionSetField
-	ActionExperimenter = ofwire.ActionExperimenter
-	NiciraMove         = ofwire.NiciraMove
-	NiciraLoad         = ofwire.NiciraLoad
-	NiciraResubmit     = ofwire.NiciraResubmit
-	NiciraLearn        = ofwire.NiciraLearn
-	NiciraConj         = ofwire.NiciraConj
-	NiciraCT           = ofwire.NiciraCT
-	NiciraNAT          = ofwire.NiciraNAT
-	NiciraClone        = ofwire.NiciraClone
-	CTCommit           = ofwire.CTCommit
-	CTNoTable          = ofwire.CTNoTable
-	NATFlagSrc         = ofwire.NATFlagSrc
-	NATFlagDst         = ofwire.NATFlagDst
-	NATIPv4Min         = ofwire.NATIPv4Min
-	NATIPv4Max         = ofwire.NATIPv4Max
-	NATPortMin         = ofwire.NATPortMin
-	NATPortMax         = ofwire.NATPortMax
-	SamePort           = ofwire.SamePort
-	WholeZone          = ofwire.WholeZone
-	LearnDelete        = ofwire.LearnDelete
-	LearnValue         = ofwire.LearnValue
-	LearnLoad          = ofwire.LearnLoad
-)
-
-// LearnEthType is the field eth_type by Nicira's number.
-var LearnEthType = ofwire.LearnEthType
-
-// NoBuffer as MaxLen sends the whole packet to the controller.
-const NoBuffer uint16 = 0xffff
-
-// Controller is the port of the controller.
-const Controller uint32 = 0xfffffffd
 
 // DecodeInstructions decodes the instructions of a rule: what is applied and the
 // table where the packet goes on (0: none).
@@ -100,9 +59,6 @@ func DecodeInstructions(b []byte) (actions []flow.Action, table uint8, err error
 	}
 	return actions, table, nil
 }
-
-// DecodeActions decodes a list of actions.
-func DecodeActions(b []byte) ([]flow.Action, error) { return flow.DecodeActions(b) }
 
 func decodeActions(r *reader) ([]flow.Action, error) {
 	if r.Err != nil {

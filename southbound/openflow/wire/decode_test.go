@@ -205,7 +205,7 @@ func TestActionsThatFlowCannotSayAreErrors(t *testing.T) {
 		"half a header of an action": "0012",
 	} {
 		b := unhex(actions)
-		if a, err := DecodeActions(b); err == nil {
+		if a, err := flow.DecodeActions(b); err == nil {
 			t.Errorf("%s: %x is decoded as %v", name, b, a)
 		}
 	}
@@ -297,7 +297,7 @@ func TestPacketInMayCarryAnyMetadata(t *testing.T) {
 }
 
 func TestTheLoadOfALearnedNeighbourIsDecoded(t *testing.T) {
-	got, err := DecodeActions(unhex("ffff0018 00002320 0007 002f 00000206 0000ea63ffd9bf55"))
+	got, err := flow.DecodeActions(unhex("ffff0018 00002320 0007 002f 00000206 0000ea63ffd9bf55"))
 	want := flow.SetMAC{Field: flow.FieldEthDst, MAC: model.MAC{0xea, 0x63, 0xff, 0xd9, 0xbf, 0x55}}
 	if err != nil || len(got) != 1 || got[0] != want {
 		t.Errorf("got %v, %v, want %v", got, err, want)

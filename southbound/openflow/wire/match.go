@@ -56,15 +56,3 @@ func DecodeMatchInto(m *flow.Match, b []byte) error {
 	}
 	return err
 }
-
-// Fragments are the values of FieldFragment with their masks. Its bit 0 says that the packet
-// is a fragment, bit 1 that it is a later one.
-var Fragments = func() map[flow.Fragment][2]uint8 {
-	all := map[flow.Fragment][2]uint8{}
-	for _, f := range []flow.Fragment{flow.FragmentNo, flow.FragmentYes, flow.FragmentFirst, flow.FragmentLater, flow.FragmentNotLater} {
-		for _, v := range (&flow.Match{Fragment: f}).Fields {
-			all[f] = [2]uint8{uint8(v.Value), uint8(v.Mask)}
-		}
-	}
-	return all
-}()

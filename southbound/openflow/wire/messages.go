@@ -101,7 +101,7 @@ func (p *PacketIn) readFields(fields *reader) {
 	for fields.More() {
 		class, num, n := fields.U16(), fields.U8(), fields.U8()
 		v := fields.Take(int(n))
-		if class == ClassBasic && num == FieldInPort.Number<<1 && n == FieldInPort.Len && v != nil {
+		if class == ofwire.ClassBasic && num == flow.FieldInPort.OXM().Number<<1 && n == flow.FieldInPort.OXM().Len && v != nil {
 			p.InPort = uint32(ofwire.Uint(v))
 		}
 		if part := num>>1 - first.Number; class == first.Class && part < 4 && n == first.Len {

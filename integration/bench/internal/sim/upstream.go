@@ -54,7 +54,7 @@ func (s *Switch) receiveReply(c *controller, port uint32, frame []byte) {
 		return
 	}
 	header := words(noBuffer, uint32(len(frame))<<16|reasonAction<<8|uint32(r[atTable]))
-	match := words(matchOXM<<16|matchLen, wire.FieldInPort.Header(), port, 0)
+	match := words(matchOXM<<16|matchLen, flow.FieldInPort.OXM().Header(), port, 0)
 	c.send(wire.TypePacketIn, 0, header, r[atCookie:atAdded], match, []byte{0, 0}, frame)
 }
 

@@ -10,7 +10,6 @@ import (
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
-	"kvnet/southbound/openflow/wire"
 )
 
 // Target is a version as one switch gets it.
@@ -237,7 +236,7 @@ func (t Target) Decode(f *Flow) flow.Rule {
 		r.Actions = r.Actions[1:]
 	}
 	if f.Rule().IsConjunction() {
-		r.Actions, _ = wire.DecodeActions(appendConjunctions(nil, f.Claims)[instructionLen:]) // they were valid
+		r.Actions, _ = flow.DecodeActions(appendConjunctions(nil, f.Claims)[instructionLen:]) // they were valid
 	}
 	return r
 }
