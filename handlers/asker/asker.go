@@ -79,13 +79,8 @@ func New(c Config) *Asker {
 	return &Asker{config: c, ports: newPorts(c), queue: make(chan packet, queueLen)}
 }
 
-// HandlePacketIn takes in a packet that a rule of SNAT has sent. It never blocks, and frame is
+// HandlePacket takes in a packet that a rule of SNAT has sent. It never blocks, and the frame is
 // not used afterwards.
-func (a *Asker) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
-	a.HandlePacket(desired.Packet{Switch: sw, InPort: inPort, Frame: frame})
-}
-
-// HandlePacket is HandlePacketIn with the metadata that reports of remapped ports need.
 func (a *Asker) HandlePacket(p desired.Packet) {
 	if !a.running.Load() {
 		return

@@ -392,7 +392,7 @@ func TestTheVMOfAConnectionWithAnotherPortIsAskedByItsOwnPort(t *testing.T) {
 func TestGarbageAsksNobody(t *testing.T) {
 	during(t, func(g *gateway) {
 		for _, frame := range [][]byte{nil, make([]byte, 14), make([]byte, 128), []byte("\x00\x00\x00\x00\x00\x00\xfa\x00\x00\x00\x00\x0a\x08\x00\x45")} {
-			g.asker.HandlePacketIn(0xa1, 1, frame)
+			g.asker.HandlePacket(desired.Packet{Switch: 0xa1, InPort: 1, Frame: frame})
 		}
 		g.comes(segment{router: model.MAC{2}, next: outside, far: server, to: netip.AddrPortFrom(handlertest.SNATIP, 1)})
 		g.expect("nothing")

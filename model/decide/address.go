@@ -37,15 +37,6 @@ func FloatingPoolOf(db state.View, n *model.Network) AddressPool {
 	return AddressPool{db.FreeIn(n, ipam.NewPool(everywhere, n.FloatingPool.Start, n.FloatingPool.End))}.without(n.DNSes)
 }
 
-// FreeAddress returns what Next(from) of the network's pool returns after Reserve(port). size is the Size
-// of the pool.
-func FreeAddress(db state.View, n *model.Network, port *model.Port, from uint64) (ip netip.Addr, size uint64) {
-	p := AddressPoolOf(db, n)
-	p.Reserve(port)
-	ip, _ = p.Next(from)
-	return ip, p.Size()
-}
-
 // emptyPool is the pool of a network in which nobody has an address. The rules serve only IPv4.
 func emptyPool(n *model.Network) ipam.Pool {
 	if prefix := n.Prefix(); prefix.Addr().Is4() {

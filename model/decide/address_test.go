@@ -1,13 +1,10 @@
 package decide_test
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
-
-	"pgregory.net/rapid"
 
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -63,52 +60,24 @@ func TestAPoolHasWhatNobodyHas(t *testing.T) {
 	}
 }
 
-func TestFreeAddressIsWhatAScanOfTheNetworkFinds(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		ip := func() netip.Addr {
-			return netip.AddrFrom4([4]byte{10, 0, 0, byte(rapid.IntRange(0, 17).Draw(t, "host"))})
-		}
-		network := func() string { return rapid.SampledFrom([]string{"n", "n", "other"}).Draw(t, "network") }
-		port := func(i int) *model.Port {
-			allowed := netip.PrefixFrom(ip(), rapid.IntRange(31, 32).Draw(t, "allowed")).Masked()
-			return &model.Port{MAC: model.MAC{2, byte(i)}, NetworkID: network(), IP: ip(), AllowedAddresses: []netip.Prefix{allowed}}
-		}
-		n := &model.Network{ID: "n", CIDR: "10.0.0.0/28", GatewayIP: ip(), IPPool: model.IPPool{Start: ip(), End: ip()}}
-		objects := []model.Object{n}
-		for i := range rapid.IntRange(0, 3).Draw(t, "objects") {
-			name := fmt.Sprint(i)
-			objects = append(objects, port(i), &model.LoadBalancer{Name: name, NetworkID: network(), VIP: ip()},
-				&model.Router{Name: name, External: &model.External{IPText: ip().String(), NetworkID: network()}, Peer: &model.PeerRouter{IP: ip()}},
-				&model.FloatingIP{ID: name, RouterName: fmt.Sprint(rapid.IntRange(0, 3).Draw(t, "router")), FloatingIP: ip()})
-		}
-		tables := state.New()
-		if err := tables.Replace(1, objects); err != nil {
-			t.Fatal(err)
-		}
-		db, p, start := tables.Snapshot().View, port(9), rapid.Uint64().Draw(t, "start")
-		pool := decide.AddressPoolOf(db, n)
-		pool.Reserve(p)
-		for i := range uint64(16) {
-			want, _ := pool.Next(start + i)
-			if got, size := decide.FreeAddress(db, n, p, start+i); got != want || size != pool.Size() {
-				t.Fatalf("got %v of %d addresses, want %v of %d", got, size, want, pool.Size())
-			}
-		}
-	})
-}
-
 // BenchmarkFreeAddress reports the cost of an allocation among 10,000 ports divided by that among 100.
 // A scan of the network gives about 100.
 func BenchmarkFreeAddress(b *testing.B) {
 	ip := netip.MustParseAddr
 	n := &model.Network{ID: "n", CIDR: "10.0.0.0/16", IPPool: model.IPPool{Start: ip("10.0.0.1"), End: ip("10.0.255.254")}}
 	const scatter = 0x9e3779b97f4a7c15 // stands for the hash of a MAC
+	allocate := func(db state.View, p *model.Port, from uint64) netip.Addr {
+		pool := decide.AddressPoolOf(db, n)
+		pool.Reserve(p)
+		free, _ := pool.Next(from)
+		return free
+	}
 	var views [2]state.View
 	for i, ports := range []uint64{100, 10_000} {
 		tables := state.New()
 		for j := range ports {
 			p := &model.Port{MAC: model.MAC{2, byte(j >> 8), byte(j)}, NetworkID: n.ID}
-			p.IP, _ = decide.FreeAddress(tables.Snapshot().View, n, p, j*scatter)
+			p.IP = allocate(tables.Snapshot().View, p, j*scatter)
 			if err := tables.Apply(int64(j+1), []state.Event{{Kind: p.Kind(), Key: p.Key(), Object: p}}); err != nil {
 				b.Fatal(err)
 			}
@@ -119,7 +88,7 @@ func BenchmarkFreeAddress(b *testing.B) {
 	for j := uint64(10_000); b.Loop(); j++ {
 		for i, db := range views {
 			began := time.Now()
-			if got, _ := decide.FreeAddress(db, n, &model.Port{}, j*scatter); !got.IsValid() {
+			if !allocate(db, &model.Port{}, j*scatter).IsValid() {
 				b.Fatal("no address is free")
 			}
 			took[i] += time.Since(began)

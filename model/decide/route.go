@@ -48,17 +48,7 @@ func RouteChecker(db state.View, r *model.Router) func(i int, route model.Route)
 // maxRouteWarnings bounds the warnings about one router's routes.
 const maxRouteWarnings = 4
 
-// RouteWarnings names the routes of a stored router that are invalid or wait for a network. It
-// returns nothing for other objects.
-func RouteWarnings(db state.View, o model.Object) []string {
-	r, ok := o.(*model.Router)
-	if !ok {
-		return nil
-	}
-	return fieldtext.Strings(LintRoutes(db, r))
-}
-
-// LintRoutes is RouteWarnings with the paths of the fields.
+// LintRoutes names the routes of a stored router that are invalid or wait for a network.
 func LintRoutes(db state.View, r *model.Router) (out fieldtext.List) {
 	if len(r.Routes) == 0 {
 		return nil

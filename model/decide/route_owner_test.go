@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -23,7 +24,7 @@ func TestANextHopThatKvnetOwnsGetsAWarning(t *testing.T) {
 	for nexthop, want := range map[string]string{"172.16.0.11": "floating IP f", "172.16.0.20": "router b", "172.16.0.2": ""} {
 		r := router("a", "172.16.0.10")
 		r.Routes = []model.Route{{Destination: netip.MustParsePrefix("192.168.5.0/24"), Nexthop: netip.MustParseAddr(nexthop)}}
-		if got := strings.Join(RouteWarnings(db.Snapshot().View, r), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(fieldtext.Strings(LintRoutes(db.Snapshot().View, r)), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("nexthop %s: warnings %q, want %q", nexthop, got, want)
 		}
 	}

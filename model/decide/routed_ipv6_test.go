@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -36,7 +37,7 @@ func TestOneRouterClaimsAGrantedIPv6Prefix(t *testing.T) {
 	db := store.Snapshot().View
 	for i, c := range cases {
 		r := db.Router(fmt.Sprint("r", i))
-		routed, warnings := NewPrefixClaims(db).Claim(r), strings.Join(RouteExternalWarnings(db, r), "\n")
+		routed, warnings := NewPrefixClaims(db).Claim(r), strings.Join(fieldtext.Strings(LintRouteExternal(db, r)), "\n")
 		if fmt.Sprint(routed) != c.routed || !strings.Contains(warnings, c.warning) || (warnings == "") != (c.warning == "") {
 			t.Errorf("%+v: routes %s, with the warnings %q", c, routed, warnings)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -48,7 +49,7 @@ func TestAStaticRouteIsRoutedOnlyIfItAsksAndMay(t *testing.T) {
 			t.Fatal(err)
 		}
 		db := store.Snapshot().View
-		routed, warnings := NewPrefixClaims(db).Claim(r), strings.Join(RouteExternalWarnings(db, r), "\n")
+		routed, warnings := NewPrefixClaims(db).Claim(r), strings.Join(fieldtext.Strings(LintRouteExternal(db, r)), "\n")
 		if fmt.Sprint(routed) != c.routed || !strings.Contains(warnings, c.warning) || (warnings == "") != (c.warning == "") {
 			t.Errorf("%s: routes %s, with the warnings %q", name, routed, warnings)
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model/decide"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
@@ -156,7 +157,7 @@ func TestNoTeamRoutesAddressesOfAFloatingPool(t *testing.T) {
 			routes: [{destination: 198.18.0.19/32, nextHop: 198.18.1.5, routeExternal: true}]}`))
 	db := l.db.Snapshot().View
 	wantEqual(t, "routed", decide.NewPrefixClaims(db).Claim(db.Router("red/edge")), "[198.18.1.0/24]")
-	warnings := fmt.Sprint(decide.RouteExternalWarnings(db, db.Router("red/edge")))
+	warnings := fmt.Sprint(fieldtext.Strings(decide.LintRouteExternal(db, db.Router("red/edge"))))
 	if strings.Count(warnings, "it overlaps the floatingPool") != 2 {
 		t.Errorf("the warnings are %s", warnings)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -30,7 +31,7 @@ func TestOnlyNamespacesThatMayUseAPrefixPoolExhaustIt(t *testing.T) {
 	l.offerIPv6(grant, "{}")
 	l.apply("red", teamYAML(team.KindRouter, "r", "{networks: [private], external: outside, routeExternal6: true}"))
 	db := l.db.Snapshot()
-	warnings := fmt.Sprint(decide.RouteExternalWarnings(db.View, db.Router("red/r")))
+	warnings := fmt.Sprint(fieldtext.Strings(decide.LintRouteExternal(db.View, db.Router("red/r"))))
 	if !strings.Contains(warnings, "allocated to a Network of another namespace") {
 		t.Errorf("red may route blue's prefix after it is selected again: %s", warnings)
 	}

@@ -15,7 +15,7 @@ func TestATeamRoutesOnlyWhatIsGranted(t *testing.T) {
 		t.Helper()
 		db := l.db.Snapshot().View
 		wantEqual(t, what, decide.NewPrefixClaims(db).Claim(db.Router("blue/edge")), routed)
-		wantEqual(t, what, len(decide.RouteExternalWarnings(db, db.Router("blue/edge"))), warnings)
+		wantEqual(t, what, len(decide.LintRouteExternal(db, db.Router("blue/edge"))), warnings)
 	}
 	expect("without a grant", "[]", "2")
 	l.wantStatus(team.KindRouter, "blue/edge", `"upstreamRoutes":null`)

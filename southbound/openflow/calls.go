@@ -257,11 +257,6 @@ func (s *Session) GroupStats(ctx context.Context) ([]GroupStats, error) {
 	return query(ctx, s, "the statistics of groups", wire.MultipartGroupStats, body, wire.DecodeGroupStats)
 }
 
-// PortStats reads the counters of all ports.
-func (s *Session) PortStats(ctx context.Context) ([]PortStats, error) {
-	return s.PortStatsOf(ctx, wire.AnyPort)
-}
-
 // TableStats reads the counters of all tables.
 func (s *Session) TableStats(ctx context.Context) ([]TableStats, error) {
 	return query(ctx, s, "the statistics of tables", wire.MultipartTable, nil, wire.DecodeTableStats)

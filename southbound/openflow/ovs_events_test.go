@@ -10,6 +10,7 @@ import (
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/ovstest"
+	"kvnet/southbound/openflow/wire"
 )
 
 // pair is two bridges of a controller, p1 of br0 joined to q1 of br1.
@@ -136,7 +137,7 @@ func TestSwitchDescribesItself(t *testing.T) {
 	if i := slices.IndexFunc(tables, func(x openflow.TableStats) bool { return x.Table == 1 }); err != nil || i < 0 || tables[i].Active != 1 {
 		t.Errorf("tables %+v, %v", tables, err)
 	}
-	ports, err := s.PortStats(until(t))
+	ports, err := s.PortStatsOf(until(t), wire.AnyPort)
 	if err != nil || len(ports) != 3 {
 		t.Errorf("ports %+v, %v", ports, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -81,7 +82,7 @@ func routesNothing(db state.Snapshot, r *model.Router) (problems []*model.Proble
 	if !r.RouteExternal || r.External == nil || len(r.Internal) == 0 || len(decide.RoutedPrefixes(db.View, r)) > 0 {
 		return nil
 	}
-	for _, why := range decide.RouteExternalWarnings(db.View, r) {
+	for _, why := range fieldtext.Strings(decide.LintRouteExternal(db.View, r)) {
 		problems = append(problems, &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(r), Field: "routeExternal", Message: why})
 	}
 	if len(problems) == 0 {
