@@ -38,16 +38,6 @@ var hostsRouters = state.NewFamilyFact(func(db state.View, hostname string) bool
 	return false
 })
 
-// ICMPv6 matches the IPv6 messages of one type. Neighbour solicitations and advertisements must have code 0: unless a
-// rule matches the code, the kernel datapath caches its decision for all targets and link-layer addresses.
-func ICMPv6(icmpType uint8) flow.Match {
-	m := flow.Match{EthType: flow.EthTypeIPv6, IPProto: flow.ProtoICMPv6, ICMPType: flow.Uint8(icmpType)}
-	if icmpType == flow.NeighbourSolicitation || icmpType == flow.NeighbourAdvertisement {
-		m.ICMPCode = flow.Uint8(0)
-	}
-	return m
-}
-
 // MulticastListenerTypes are the ICMPv6 types of MLD: query, report, done, and the report of version 2.
 var MulticastListenerTypes = []uint8{130, 131, 132, 143}
 

@@ -3,7 +3,6 @@ package handlers
 import (
 	"encoding/binary"
 
-	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
@@ -48,16 +47,6 @@ func (s Subject) Load() flow.Action { return flow.SetUint{Field: flow.FieldMetad
 func (s Subject) Match(m flow.Match) flow.Match {
 	m.Metadata = flow.Masked64{Value: uint64(s), Mask: ^uint64(0)}
 	return m
-}
-
-// ToController is the rule that sends frames of a port that match m to the controller. All such rules
-// of a port share a meter.
-func ToController(sw model.DPID, mac model.MAC, m flow.Match) flow.Rule {
-	m.EthSrc = mac
-	return flow.Rule{
-		Switch: sw, Table: flow.TableMetered, Priority: flow.PrioritySpecific, Match: SubjectOf(mac).Match(m),
-		Actions: []flow.Action{act.PortMeter(mac), act.ToLeader},
-	}
 }
 
 // On returns copies of rules for a switch.

@@ -40,13 +40,6 @@ var tenantBridges = state.NewFact(func(db state.View, network string) (out []Ten
 	return out
 })
 
-// TenantBridgesInUse returns those with a port of the network.
-func TenantBridgesInUse(db state.View, network string) []TenantBridge {
-	return slices.DeleteFunc(slices.Clone(TenantBridges(db, network)), func(b TenantBridge) bool {
-		return !slices.ContainsFunc(SwitchesOf(db, network), func(s Switch) bool { return s.DPID == b.DPID })
-	})
-}
-
 // Endpoint is the br-tun of a worker.
 type Endpoint struct {
 	Worker string

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 )
 
@@ -57,8 +58,8 @@ func TestARuleWithoutEffectSaysWhy(t *testing.T) {
 		if (why == "") != (c.want == "") || !strings.Contains(why, c.want) || len(g.Lists()) == 1 != (why == "") {
 			t.Errorf("%+v: %q and %d lists, want %q", c.rule, why, len(g.Lists()), c.want)
 		}
-		if told := strings.Contains(strings.Join(g.Warnings(), "\n"), "rules[0] has no effect"); told != (why != "") {
-			t.Errorf("%+v: warnings %q", c.rule, g.Warnings())
+		if told := strings.Contains(strings.Join(fieldtext.Strings(model.LintRules(g)), "\n"), "rules[0] has no effect"); told != (why != "") {
+			t.Errorf("%+v: warnings %q", c.rule, fieldtext.Strings(model.LintRules(g)))
 		}
 	}
 }

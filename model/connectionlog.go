@@ -10,14 +10,6 @@ const (
 	LogAll    LogMode = "All"
 )
 
-// Wider returns the mode that logs more.
-func (m LogMode) Wider(other LogMode) LogMode {
-	if m == LogAll || other == LogNone {
-		return m
-	}
-	return other
-}
-
 func (m LogMode) validate(f *Faults) {
 	if m != LogNone && m != LogDenied && m != LogAll {
 		f.Add("log %q is not one of Denied, All", Shown(string(m)))

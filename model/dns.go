@@ -43,11 +43,6 @@ func isNoDNSServer(ip netip.Addr) bool {
 	return ip.IsUnspecified() || ip.IsMulticast() || ip == systemdResolver
 }
 
-// DNSWarnings say why guests may not resolve names, be they in the network's DNSDomain or not.
-func (n *Network) DNSWarnings() []string {
-	return fieldtext.Strings(LintDNSDomain(n), LintDNSServers(n))
-}
-
 // LintDNSDomain warns of a domain that guests treat specially, or that hides other names.
 func LintDNSDomain(n *Network) (out fieldtext.List) {
 	switch domain := strings.ToLower(n.DNSDomain); {

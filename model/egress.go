@@ -81,19 +81,11 @@ func (n *Network) validateEgress(f *Faults) {
 // metadataServers give a cloud's machines their credentials: that of most clouds, and that of Alibaba.
 var metadataServers = []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("100.100.100.200")}
 
-// ExceptionWarnings says where the BlockedPrefixes and AllowedPrefixes of an external network leave more or less open
-// than they seem to.
-func (n *Network) ExceptionWarnings() []string { return fieldtext.Strings(n.lintExceptions()) }
-
 // LintBlockedPrefixes warns of BlockedPrefixes and AllowedPrefixes that block or allow something else than they seem to.
-func LintBlockedPrefixes(n *Network) fieldtext.List {
+func LintBlockedPrefixes(n *Network) (out fieldtext.List) {
 	if len(n.BlockedPrefixes) > 0 && n.Type.IsTunnel() {
 		return fieldtext.One("{blockedPrefixes} has no effect: a %s network cannot be a router's external network", n.Type)
 	}
-	return n.lintExceptions()
-}
-
-func (n *Network) lintExceptions() (out fieldtext.List) {
 	if len(n.AllowedPrefixes) > 0 && !n.Blocks() {
 		return fieldtext.One("{allowedPrefixes} has no effect: it lists exceptions to {blockedPrefixes}, which is empty")
 	}

@@ -206,12 +206,6 @@ func (r *LoadBalancerRule) validate(f *Faults, path string, targets map[string]i
 	}
 }
 
-// Warnings implements Warner: rules with a protocol that can't be balanced are stored and
-// do nothing.
-func (l *LoadBalancer) Warnings() []string {
-	return fieldtext.Strings(LintBalancedProtocols(l))
-}
-
 // LintBalancedProtocols warns of rules whose protocol cannot be balanced.
 func LintBalancedProtocols(l *LoadBalancer) (out fieldtext.List) {
 	seen := map[string]bool{}

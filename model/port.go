@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/dedup"
 	"kvnet/internal/fieldtext"
 )
 
@@ -125,19 +124,6 @@ func (*PortStatus) Kind() Kind { return KindPortStatus }
 // Key implements Object.
 func (s *PortStatus) Key() string { return s.MAC.String() }
 
-// Addresses are the IPv4 addresses that the VM may have.
-func (p *Port) Addresses() (out []netip.Prefix) {
-	if p.IP.Is4() {
-		out = append(out, netip.PrefixFrom(p.IP, 32))
-	}
-	for _, a := range p.AllowedAddresses {
-		if a.Addr().Is4() {
-			out = append(out, a.Masked())
-		}
-	}
-	return dedup.List(out)
-}
-
 // Addressless reports whether kvnet neither knows nor chooses the VM's address.
 func (p *Port) Addressless() bool { return !p.IP.IsValid() && !p.IPGiven }
 
@@ -176,11 +162,6 @@ func (p *Port) Validate(f *Faults) {
 	}
 	p.validateAllowedMACs(f)
 	p.Bandwidth.Validate(f)
-}
-
-// Warnings implements Warner.
-func (p *Port) Warnings() []string {
-	return fieldtext.Strings(LintDeviceID(p))
 }
 
 // LintDeviceID warns of an id that no switch can have.

@@ -118,11 +118,6 @@ func inOrder(f *Faults, path string, low, high *int32) {
 	}
 }
 
-// Warnings implements Warner.
-func (g *SecurityGroup) Warnings() []string {
-	return fieldtext.Strings(LintRules(g))
-}
-
 // LintRules warns of rules that do not apply as they are written.
 func LintRules(g *SecurityGroup) (out fieldtext.List) {
 	for i := range g.Rules {

@@ -3,6 +3,8 @@ package model
 import (
 	"strings"
 	"testing"
+
+	"kvnet/internal/fieldtext"
 )
 
 func TestAStoredRuleWithPortsAndNoProtocolGetsAWarning(t *testing.T) {
@@ -13,7 +15,7 @@ func TestAStoredRuleWithPortsAndNoProtocolGetsAWarning(t *testing.T) {
 		{1, 65535}: "",
 	} {
 		g := SecurityGroup{Rules: []SecurityGroupRule{{Direction: "ingress", PortRangeMin: &ports[0], PortRangeMax: &ports[1]}}}
-		if got := strings.Join(g.Warnings(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(fieldtext.Strings(LintRules(&g)), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("ports %v: got %q, want %q", ports, got, want)
 		}
 	}

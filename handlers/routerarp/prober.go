@@ -106,9 +106,6 @@ func (p *Prober) HandlePacketIn(sw model.DPID, inPort uint32, frame []byte) {
 	}
 }
 
-// Dropped counts the packets that found the queue full.
-func (p *Prober) Dropped() uint64 { return p.dropped.Load() }
-
 // Run works until ctx ends, and then waits for what it has begun. It may be called
 // again, but not twice at a time.
 func (p *Prober) Run(ctx context.Context) error {

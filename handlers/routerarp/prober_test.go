@@ -583,8 +583,8 @@ func TestPacketsNeverBlockAndOverflowIsCounted(t *testing.T) {
 		p.HandlePacketIn(gwSwitch, patchNo, reply(peerMAC))
 		p.HandlePacketIn(gwSwitch, patchNo, []byte("no ARP"))
 	}
-	if len(p.queue) != 2 || p.Dropped() != 3 {
-		t.Errorf("%d queued, %d dropped", len(p.queue), p.Dropped())
+	if len(p.queue) != 2 || p.dropped.Load() != 3 {
+		t.Errorf("%d queued, %d dropped", len(p.queue), p.dropped.Load())
 	}
 	p.drain()
 	if len(p.queue) != 0 {

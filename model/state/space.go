@@ -66,11 +66,6 @@ func (v View) NetworksNear(p netip.Prefix) iter.Seq[*model.Network] {
 	return near(v, typed(v.t).networks, networkByPrefix, p)
 }
 
-// RoutersNear is NetworksNear for the static routes that routers ask to route externally.
-func (v View) RoutersNear(p netip.Prefix) iter.Seq[*model.Router] {
-	return near(v, typed(v.t).routers, routerByRouteExternal, p)
-}
-
 // RouterStatusesNear is NetworksNear for routed prefixes, also those of deleted routers.
 func (v View) RouterStatusesNear(p netip.Prefix) iter.Seq[*model.RouterStatus] {
 	return near(v, typed(v.t).routerStatuses, routerStatusByPrefix, p)

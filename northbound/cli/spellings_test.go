@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
@@ -110,8 +111,8 @@ func TestAStoredProtocolNameHasNoEffectUntilItIsAppliedAgain(t *testing.T) {
 	}
 	l.expect(l.apply(group), "configured")
 	l.expect(l.apply(group), "unchanged")
-	if g := l.db.Snapshot().SecurityGroup("g"); len(g.Lists()) != 1 || g.Warnings() != nil {
-		t.Errorf("the rule has no effect: %q", g.Warnings())
+	if g := l.db.Snapshot().SecurityGroup("g"); len(g.Lists()) != 1 || fieldtext.Strings(model.LintRules(g)) != nil {
+		t.Errorf("the rule has no effect: %q", fieldtext.Strings(model.LintRules(g)))
 	}
 }
 

@@ -5,6 +5,6 @@
 // switch at hand.
 //
 // Each field is a row of fieldTable and each action a row of actionTable. Text, validation,
-// overlap, packed keys, tracing and the OpenFlow encoding all follow from those rows.
+// overlap, tracing and the OpenFlow encoding all follow from those rows.
 // Messages and sessions belong to southbound/openflow.
 package flow

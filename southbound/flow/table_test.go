@@ -2,7 +2,6 @@ package flow
 
 import (
 	"math"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -48,19 +47,12 @@ func TestFieldRowsAreConsistent(t *testing.T) {
 			t.Errorf("%s does not fit Masked64", f.name)
 		case f.needs != 0 && propertyNames[f.needs] == "", f.actionNeeds != 0 && propertyNames[f.actionNeeds] == "":
 			t.Errorf("%s: the prerequisite has no name", f.name)
-		case f.wide() && f.at.kind != slotNone:
-			*f.prefix(&full) = netip.MustParsePrefix("2001:db8::/127")
-		case f.at.kind != slotNone:
+		case !f.wide() && f.at.kind != slotNone:
 			f.at.store(&full, Masked64{math.MaxUint64, math.MaxUint64})
 			if v, _ := f.at.load(&full); v != (Masked64{f.ones(), f.ones()}) || f.rank == 0 {
 				t.Errorf("%s has no rank, or a member of another size", f.name)
 			}
-			f.at.store(&full, Masked64{f.ones(), f.ones() - 1})
 		}
-	}
-	full.EthType = EthTypeIPv6
-	if p := full.Pack(); p.Unpack() != full {
-		t.Errorf("the largest match %s is unpacked as %s", full, p.Unpack())
 	}
 }
 
@@ -99,15 +91,12 @@ func TestEveryActionAndFieldNameHasARow(t *testing.T) {
 	}
 }
 
-func TestRulesSurviveEncodingAndPacking(t *testing.T) {
+func TestRulesSurviveEncoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := drawRule(t, false)
 		var m Match
 		if err := m.DecodeOXM(r.Match.AppendOXM(nil)); err != nil || m != r.Match {
 			t.Fatalf("%s is decoded as %s, %v", r.Match, m, err)
-		}
-		if p := m.Pack(); p.Unpack() != m || p != r.Match.Pack() {
-			t.Fatalf("%s is unpacked as %s", m, p.Unpack())
 		}
 		want := slices.DeleteFunc(r.Actions, func(a Action) bool { return rowOf(a) == rowOf(Meter{}) })
 		b, err := AppendActions(nil, want)
@@ -120,7 +109,7 @@ func TestRulesSurviveEncodingAndPacking(t *testing.T) {
 	})
 }
 
-func TestPackingAndEncodingDoNotAllocate(t *testing.T) {
+func TestValidationAndEncodingDoNotAllocate(t *testing.T) {
 	buffer := make([]byte, 0, 1024)
 	for _, text := range canonical {
 		r, err := ParseRule(text)
@@ -128,10 +117,8 @@ func TestPackingAndEncodingDoNotAllocate(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := testing.AllocsPerRun(10, func() {
-			p := r.Match.Pack()
-			m := p.Unpack()
 			err = r.Validate()
-			buffer = m.AppendOXM(buffer[:0])
+			buffer = r.Match.AppendOXM(buffer[:0])
 		}); n != 0 || err != nil {
 			t.Errorf("%s: %v allocations, %v", text, n, err)
 		}

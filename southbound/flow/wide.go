@@ -61,17 +61,3 @@ func widePrefix(o ofwire.OXM) netip.Prefix {
 	length, _ := net.IPMask(o.Mask).Size()
 	return netip.PrefixFrom(ip, length)
 }
-
-// widePackedLen is the length of an address and its prefix length in a PackedMatch.
-const widePackedLen = net.IPv6len + 1
-
-func appendWidePacked(b []byte, p netip.Prefix) []byte {
-	if !p.Addr().Is6() {
-		p = netip.PrefixFrom(netip.IPv6Unspecified(), -1)
-	}
-	return append(appendAddress(b, p.Addr()), byte(p.Bits()))
-}
-
-func unpackWide(b []byte) netip.Prefix {
-	return netip.PrefixFrom(netip.AddrFrom16([16]byte(b)), int(b[net.IPv6len]))
-}

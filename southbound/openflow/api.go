@@ -88,12 +88,8 @@ type (
 	FlowStats = wire.FlowStats
 	// GroupEntry is a group as a switch reports it.
 	GroupEntry = wire.GroupEntry
-	// GroupStats are the counters of a group.
-	GroupStats = wire.GroupStats
 	// PortStats are the counters of a port.
 	PortStats = wire.PortStats
-	// TableStats are the counters of a table.
-	TableStats = wire.TableStats
 	// PacketIn is a packet that a switch hands to the controller.
 	PacketIn = wire.PacketIn
 	// FlowRemoved says that a rule is gone.

@@ -250,14 +250,3 @@ func (s *Session) Groups(ctx context.Context) ([]GroupEntry, error) {
 	}
 	return out, err
 }
-
-// GroupStats reads the counters of all groups.
-func (s *Session) GroupStats(ctx context.Context) ([]GroupStats, error) {
-	body := append(u32(wire.AllGroups), 0, 0, 0, 0)
-	return query(ctx, s, "the statistics of groups", wire.MultipartGroupStats, body, wire.DecodeGroupStats)
-}
-
-// TableStats reads the counters of all tables.
-func (s *Session) TableStats(ctx context.Context) ([]TableStats, error) {
-	return query(ctx, s, "the statistics of tables", wire.MultipartTable, nil, wire.DecodeTableStats)
-}

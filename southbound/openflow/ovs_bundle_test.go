@@ -256,11 +256,6 @@ func groupsAreReadBack(t *testing.T, s *openflow.Session, holds func() []string)
 	if !slices.Equal(got, want) {
 		t.Errorf("after the group was modified, the switch holds\n%q\nwanted\n%q", got, want)
 	}
-	stats, err := s.GroupStats(until(t))
-	slices.SortFunc(stats, func(a, b openflow.GroupStats) int { return len(a.Buckets) - len(b.Buckets) })
-	if err != nil || len(stats) != 2 || len(stats[0].Buckets) != 3 || stats[0].Duration <= 0 {
-		t.Errorf("statistics %+v, %v", stats, err)
-	}
 	if err := s.Bundle(until(t), []openflow.Message{openflow.DeleteGroup(full.ID)}); err != nil {
 		t.Fatal(err)
 	}

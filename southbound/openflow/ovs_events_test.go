@@ -3,7 +3,6 @@ package openflow_test
 import (
 	"bytes"
 	"regexp"
-	"slices"
 	"testing"
 
 	"kvnet/model"
@@ -129,13 +128,6 @@ func TestSwitchDescribesItself(t *testing.T) {
 	_, c, s := real(t)
 	if version := c.db.Snapshot().Switch(0x42).Version; !regexp.MustCompile(`^\d+\.\d+\.\d+`).MatchString(version) {
 		t.Errorf("the version is %q", version)
-	}
-	if err := s.Bundle(until(t), []openflow.Message{add(t, 1, output(1))}); err != nil {
-		t.Fatal(err)
-	}
-	tables, err := s.TableStats(until(t))
-	if i := slices.IndexFunc(tables, func(x openflow.TableStats) bool { return x.Table == 1 }); err != nil || i < 0 || tables[i].Active != 1 {
-		t.Errorf("tables %+v, %v", tables, err)
 	}
 	ports, err := s.PortStatsOf(until(t), wire.AnyPort)
 	if err != nil || len(ports) != 3 {

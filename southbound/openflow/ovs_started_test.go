@@ -82,23 +82,6 @@ func startGivenUp(t *testing.T, s *openflow.Session, holds func() []string) {
 	}
 }
 
-func TestStartedBundleThatIsDroppedLeavesNothing(t *testing.T) { both(t, dropped) }
-
-func dropped(t *testing.T, s *openflow.Session, holds func() []string) {
-	msgs := adds(t, 1200)
-	s.Drop(s.Start(1200)) // of which nothing was sent
-	b := s.Start(1200)
-	b.Send(msgs[:1000])
-	s.Drop(b)
-	// Another bundle is not disturbed by what is left of the first.
-	if err := s.Bundle(until(t), msgs[:2]); err != nil {
-		t.Fatal(err)
-	}
-	if got := holds(); len(got) != 2 {
-		t.Errorf("%d rules are in force", len(got))
-	}
-}
-
 func TestBundleThatIsStartedBeforeTheOneBeforeIsFinished(t *testing.T) { both(t, overlapping) }
 
 func overlapping(t *testing.T, s *openflow.Session, holds func() []string) {

@@ -224,14 +224,10 @@ func (c *conn) handleMultipart(h wire.Header, body []byte) error {
 			}
 		}
 		entries = append(entries, append(be.AppendUint32(make([]byte, 16), rules), 0, 0, 0, 0))
-	case wire.MultipartGroupDesc, wire.MultipartGroupStats:
+	case wire.MultipartGroupDesc:
 		s.counts.GroupQueries++
 		for _, id := range slices.Sorted(maps.Keys(s.groups)) {
-			if typ == wire.MultipartGroupDesc {
-				entries = append(entries, groupDesc(s.groups[id]))
-			} else {
-				entries = append(entries, groupStats(s.groups[id]))
-			}
+			entries = append(entries, groupDesc(s.groups[id]))
 		}
 	case wire.MultipartMeterConfig:
 		for _, id := range slices.Sorted(maps.Keys(s.meters)) {

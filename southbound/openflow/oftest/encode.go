@@ -105,16 +105,6 @@ func groupDesc(g groupEntry) []byte {
 	return append(b, g.buckets...)
 }
 
-func groupStats(g groupEntry) []byte {
-	n := len(g.group.Buckets)
-	b := be.AppendUint16(nil, uint16(40+16*n))
-	b = append(b, 0, 0)
-	b = be.AppendUint32(b, g.group.ID)
-	b = append(b, make([]byte, 24)...) // reference count, padding and counters
-	b = appendDuration(b, g.since)
-	return append(b, make([]byte, 16*n)...)
-}
-
 func roleReply(xid uint32, role uint32, generation uint64) []byte {
 	b := be.AppendUint32(nil, role)
 	b = append(b, 0, 0, 0, 0)

@@ -69,7 +69,6 @@ type Mod struct {
 // Commands of flow-mods, group-mods and meter-mods.
 const (
 	FlowAdd          uint16 = 0
-	FlowModify       uint16 = 1
 	FlowDelete       uint16 = 3
 	FlowDeleteStrict uint16 = 4
 

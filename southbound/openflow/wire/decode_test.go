@@ -83,14 +83,10 @@ func decodeBody(m []byte) error {
 		}
 	case MultipartGroupDesc:
 		_, err = DecodeGroups(body)
-	case MultipartGroupStats:
-		_, err = DecodeGroupStats(body)
 	case MultipartPortDesc:
 		_, err = DecodePorts(body)
 	case MultipartPortStats:
 		_, err = DecodePortStats(body)
-	case MultipartTable:
-		_, err = DecodeTableStats(body)
 	default:
 		err = errors.New("type isn't tested")
 	}

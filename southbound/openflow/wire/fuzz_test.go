@@ -96,14 +96,9 @@ func FuzzPortStatus(f *testing.F)   { fuzz(f, ofType(f, TypePortStatus), DecodeP
 func FuzzRoleReply(f *testing.F)    { fuzz(f, ofType(f, TypeRoleReply), DecodeRoleReply) }
 func FuzzDescription(f *testing.F)  { fuzz(f, bodies(f, MultipartDesc), DecodeDesc) }
 func FuzzPorts(f *testing.F)        { fuzz(f, bodies(f, MultipartPortDesc), DecodePorts) }
-func FuzzGroupStats(f *testing.F)   { fuzz(f, bodies(f, MultipartGroupStats), DecodeGroupStats) }
 func FuzzPortStats(f *testing.F)    { fuzz(f, bodies(f, MultipartPortStats), DecodePortStats) }
 func FuzzAggregate(f *testing.F)    { fuzz(f, [][]byte{make([]byte, 24), {1, 2, 3}}, DecodeAggregate) }
-func FuzzTableStats(f *testing.F)   { fuzz(f, tableStatsSeeds, DecodeTableStats) }
 func FuzzExperimenter(f *testing.F) { fuzz(f, ofType(f, TypeExperimenter), flatExperimenter) }
-
-// tableStatsSeeds are some tables of the long list.
-var tableStatsSeeds = [][]byte{append([]byte{1, 0, 0, 0, 0, 0, 0, 7}, make([]byte, 16)...), make([]byte, 48)}
 
 // flatExperimenter has values instead of pointers, so that a change shows.
 func flatExperimenter(b []byte) (string, error) {

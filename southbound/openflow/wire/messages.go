@@ -247,13 +247,9 @@ type BundleControl struct {
 // Types and flags of a bundle control message.
 const (
 	BundleOpenRequest    uint16 = 0
-	BundleOpenReply      uint16 = 1
 	BundleCloseRequest   uint16 = 2
-	BundleCloseReply     uint16 = 3
 	BundleCommitRequest  uint16 = 4
-	BundleCommitReply    uint16 = 5
 	BundleDiscardRequest uint16 = 6
-	BundleDiscardReply   uint16 = 7
 
 	BundleAtomic  uint16 = 1
 	BundleOrdered uint16 = 2

@@ -16,9 +16,7 @@ const (
 	MultipartDesc        uint16 = 0
 	MultipartFlow        uint16 = 1
 	MultipartAggregate   uint16 = 2
-	MultipartTable       uint16 = 3
 	MultipartPortStats   uint16 = 4
-	MultipartGroupStats  uint16 = 6
 	MultipartGroupDesc   uint16 = 7
 	MultipartMeterStats  uint16 = 9
 	MultipartMeterConfig uint16 = 10
@@ -29,7 +27,6 @@ const (
 const (
 	AnyPort   uint32 = 0xffffffff
 	AnyGroup  uint32 = 0xffffffff
-	AllGroups uint32 = 0xfffffffc
 	AllTables uint8  = 0xff
 )
 
@@ -233,31 +230,6 @@ func decodeBuckets(r *reader) ([]flow.Bucket, error) {
 	return out, r.Err
 }
 
-// DecodeGroupStats decodes the body of a GROUP reply.
-func DecodeGroupStats(b []byte) ([]GroupStats, error) {
-	r := &reader{Data: b}
-	var out []GroupStats
-	for r.More() {
-		n := int(r.U16())
-		body := r.Sub(n - 2)
-		body.Skip(2)
-		g := GroupStats{ID: body.U32()}
-		body.Skip(4 + 4)
-		g.Packets, g.Bytes, g.Duration = body.U64(), body.U64(), readDuration(body)
-		for body.More() {
-			g.Buckets = append(g.Buckets, BucketStats{body.U64(), body.U64()})
-		}
-		if body.Err != nil {
-			r.Fail("%w", body.Err)
-		}
-		out = append(out, g)
-	}
-	if r.Err != nil {
-		return nil, fmt.Errorf("decode statistics of groups: %w", r.Err)
-	}
-	return out, nil
-}
-
 // PortStats are the counters of a port.
 type PortStats struct {
 	Number                                             uint32
@@ -283,29 +255,6 @@ func DecodePortStats(b []byte) ([]PortStats, error) {
 	}
 	if r.Err != nil {
 		return nil, fmt.Errorf("decode statistics of ports: %w", r.Err)
-	}
-	return out, nil
-}
-
-// TableStats are the counters of a table.
-type TableStats struct {
-	Table            uint8
-	Active           uint32
-	Lookups, Matched uint64
-}
-
-// DecodeTableStats decodes the body of a TABLE reply.
-func DecodeTableStats(b []byte) ([]TableStats, error) {
-	r := &reader{Data: b}
-	var out []TableStats
-	for r.More() {
-		t := TableStats{Table: r.U8()}
-		r.Skip(3)
-		t.Active, t.Lookups, t.Matched = r.U32(), r.U64(), r.U64()
-		out = append(out, t)
-	}
-	if r.Err != nil {
-		return nil, fmt.Errorf("decode statistics of tables: %w", r.Err)
 	}
 	return out, nil
 }

@@ -54,17 +54,6 @@ type GroupEntry struct {
 	DecodeErr error
 }
 
-// GroupStats are the counters of a group.
-type GroupStats struct {
-	ID             uint32
-	Packets, Bytes uint64
-	Duration       time.Duration
-	Buckets        []BucketStats
-}
-
-// BucketStats are the counters of a bucket.
-type BucketStats struct{ Packets, Bytes uint64 }
-
 // PacketIn is a packet that a switch hands to the controller.
 type PacketIn struct {
 	InPort        uint32

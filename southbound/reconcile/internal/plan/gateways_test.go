@@ -7,7 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/internal/testseed"
 	"kvnet/model"
@@ -99,7 +98,13 @@ func TestANodeThatBeginsToShareAnUplinkProtectsAllNodesAtOnce(t *testing.T) {
 			t.Errorf("an address of %s is not protected", n.Hostname)
 		}
 	}
-	for _, mac := range handlers.ProtectedMACs(p.snap.View, "n2") {
+	var macs []model.MAC
+	for n := range p.snap.Nodes() {
+		if st := p.snap.NodeStatus(n.Hostname); st != nil {
+			macs = append(macs, st.MACs()...)
+		}
+	}
+	for _, mac := range macs {
 		if !slices.ContainsFunc(rules, func(r flow.Rule) bool { return drops(r) && r.Match.EthSrc == mac }) {
 			t.Errorf("%s is not protected", mac)
 		}
