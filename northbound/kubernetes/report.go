@@ -118,7 +118,7 @@ func (r *reporter) run(ctx context.Context) {
 func (r *reporter) round() {
 	waits := waitsByObject{}
 	// Without an object that has a status, nobody pays for the list.
-	if slices.ContainsFunc(source.Kinds, func(k *source.Kind) bool { return k.Reports && r.objects.Snapshot().Len(k) > 0 }) {
+	if r.problems != nil && slices.ContainsFunc(source.Kinds, func(k *source.Kind) bool { return k.Reports && r.objects.Snapshot().Len(k) > 0 }) {
 		for _, p := range r.problems() {
 			waits[p.Object] = append(waits[p.Object], p)
 		}

@@ -27,13 +27,12 @@ func (s *apiServer) untilReady(k *source.Kind, name, want string) {
 
 func TestObjectsSayHowTheyFare(t *testing.T) {
 	s := newAPIServer(t)
-	var lacks atomic.Pointer[[]Lack]
-	lacks.Store(&[]Lack{
-		{Kind: model.KindRouter, Key: "a", For: "a gateway"},
-		{Kind: model.KindRouter, Key: "a", Part: "fa:16:3e:00:00:31", For: "the VM's worker"},
-		{Kind: model.KindLoadBalancer, Key: "web", Part: "10.10.0.31", For: "its worker"},
+	var problems atomic.Pointer[[]*model.Problem]
+	problems.Store(&[]*model.Problem{
+		{Code: model.CodeWaiting, Object: model.Ref{Kind: model.KindRouter, Key: "a"}, Message: "a gateway"},
+		{Code: model.CodeWaiting, Object: model.Ref{Kind: model.KindLoadBalancer, Key: "web"}, Part: "10.10.0.31", Message: "its worker"},
 	})
-	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), Lacks: func() []Lack { return *lacks.Load() }})
+	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), Problems: func() []*model.Problem { return *problems.Load() }})
 	s.apply(file(t, "networks.yaml"))
 	s.apply(file(t, "vm.yaml"))
 	s.apply(strings.NewReplacer("vm1", "vm2", ":31", ":32", ".31", ".32").Replace(file(t, "vm.yaml")))
@@ -50,7 +49,7 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 	s.untilReady(source.FloatingIPs, "g", "False NoEffect the floating IP has no effect until a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
 	s.untilReady(source.SecurityGroupRules, "r", "False Waiting waits for security group sg")
 
-	lacks.Store(new([]Lack))
+	problems.Store(new([]*model.Problem))
 	s.apply("kind: SecurityGroup\nmetadata: {name: sg}\nspec: {id: sg, name: sg}")
 	s.untilReady(source.Routers, "a", "True Ready")
 	s.untilReady(source.SecurityGroupRules, "r", "True Ready")
