@@ -8,13 +8,14 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 )
 
 // Adopter takes over what a former controller has left on the switches.
 type Adopter interface {
 	// Adopt does it, or with DryRun only counts. An error of type AdoptRefusal
 	// says that the request can't be meant.
-	Adopt(ctx context.Context, r AdoptRequest) (AdoptReport, error)
+	Adopt(ctx context.Context, r AdoptRequest) (api.AdoptReport, error)
 }
 
 // AdoptRequest says what is taken over: the rules of a former controller whose cookie
@@ -68,7 +69,7 @@ func (a *adoptJSON) Check(f *model.Faults) { a.request(f) }
 func (a *adoptJSON) request(f *model.Faults) (r AdoptRequest) {
 	var err error
 	if r.Kvnet = a.Cookie == nil; !r.Kvnet {
-		if r.Cookie, r.Mask, err = ParseCookie(*a.Cookie); err != nil {
+		if r.Cookie, r.Mask, err = api.ParseCookie(*a.Cookie); err != nil {
 			f.Add("cookie: %s", err)
 		}
 	}
@@ -117,15 +118,15 @@ func (s *Server) adopt(c *gin.Context) error {
 		return refuse(http.StatusServiceUnavailable, "nothing is adopted: %s", err.Error())
 	}
 	if report.Switches == nil {
-		report.Switches = []AdoptView{}
+		report.Switches = []api.AdoptView{}
 	}
 	for i := range report.Switches {
 		if v := &report.Switches[i]; v.RemovedRules == nil {
-			v.RemovedRules = []RemovedRule{}
+			v.RemovedRules = []api.RemovedRule{}
 		}
 	}
 	if report.Waiting == nil {
-		report.Waiting = []WaitingView{}
+		report.Waiting = []api.WaitingView{}
 	}
 	return s.answer(c, http.StatusOK, report)
 }

@@ -6,17 +6,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvnet/northbound/api"
 )
 
 type adopter struct{ got []AdoptRequest }
 
-func (a *adopter) Adopt(_ context.Context, r AdoptRequest) (AdoptReport, error) {
+func (a *adopter) Adopt(_ context.Context, r AdoptRequest) (api.AdoptReport, error) {
 	if r.Mask == 0 && !r.Kvnet {
-		return AdoptReport{}, AdoptRefusal("the mask 0 matches everything")
+		return api.AdoptReport{}, AdoptRefusal("the mask 0 matches everything")
 	}
 	a.got = append(a.got, r)
-	return AdoptReport{Switches: []AdoptView{{ID: "of:0000000000000001", Matched: 3, Replaced: 1, Removed: 2, Groups: 1, Added: 4,
-		RemovedRules: []RemovedRule{{Rule: "table=40,priority=31000,ip,actions=drop", Unsupported: "an unknown purpose"}}}, {ID: "of:0000000000000002"}}}, nil
+	return api.AdoptReport{Switches: []api.AdoptView{{ID: "of:0000000000000001", Matched: 3, Replaced: 1, Removed: 2, Groups: 1, Added: 4,
+		RemovedRules: []api.RemovedRule{{Rule: "table=40,priority=31000,ip,actions=drop", Unsupported: "an unknown purpose"}}}, {ID: "of:0000000000000002"}}}, nil
 }
 
 func TestAdoption(t *testing.T) {

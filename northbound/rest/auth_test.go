@@ -68,12 +68,12 @@ func TestDefaultAccountsRefuseDomainNames(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "users")
 	userstest.Write(t, users, "onos:"+userstest.Hash(t, "rocks")+":admin")
 	for name, c := range map[string]struct {
-		accounts AccountsConfig
+		accounts gate.AccountsConfig
 		byDomain int
 	}{
-		"default":    {AccountsConfig{}, 403},
-		"allowed":    {AccountsConfig{AllowDefaults: true}, 200},
-		"users file": {AccountsConfig{UsersFile: users}, 200},
+		"default":    {gate.AccountsConfig{}, 403},
+		"allowed":    {gate.AccountsConfig{AllowDefaults: true}, 200},
+		"users file": {gate.AccountsConfig{UsersFile: users}, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, func(config *Config) { config.Accounts = c.accounts })
@@ -98,12 +98,12 @@ func TestAdminPasswordReplacesTheDefaultAccounts(t *testing.T) {
 	userstest.Write(t, password, "a secret")
 	userstest.Write(t, users, "boss:"+userstest.Hash(t, "b")+":admin")
 	for name, c := range map[string]struct {
-		accounts    AccountsConfig
+		accounts    gate.AccountsConfig
 		admin, onos int
 	}{
-		"alone":             {AccountsConfig{AdminPasswordFile: password}, 200, 401},
-		"with defaults":     {AccountsConfig{AdminPasswordFile: password, AllowDefaults: true}, 200, 200},
-		"with a users file": {AccountsConfig{AdminPasswordFile: password, UsersFile: users}, 401, 401},
+		"alone":             {gate.AccountsConfig{AdminPasswordFile: password}, 200, 401},
+		"with defaults":     {gate.AccountsConfig{AdminPasswordFile: password, AllowDefaults: true}, 200, 200},
+		"with a users file": {gate.AccountsConfig{AdminPasswordFile: password, UsersFile: users}, 401, 401},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, func(config *Config) { config.Accounts = c.accounts })

@@ -14,6 +14,8 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/check"
+	"kvnet/northbound/rest/events"
+	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"
 )
 
@@ -88,7 +90,7 @@ type Config struct {
 	ManagesBridges bool
 	// RequiresAgents says that the servers reach only hosts that have an agent.
 	RequiresAgents bool
-	Accounts       AccountsConfig
+	Accounts       gate.AccountsConfig
 	TLS            TLSConfig
 
 	// Logger gets the audit log of writes, and what goes wrong. Default
@@ -139,7 +141,7 @@ type Limits struct {
 	// Sync is how long a call of sync/rules waits for the nodes. Default 15 s.
 	Sync time.Duration
 	// Events bounds the streams of events.
-	Events EventLimits
+	Events events.Limits
 	// Shutdown is how long Serve waits for requests when it ends. Default 5 s.
 	Shutdown time.Duration
 }

@@ -14,7 +14,7 @@ import (
 // Diagnoser finds out why the network does what it does.
 type Diagnoser interface {
 	// RulesOf lists the rules that exist for an object. The error says why this server doesn't know.
-	RulesOf(kind model.Kind, key string) (FlowsReport, error)
+	RulesOf(kind model.Kind, key string) (api.FlowsReport, error)
 	// Trace traces a packet. The error is a *model.InvalidError if the query names nobody.
 	Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error)
 	// Check looks at what usually goes wrong. With probe it sends test packets. With hosts it asks the

@@ -90,7 +90,7 @@ func (s *Server) flows(c *gin.Context) error {
 }
 
 // flowsPage asks the leader, which may be this server.
-func (s *Server) flowsPage(c *gin.Context, token string, limit int) (page FlowsReport, err error) {
+func (s *Server) flowsPage(c *gin.Context, token string, limit int) (page api.FlowsReport, err error) {
 	q := FlowsQuery{Owner: c.Query("owner"), Limit: limit}
 	if sw := c.Query("switch"); sw != "" {
 		if q.Switch, err = model.ParseDPID(sw); err != nil {
@@ -107,16 +107,16 @@ func (s *Server) flowsPage(c *gin.Context, token string, limit int) (page FlowsR
 		return page, unavailable("only the leader knows the rules", err)
 	}
 	if page.Flows == nil {
-		page.Flows = []FlowView{}
+		page.Flows = []api.FlowView{}
 	}
 	if page.Waiting == nil {
-		page.Waiting = []WaitingView{}
+		page.Waiting = []api.WaitingView{}
 	}
 	return page, nil
 }
 
 // flowsPageOfLeader forwards the request for one page, because a message between servers cannot hold a large site's rules.
-func (s *Server) flowsPageOfLeader(c *gin.Context, token string, limit int) (page FlowsReport, err error) {
+func (s *Server) flowsPageOfLeader(c *gin.Context, token string, limit int) (page api.FlowsReport, err error) {
 	release(c)
 	ctx, cancel := context.WithTimeout(c.Request.Context(), passTimeout)
 	defer cancel()
@@ -141,7 +141,7 @@ func (s *Server) flowsPageOfLeader(c *gin.Context, token string, limit int) (pag
 }
 
 // streamFlows writes a page and all that follow as one report. It holds one page at a time.
-func (s *Server) streamFlows(c *gin.Context, page FlowsReport) error {
+func (s *Server) streamFlows(c *gin.Context, page api.FlowsReport) error {
 	c.Header("Content-Type", jsonType)
 	if c.Request.Method == http.MethodHead {
 		empty(c, http.StatusOK)

@@ -11,12 +11,13 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 	"kvnet/northbound/internal/distribution"
 )
 
 // gatewayView describes a gateway. floating are the floating IPs of its own VMs that it answers for.
-func gatewayView(db state.Snapshot, n *model.Node, floating []*model.FloatingIP) GatewayView {
-	v := GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}, RunVMs: n.IsCombined()}
+func gatewayView(db state.Snapshot, n *model.Node, floating []*model.FloatingIP) api.GatewayView {
+	v := api.GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}, RunVMs: n.IsCombined()}
 	for r := range db.RoutersByGateway(n.Hostname) {
 		v.Routers = append(v.Routers, r)
 	}
@@ -131,7 +132,7 @@ func (s *Server) setDrained(c *gin.Context, drained, force bool) error {
 
 // hasReplacement reports whether another gateway is COMPLETE, or lacks nothing that the routers of this one need.
 func hasReplacement(db state.Snapshot, hostname string) bool {
-	if slices.ContainsFunc(gateways(db), func(g GatewayView) bool { return g.Hostname != hostname && g.Serves() }) {
+	if slices.ContainsFunc(gateways(db), func(g api.GatewayView) bool { return g.Hostname != hostname && g.Serves() }) {
 		return true
 	}
 	some := false
@@ -146,8 +147,8 @@ func hasReplacement(db state.Snapshot, hostname string) bool {
 }
 
 // gateways lists all gateways by name.
-func gateways(db state.Snapshot) []GatewayView {
-	list, floating := []GatewayView{}, distribution.ByHome(db.View)
+func gateways(db state.Snapshot) []api.GatewayView {
+	list, floating := []api.GatewayView{}, distribution.ByHome(db.View)
 	for n := range db.Gateways() {
 		list = append(list, gatewayView(db, n, floating[n.Hostname]))
 	}

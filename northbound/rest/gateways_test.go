@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 )
 
 func TestAGatewayIsDrainedIfAnotherOneCanServe(t *testing.T) {
@@ -34,11 +35,11 @@ func TestAGatewayIsDrainedIfAnotherOneCanServe(t *testing.T) {
 	l.setNodeState("gw2", model.NodeComplete)
 	l.must(http.StatusOK, http.MethodPost, gw1+"/drain", "")
 
-	var list struct{ Gateways []GatewayView }
+	var list struct{ Gateways []api.GatewayView }
 	if err := json.Unmarshal(l.must(http.StatusOK, http.MethodGet, ownPath+"/gateways", "").body, &list); err != nil {
 		t.Fatal(err)
 	}
-	if want := []GatewayView{{Hostname: "gw1", State: "INIT", Drained: true, Routers: []string{}}, {Hostname: "gw2", State: "COMPLETE", Routers: []string{}}}; !reflect.DeepEqual(list.Gateways, want) {
+	if want := []api.GatewayView{{Hostname: "gw1", State: "INIT", Drained: true, Routers: []string{}}, {Hostname: "gw2", State: "COMPLETE", Routers: []string{}}}; !reflect.DeepEqual(list.Gateways, want) {
 		t.Errorf("the gateways are %+v, want %+v", list.Gateways, want)
 	}
 	// Whoever writes the node again doesn't end it.

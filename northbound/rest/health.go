@@ -13,6 +13,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 )
 
 // readyTimeout bounds how long /readyz waits for the store.
@@ -110,7 +111,7 @@ func (s *Server) kubernetesUsable(c *gin.Context, config *model.APIConfig) bool 
 
 // watcherReport returns the report of the leader's Kubernetes watcher. On a follower, concurrent
 // callers share one request, because the leader serves few forwarded requests at a time.
-func (s *Server) watcherReport(c *gin.Context) (KubernetesReport, error) {
+func (s *Server) watcherReport(c *gin.Context) (api.KubernetesReport, error) {
 	if s.leader == nil || !s.leader.Elsewhere() {
 		return s.inspector.Kubernetes()
 	}
@@ -120,7 +121,7 @@ func (s *Server) watcherReport(c *gin.Context) (KubernetesReport, error) {
 		defer cancel()
 		return s.askLeader(ctx, c, http.MethodGet, path)
 	})
-	var report KubernetesReport
+	var report api.KubernetesReport
 	if err != nil {
 		return report, err
 	}

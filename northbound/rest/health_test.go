@@ -6,16 +6,18 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"kvnet/northbound/api"
 )
 
 // fixedWatcher is an Inspector whose Kubernetes watcher always reports the same.
 type fixedWatcher struct {
 	quiet
-	report KubernetesReport
+	report api.KubernetesReport
 	err    error
 }
 
-func (w fixedWatcher) Kubernetes() (KubernetesReport, error) { return w.report, w.err }
+func (w fixedWatcher) Kubernetes() (api.KubernetesReport, error) { return w.report, w.err }
 
 func TestHealthzAsksTheWatcher(t *testing.T) {
 	t.Parallel()
@@ -28,8 +30,8 @@ func TestHealthzAsksTheWatcher(t *testing.T) {
 		apiConfig bool
 		want      string
 	}{
-		{"connected by kubeconfig", fixedWatcher{report: KubernetesReport{Connected: true}}, false, "ok"},
-		{"credentials refused", fixedWatcher{report: KubernetesReport{Reason: "Unauthorized"}}, true, "error"},
+		{"connected by kubeconfig", fixedWatcher{report: api.KubernetesReport{Connected: true}}, false, "ok"},
+		{"credentials refused", fixedWatcher{report: api.KubernetesReport{Reason: "Unauthorized"}}, true, "error"},
 		{"no leader", notLeading, false, "error"},
 		{"no leader, API server listens", notLeading, true, "ok"},
 	} {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 
 	"github.com/gin-gonic/gin"
+
+	"kvnet/northbound/api"
 )
 
 func (s *Server) inspectRoutes() []route {
@@ -33,7 +35,7 @@ func (s *Server) inspectRoutes() []route {
 func (s *Server) switches(c *gin.Context) error {
 	list := s.inspector.Switches()
 	if list == nil {
-		list = []SwitchView{}
+		list = []api.SwitchView{}
 	}
 	return s.answer(c, http.StatusOK, map[string]any{"switches": list})
 }

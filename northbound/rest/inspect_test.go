@@ -12,38 +12,39 @@ import (
 	"time"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
 
 // watching is an Inspector with something to tell.
 type watching struct{}
 
-var watchedFlows = []FlowView{
+var watchedFlows = []api.FlowView{
 	{Switch: "of:0000000000000001", Owner: "snat/r1", Rule: "table=31,actions=drop", State: "installed"},
 	{Switch: "of:0000000000000001", Owner: "snat/r10", Rule: "table=32,actions=drop", State: "pending"},
 	{Switch: "of:0000000000000002", Owner: "snat/r1/port/a", Rule: "table=31,actions=drop", State: "refused", Reason: "a<b"},
 }
 
 // Flows has one rule on each page, unless the filter excludes it.
-func (watching) Flows(q FlowsQuery) (page FlowsReport, err error) {
-	i := max(0, slices.IndexFunc(watchedFlows, func(f FlowView) bool { return f.Owner == q.From.Owner }))
+func (watching) Flows(q FlowsQuery) (page api.FlowsReport, err error) {
+	i := max(0, slices.IndexFunc(watchedFlows, func(f api.FlowView) bool { return f.Owner == q.From.Owner }))
 	if f := watchedFlows[i]; (q.Switch == 0 || q.Switch.String() == f.Switch) && (q.Owner == "" || q.Owner == f.Owner) {
-		page.Flows = []FlowView{f}
+		page.Flows = []api.FlowView{f}
 	}
 	if i+1 < len(watchedFlows) {
 		page.Continue = FlowsCursor{Switch: 1, Owner: watchedFlows[i+1].Owner}.Token()
 	} else if q.Owner == "" {
-		page.Waiting = []WaitingView{{Owner: "lb/web", For: "port"}}
+		page.Waiting = []api.WaitingView{{Owner: "lb/web", For: "port"}}
 	}
 	return page, nil
 }
 
-func (watching) Switches() []SwitchView {
-	return []SwitchView{{ID: "of:0000000000000001", Address: "10.0.0.1:5", Node: "gw", Role: model.RoleMaster,
+func (watching) Switches() []api.SwitchView {
+	return []api.SwitchView{{ID: "of:0000000000000001", Address: "10.0.0.1:5", Node: "gw", Role: model.RoleMaster,
 		Generation: 1<<63 + 1, Flows: 5, Groups: 1, LastError: "e", Connected: true, TLS: true}}
 }
 
-func (watching) Kubernetes() (KubernetesReport, error) { return KubernetesReport{}, nil }
+func (watching) Kubernetes() (api.KubernetesReport, error) { return api.KubernetesReport{}, nil }
 
 func (watching) Cluster() []MemberView {
 	return []MemberView{{"kvnet", "127.0.0.1", 7946, "READY", time.UnixMilli(1700000000123)}}
@@ -52,8 +53,8 @@ func (watching) Cluster() []MemberView {
 // elsewhere is an Inspector of a server that doesn't lead.
 type elsewhere struct{ watching }
 
-func (elsewhere) Flows(FlowsQuery) (FlowsReport, error) {
-	return FlowsReport{}, errors.New(`ask "server-2"`)
+func (elsewhere) Flows(FlowsQuery) (api.FlowsReport, error) {
+	return api.FlowsReport{}, errors.New(`ask "server-2"`)
 }
 
 func TestFlowsAreToldByTheLeaderOnly(t *testing.T) {
@@ -108,7 +109,7 @@ func TestEveryServerJoinsThePagesOfRules(t *testing.T) {
 // deposed loses the leadership after its first page.
 type deposed struct{ watching }
 
-func (d deposed) Flows(q FlowsQuery) (FlowsReport, error) {
+func (d deposed) Flows(q FlowsQuery) (api.FlowsReport, error) {
 	if q.From != (FlowsCursor{}) {
 		return elsewhere{}.Flows(q)
 	}

@@ -1,16 +1,20 @@
 package rest
 
-import "time"
+import (
+	"time"
+
+	"kvnet/northbound/api"
+)
 
 // Inspector tells what kvnet is doing. It must not block.
 type Inspector interface {
 	// Flows returns a page of the rules. The last one says what owners wait for. The error says who leads instead
 	// of this server, which therefore doesn't know.
-	Flows(q FlowsQuery) (FlowsReport, error)
+	Flows(q FlowsQuery) (api.FlowsReport, error)
 	// Switches lists the switches that have been connected, and those that should be.
-	Switches() []SwitchView
+	Switches() []api.SwitchView
 	// Kubernetes tells what is read from Kubernetes. The error is as that of Flows.
-	Kubernetes() (KubernetesReport, error)
+	Kubernetes() (api.KubernetesReport, error)
 	// Cluster lists the members of the cluster.
 	Cluster() []MemberView
 }

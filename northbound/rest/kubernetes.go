@@ -4,6 +4,8 @@ import (
 	"net/http"
 
 	"github.com/gin-gonic/gin"
+
+	"kvnet/northbound/api"
 )
 
 // kubernetes tells how the leader gets on with Kubernetes.
@@ -22,7 +24,7 @@ func (s *Server) kubernetes(c *gin.Context) error {
 		return unavailable("only the leader watches Kubernetes", err)
 	}
 	if report.Refused == nil {
-		report.Refused = []RefusedView{}
+		report.Refused = []api.RefusedView{}
 	}
 	return s.answer(c, http.StatusOK, report)
 }

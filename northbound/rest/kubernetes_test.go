@@ -4,20 +4,22 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"kvnet/northbound/api"
 )
 
 // kubernetesWatch is an Inspector that tells about Kubernetes.
 type kubernetesWatch struct {
 	quiet
-	report KubernetesReport
+	report api.KubernetesReport
 	err    error
 }
 
-func (w *kubernetesWatch) Kubernetes() (KubernetesReport, error) { return w.report, w.err }
+func (w *kubernetesWatch) Kubernetes() (api.KubernetesReport, error) { return w.report, w.err }
 
 func TestTheLeaderTellsHowItGetsOnWithKubernetes(t *testing.T) {
 	t.Parallel()
-	w := &kubernetesWatch{report: KubernetesReport{Server: "https://192.0.2.7:6443", Connected: true}}
+	w := &kubernetesWatch{report: api.KubernetesReport{Server: "https://192.0.2.7:6443", Connected: true}}
 	l := newLab(t, func(c *Config) { c.Inspector = w })
 	if got := string(l.must(200, "GET", ownPath+"/kubernetes", "").body); got != `{"server":"https://192.0.2.7:6443","connected":true,"reason":"","refused":[]}` {
 		t.Errorf("%s", got)

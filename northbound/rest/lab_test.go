@@ -18,6 +18,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 )
 
 const (
@@ -120,10 +121,10 @@ func realStore(t testing.TB) (*store.Store, *state.DB) {
 // quiet is an Inspector that has nothing to tell.
 type quiet struct{}
 
-func (quiet) Flows(FlowsQuery) (FlowsReport, error) { return FlowsReport{}, nil }
-func (quiet) Switches() []SwitchView                { return nil }
-func (quiet) Kubernetes() (KubernetesReport, error) { return KubernetesReport{}, nil }
-func (quiet) Cluster() []MemberView                 { return nil }
+func (quiet) Flows(FlowsQuery) (api.FlowsReport, error) { return api.FlowsReport{}, nil }
+func (quiet) Switches() []api.SwitchView                { return nil }
+func (quiet) Kubernetes() (api.KubernetesReport, error) { return api.KubernetesReport{}, nil }
+func (quiet) Cluster() []MemberView                     { return nil }
 
 // lab is a server under test.
 type lab struct {

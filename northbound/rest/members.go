@@ -4,11 +4,13 @@ import (
 	"net/http"
 
 	"github.com/gin-gonic/gin"
+
+	"kvnet/northbound/api"
 )
 
 // Members tells who is in the cluster. It must not block.
 type Members interface {
-	Members() []Member
+	Members() []api.Member
 }
 
 func (s *Server) memberRoutes() []route {
@@ -30,7 +32,7 @@ func (s *Server) memberRoutes() []route {
 func (s *Server) listMembers(c *gin.Context) error {
 	list := s.members.Members()
 	if list == nil {
-		list = []Member{}
+		list = []api.Member{}
 	}
 	return s.answer(c, http.StatusOK, map[string]any{"members": list})
 }

@@ -3,11 +3,13 @@ package rest
 import (
 	"net/http"
 	"testing"
+
+	"kvnet/northbound/api"
 )
 
-type fixedMembers []Member
+type fixedMembers []api.Member
 
-func (m fixedMembers) Members() []Member { return m }
+func (m fixedMembers) Members() []api.Member { return m }
 
 func TestMembersAreListedWithAllFields(t *testing.T) {
 	t.Parallel()

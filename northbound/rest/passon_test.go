@@ -13,7 +13,9 @@ import (
 // namedServer is a Diagnoser that tells its name.
 type namedServer string
 
-func (namedServer) RulesOf(model.Kind, string) (FlowsReport, error) { return FlowsReport{}, nil }
+func (namedServer) RulesOf(model.Kind, string) (api.FlowsReport, error) {
+	return api.FlowsReport{}, nil
+}
 func (namedServer) Check(context.Context, bool, bool) []api.Finding { return nil }
 func (n namedServer) Internals() (api.Internals, error)             { return api.Internals{Name: string(n)}, nil }
 func (n namedServer) Trace(context.Context, api.TraceQuery) (api.Trace, error) {

@@ -6,12 +6,15 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 )
 
 // withoutRules is a Diagnoser for objects that have no rules.
 type withoutRules struct{ Diagnoser }
 
-func (withoutRules) RulesOf(model.Kind, string) (FlowsReport, error) { return FlowsReport{}, nil }
+func (withoutRules) RulesOf(model.Kind, string) (api.FlowsReport, error) {
+	return api.FlowsReport{}, nil
+}
 
 func TestAPortFromKubernetesIsShownWithItsNamespace(t *testing.T) {
 	t.Parallel()

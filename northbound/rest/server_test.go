@@ -15,6 +15,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 )
 
 // syncBuffer is a buffer for several writers.
@@ -263,7 +264,7 @@ func TestPanicIsAnAnswer(t *testing.T) {
 
 type broken struct{ quiet }
 
-func (broken) Switches() []SwitchView { panic("out of order") }
+func (broken) Switches() []api.SwitchView { panic("out of order") }
 
 func TestServeEndsWithItsContext(t *testing.T) {
 	t.Parallel()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/reconcile"
@@ -14,7 +15,7 @@ import (
 // adopter takes over switches for a client of REST.
 type adopter struct{ s *server }
 
-func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out rest.AdoptReport, err error) {
+func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out api.AdoptReport, err error) {
 	adoption := reconcile.Adoption{Cookie: r.Cookie, Mask: r.Mask, Switch: r.Switch, DryRun: r.DryRun, RemoveUnsupported: r.RemoveUnsupported}
 	if err := adoption.Validate(); err != nil && !r.Kvnet {
 		return out, rest.AdoptRefusal(err.Error())
@@ -45,21 +46,21 @@ func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out rest.Adopt
 }
 
 // adoptView is the form of REST.
-func adoptView(v reconcile.AdoptView) rest.AdoptView {
-	x := rest.AdoptView{ID: v.DPID.String(), Matched: v.Matched, Replaced: v.Replaced, Removed: v.Removed, Groups: v.Groups, Added: v.Added}
+func adoptView(v reconcile.AdoptView) api.AdoptView {
+	x := api.AdoptView{ID: v.DPID.String(), Matched: v.Matched, Replaced: v.Replaced, Removed: v.Removed, Groups: v.Groups, Added: v.Added}
 	if v.Err != nil {
 		x.Error = v.Err.Error()
 	}
 	for _, r := range v.Rules {
-		x.RemovedRules = append(x.RemovedRules, rest.RemovedRule(r))
+		x.RemovedRules = append(x.RemovedRules, api.RemovedRule(r))
 	}
 	return x
 }
 
 // waiting lists whose rules are not whole yet.
-func waiting(db state.Snapshot, l *leading, r rest.AdoptRequest) (out []rest.WaitingView) {
+func waiting(db state.Snapshot, l *leading, r rest.AdoptRequest) (out []api.WaitingView) {
 	for _, w := range effect.NameSwitches(db, l.engine.Problems(reconcile.Filter{Switch: r.Switch})) {
-		out = append(out, rest.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
+		out = append(out, api.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
 	}
 	return out
 }

@@ -16,7 +16,6 @@ import (
 	"kvnet/northbound/effect"
 	"kvnet/northbound/explain"
 	"kvnet/northbound/kubernetes"
-	"kvnet/northbound/rest"
 	"kvnet/southbound/hosts"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/ovsdb"
@@ -43,10 +42,10 @@ func (d diagnoser) leader() (*leading, error) {
 	}
 }
 
-func (d diagnoser) RulesOf(kind model.Kind, key string) (rest.FlowsReport, error) {
+func (d diagnoser) RulesOf(kind model.Kind, key string) (api.FlowsReport, error) {
 	l, err := d.leader()
 	if err != nil {
-		return rest.FlowsReport{}, err
+		return api.FlowsReport{}, err
 	}
 	rules, problems := l.engine.Object(all.CommonNamePart(kind, key), all.OwnersOf(kind, key))
 	if kind == model.KindPort {

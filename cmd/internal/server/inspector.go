@@ -8,6 +8,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/api"
 	"kvnet/northbound/effect"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/flow"
@@ -17,10 +18,10 @@ import (
 // inspector provides the state of this server to package rest.
 type inspector struct{ s *server }
 
-func (i inspector) Flows(q rest.FlowsQuery) (rest.FlowsReport, error) {
+func (i inspector) Flows(q rest.FlowsQuery) (api.FlowsReport, error) {
 	l := i.s.leading.Load()
 	if l == nil {
-		return rest.FlowsReport{}, i.s.node.LedElsewhere()
+		return api.FlowsReport{}, i.s.node.LedElsewhere()
 	}
 	f := reconcile.Filter{Switch: q.Switch, Owner: flow.Owner(q.Owner)}
 	rules, next := l.engine.RulesFrom(f, reconcile.Cursor{Switch: q.From.Switch, Owner: flow.Owner(q.From.Owner)}, q.Limit)
@@ -45,31 +46,31 @@ func (i inspector) HoldDowns() (map[string][]string, error) {
 	return l.engine.HoldDowns(), nil
 }
 
-func flowsReport(rules []reconcile.RuleView, problems []reconcile.OwnerProblem) (r rest.FlowsReport) {
+func flowsReport(rules []reconcile.RuleView, problems []reconcile.OwnerProblem) (r api.FlowsReport) {
 	r.Flows = slices.Grow(r.Flows, len(rules))
 	for _, v := range rules {
-		r.Flows = append(r.Flows, rest.FlowView{Switch: v.Switch.String(), Owner: string(v.Owner), Rule: v.Rule, State: string(v.State), Reason: v.Reason})
+		r.Flows = append(r.Flows, api.FlowView{Switch: v.Switch.String(), Owner: string(v.Owner), Rule: v.Rule, State: string(v.State), Reason: v.Reason})
 	}
 	for _, w := range problems {
-		r.Waiting = append(r.Waiting, rest.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
+		r.Waiting = append(r.Waiting, api.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
 	}
 	return r
 }
 
-func (i inspector) Kubernetes() (rest.KubernetesReport, error) {
+func (i inspector) Kubernetes() (api.KubernetesReport, error) {
 	l := i.s.leading.Load()
 	if l == nil {
-		return rest.KubernetesReport{}, i.s.node.NotLeading()
+		return api.KubernetesReport{}, i.s.node.NotLeading()
 	}
 	k := l.kubernetes.Report()
-	out := rest.KubernetesReport{Server: k.Server, Connected: k.Connected, Reason: k.Reason}
+	out := api.KubernetesReport{Server: k.Server, Connected: k.Connected, Reason: k.Reason}
 	for _, r := range k.Refused {
-		out.Refused = append(out.Refused, rest.RefusedView{Object: r.Object, Reason: r.Reason, Warning: r.Warning})
+		out.Refused = append(out.Refused, api.RefusedView{Object: r.Object, Reason: r.Reason, Warning: r.Warning})
 	}
 	return out, nil
 }
 
-func (i inspector) Switches() []rest.SwitchView {
+func (i inspector) Switches() []api.SwitchView {
 	known := map[model.DPID]reconcile.SwitchView{}
 	if l := i.s.leading.Load(); l != nil {
 		for _, v := range l.engine.Switches() {
@@ -77,9 +78,9 @@ func (i inspector) Switches() []rest.SwitchView {
 		}
 	}
 	snap := i.s.db.Snapshot()
-	out := []rest.SwitchView{}
+	out := []api.SwitchView{}
 	for sw := range snap.Switches() {
-		v := rest.SwitchView{ID: sw.DPID.String(), Address: sw.Address, TLS: sw.TLS, Role: sw.Role, Generation: sw.Generation, Connected: sw.Connected, LastError: sw.LastError}
+		v := api.SwitchView{ID: sw.DPID.String(), Address: sw.Address, TLS: sw.TLS, Role: sw.Role, Generation: sw.Generation, Connected: sw.Connected, LastError: sw.LastError}
 		if n := snap.NodeByBridge(sw.DPID); n != nil {
 			v.Node = n.Hostname
 		}
@@ -110,11 +111,11 @@ func (i inspector) Switches() []rest.SwitchView {
 
 // absent lists the switches that nodes must have and that have not been connected, with
 // the reasons.
-func absent(snap state.Snapshot) (out []rest.SwitchView) {
+func absent(snap state.Snapshot) (out []api.SwitchView) {
 	for n := range snap.Nodes() {
 		for _, d := range decide.Switches(n) {
 			if snap.Switch(d) == nil {
-				out = append(out, rest.SwitchView{ID: d.String(), Node: n.Hostname, Role: model.RoleEqual, LastError: snap.NodeReason(n.Hostname)})
+				out = append(out, api.SwitchView{ID: d.String(), Node: n.Hostname, Role: model.RoleEqual, LastError: snap.NodeReason(n.Hostname)})
 			}
 		}
 	}

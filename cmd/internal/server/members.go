@@ -5,6 +5,7 @@ import (
 	"net"
 	"strconv"
 
+	"kvnet/northbound/api"
 	"kvnet/northbound/rest"
 )
 
@@ -12,10 +13,10 @@ import (
 // servers that the gossip knows.
 type members struct{ s *server }
 
-func (m members) Members() []rest.Member {
-	var out []rest.Member
+func (m members) Members() []api.Member {
+	var out []api.Member
 	for _, x := range m.s.node.Members() {
-		out = append(out, rest.Member{
+		out = append(out, api.Member{
 			Name: x.Name, Address: x.Address, State: x.State, Leader: x.Leader, Voter: x.Voter,
 			Term: x.Term, Version: x.Version, Lag: x.Lag, Switches: x.Switches,
 		})

@@ -28,6 +28,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/check"
 	"kvnet/northbound/rest"
+	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/stats"
@@ -131,7 +132,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		TunnelFamily:   c.TunnelFamily,
 		EncryptTunnels: c.Encryption.Enabled,
 		CheckSources:   diagnoser{s}.objectSources,
-		Accounts:       rest.AccountsConfig{UsersFile: c.UsersFile, AdminPasswordFile: c.AdminPasswordFile, AllowDefaults: c.AllowDefaultAccounts},
+		Accounts:       gate.AccountsConfig{UsersFile: c.UsersFile, AdminPasswordFile: c.AdminPasswordFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
 		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,
 		Capturer: s.capture, Connections: s.connections,

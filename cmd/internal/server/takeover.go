@@ -13,6 +13,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
+	"kvnet/northbound/api"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -23,7 +24,7 @@ const adoptSwitchesTimeout = 25 * time.Second
 
 // adoptSwitches takes over switches that another kvnet controls, or has controlled: this
 // server becomes their MASTER, under a generation that is newer than all that they know.
-func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequest) (out rest.AdoptReport, err error) {
+func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequest) (out api.AdoptReport, err error) {
 	restored := a.s.original() != store.OriginalGone
 	if restored && r.Switch != 0 {
 		return out, rest.AdoptRefusal("a restored store takes all switches or none; leave out --switch")
@@ -47,7 +48,7 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		out.Hosts = append(out.Hosts, h.node.Hostname)
 	}
 	if r.Switch != 0 && len(found)+len(hosts) == 0 {
-		out.Switches = []rest.AdoptView{{ID: r.Switch.String(), Error: "the switch is not connected, or belongs to this kvnet already"}}
+		out.Switches = []api.AdoptView{{ID: r.Switch.String(), Error: "the switch is not connected, or belongs to this kvnet already"}}
 		return out, nil
 	}
 	views := make([]reconcile.AdoptView, len(found))
