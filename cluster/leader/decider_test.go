@@ -75,6 +75,13 @@ func (l *ledger) remove(k model.Kind, key string) {
 	l.put(k, key, nil)
 }
 
+// endHoldDowns does what a server does once no switch has the former holders' rules.
+func (l *ledger) endHoldDowns() {
+	for _, key := range l.db.Snapshot().Keys(model.KindHoldDown) {
+		l.remove(model.KindHoldDown, key)
+	}
+}
+
 func decider(t *testing.T, change func(*leader.DeciderConfig)) (*ledger, *leader.Decider, <-chan error) {
 	t.Helper()
 	l := &ledger{db: state.New()}
@@ -172,6 +179,7 @@ func TestTheZoneOfARouterThatWasJustDeletedIsGivenOutLast(t *testing.T) {
 	zone("b", base+2)
 	l.remove(model.KindRouter, "a")
 	eventually(t, l.db, "the decision is gone", func(s state.Snapshot) bool { return s.Get(model.KindRouterStatus, "a") == nil })
+	l.endHoldDowns()
 	zone("c", base+3)
 	zone("d", base+1)
 }

@@ -47,6 +47,9 @@ func TestAPrefixStaysWithTheRouterThatHasIt(t *testing.T) {
 	want("a network is widened over another router's", "[10.0.0.0/24 10.0.9.0/24]", "[10.0.1.0/24]")
 
 	l.remove(model.KindRouter, "younger")
+	want("its prefix is held down", "[10.0.0.0/24 10.0.9.0/24]", "")
+	eventually(t, l.db, "the decision is gone", func(s state.Snapshot) bool { return s.Get(model.KindRouterStatus, "younger") == nil })
+	l.endHoldDowns()
 	want("the holder is deleted", "[10.0.0.0/23 10.0.9.0/24]", "")
 	router("younger", true, "b")
 	network("ext", "172.16.0.0/24", netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("fd00::/48"))

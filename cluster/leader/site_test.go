@@ -39,7 +39,7 @@ func newSite(t *testing.T, stored ...model.Object) *site {
 		t.Fatal(err)
 	}
 	s.config = leader.DeciderConfig{
-		DB: s.db, Store: s, Answers: s.wire.answers, HoldDownZones: true, Logger: slog.New(slog.DiscardHandler),
+		DB: s.db, Store: s, Answers: s.wire.answers, Logger: slog.New(slog.DiscardHandler),
 		HostResponds: func(context.Context, netip.Addr) bool { return true },
 	}
 	t.Cleanup(s.resign)

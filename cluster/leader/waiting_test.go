@@ -46,6 +46,8 @@ func TestTheOldestWaitingRouterGetsAReleasedZone(t *testing.T) {
 				t.Fatalf("%s has zone %d too early", step[1], zone)
 			}
 			l.remove(model.KindRouter, step[0])
+			l.settled()
+			l.endHoldDowns()
 			if zone := l.settled().RouterStatus(step[1]).Zone; zone != model.ZoneSNATMax {
 				t.Fatalf("after %s is deleted, %s has zone %d", step[0], step[1], zone)
 			}
@@ -69,6 +71,8 @@ func TestAWaitingNetworkGetsAReleasedZone(t *testing.T) {
 			t.Fatalf("zone %d is given out twice", zone)
 		}
 		l.remove(model.KindNetwork, "50000")
+		l.settled()
+		l.endHoldDowns()
 		if zone := l.settled().NetworkStatus("waiting").Zone; zone != 50000 {
 			t.Errorf("the waiting network has zone %d", zone)
 		}
@@ -148,6 +152,8 @@ func TestAnAllocatedPrefixIsRoutedOnlyForItsNetwork(t *testing.T) {
 		l.remove(model.KindRouter, "blue")
 		l.settled()
 		l.remove(model.KindNetwork, "blue")
+		l.settled()
+		l.endHoldDowns()
 		if routed := l.settled().RouterStatus("red").Routed; !slices.Contains(routed, prefix) {
 			t.Errorf("after the prefix is released, red routes %v", routed)
 		}
@@ -160,7 +166,7 @@ func TestAZoneIsNotGivenOutWhileItIsHeldDown(t *testing.T) {
 		if err := l.db.Replace(1, nil); err != nil {
 			t.Fatal(err)
 		}
-		c := leader.DeciderConfig{DB: l.db, Store: l, HoldDownZones: true}
+		c := leader.DeciderConfig{DB: l.db, Store: l}
 		silently(model.ZoneSNATMax - 1)(&c)
 		expect := func(when string, want uint16) {
 			time.Sleep(time.Hour)
@@ -176,9 +182,7 @@ func TestAZoneIsNotGivenOutWhileItIsHeldDown(t *testing.T) {
 		resign()
 		run(t, c)
 		expect("under a new leader", 0)
-		for _, key := range l.settled().Keys(model.KindHoldDown) {
-			l.remove(model.KindHoldDown, key)
-		}
+		l.endHoldDowns()
 		expect("after the hold-down", model.ZoneSNATMax)
 	})
 }
@@ -189,7 +193,7 @@ func TestAPrefixIsNotRoutedWhileItIsHeldDown(t *testing.T) {
 		if err := l.db.Replace(1, nil); err != nil {
 			t.Fatal(err)
 		}
-		run(t, leader.DeciderConfig{DB: l.db, Store: l, HoldDownZones: true})
+		run(t, leader.DeciderConfig{DB: l.db, Store: l})
 		l.settled(&model.Network{ID: "ext", Type: model.NetworkFLAT, CIDR: "172.16.0.0/24"})
 		for _, n := range []*model.Network{{ID: "former", CIDR: "10.0.0.0/24"}, {ID: "next", CIDR: "10.0.0.0/23"}} {
 			l.settled(n, &model.Router{Name: n.ID, RouteExternal: true, Internal: []string{n.ID}, External: &model.External{NetworkID: "ext"}})
@@ -198,9 +202,7 @@ func TestAPrefixIsNotRoutedWhileItIsHeldDown(t *testing.T) {
 		if routed := l.settled().RouterStatus("next").Routed; len(routed) > 0 {
 			t.Errorf("the next router routes %v at once", routed)
 		}
-		for _, key := range l.settled().Keys(model.KindHoldDown) {
-			l.remove(model.KindHoldDown, key)
-		}
+		l.endHoldDowns()
 		if len(l.settled().RouterStatus("next").Routed) == 0 {
 			t.Error("it routes nothing after the hold-down")
 		}

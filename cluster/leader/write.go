@@ -30,10 +30,8 @@ func (d *Decider) write(ctx context.Context, ds []store.Decision) error {
 }
 
 // withHoldDowns puts hold-downs before each decision that takes a conntrack zone or a routed prefix from its holder.
+// The leader must end them.
 func (d *Decider) withHoldDowns(decisions []store.Decision) []store.Decision {
-	if !d.c.HoldDownZones {
-		return decisions
-	}
 	db := d.c.DB.Snapshot()
 	out := make([]store.Decision, 0, len(decisions))
 	for _, x := range decisions {

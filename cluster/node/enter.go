@@ -227,7 +227,7 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 	sc.Name, sc.Dir, sc.Logger, sc.Observer = c.Name, c.DataDir, n.log, n.storeStats
 	sc.ServersBefore, sc.AddressHolder = n.ServersBefore, n.host.AddressHolder
 	sc.Grace = n.load.Grace
-	sc.HoldDowns = n.host.EndsHoldDowns
+	sc.HoldDowns = true // the leader's Work ends them
 	sc.Election = c.StoreElectionTimeout
 	if len(sc.Endpoints) == 0 {
 		sc.OpenTimeout = foundingTimeout // a restart would only read the same files again

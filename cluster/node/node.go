@@ -37,8 +37,6 @@ type Host struct {
 	Handlers map[string]gossip.Handler
 	// AddressHolder is that of store.Config.
 	AddressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
-	// EndsHoldDowns says that the Work of a leader ends hold-downs, so that the store may write them.
-	EndsHoldDowns bool
 }
 
 // Controllers holds the OpenFlow addresses of the cluster's servers.

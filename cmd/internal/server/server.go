@@ -105,8 +105,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		defer s.agents.listener.Close()
 	}
 	s.node = node.New(c.Config, node.Host{
-		EndsHoldDowns: true,
-		DB:            s.db, Logger: log, Registry: registry, Controllers: s.controllers,
+		DB: s.db, Logger: log, Registry: registry, Controllers: s.controllers,
 		Switches: func() int { return len(s.of.Sessions()) },
 		Leading:  func() bool { return s.leading.Load() != nil },
 		Handlers: map[string]gossip.Handler{
