@@ -42,6 +42,8 @@ func (*agreeable) EachFlow(context.Context, openflow.FlowQuery, func(iter.Seq[*o
 
 func (*agreeable) Groups(context.Context) ([]openflow.GroupEntry, error) { return nil, nil }
 
+func (*agreeable) Meters(context.Context) ([]openflow.MeterConfig, error) { return nil, nil }
+
 func (*agreeable) Close(string) {}
 
 // startEngine runs an engine without audits until stop is called.

@@ -39,6 +39,8 @@ type liveServer struct {
 // noInspector is for tests that ask for neither switches nor rules.
 type noInspector struct{ rest.Inspector }
 
+func (noInspector) IsPlanning(int64) bool { return false }
+
 // noRules is a server that has computed no rules.
 type noRules struct{ rest.Diagnoser }
 

@@ -199,12 +199,11 @@ func (r restorer) routeSteps() (steps []restoreStep) {
 // decisionStep writes statuses that are otherwise the decider's.
 func (r restorer) decisionStep(decide func(state.View) []store.Decision) restoreStep {
 	return func(ctx context.Context) error {
-		decider, ok := r.writer.store.(leaderStore)
 		decisions := decide(r.inputs.DB.Snapshot().View)
-		if !ok || len(decisions) == 0 {
+		if len(decisions) == 0 {
 			return nil
 		}
-		revision, err := decider.Decide(ctx, r.writer.term, decisions)
+		revision, err := r.writer.store.Decide(ctx, r.writer.term, decisions)
 		if err != nil {
 			return err
 		}

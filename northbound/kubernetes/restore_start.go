@@ -19,18 +19,10 @@ import (
 
 // This file decides what a new leader waits for, which depends on how far it can trust its store.
 
-// leaderStore keeps notes and decisions too. *store.Store implements it.
-type leaderStore interface {
-	Notes(ctx context.Context) (map[string]json.RawMessage, error)
-	PutNote(ctx context.Context, t store.Term, name string, value any) error
-	Decide(ctx context.Context, t store.Term, d []store.Decision) (int64, error)
-}
-
 // readNotes fails only with ctx.
 func readNotes(ctx context.Context, s Store, log *slog.Logger) (map[string]json.RawMessage, error) {
-	reader, ok := s.(leaderStore)
-	for ok && ctx.Err() == nil {
-		notes, err := reader.Notes(ctx)
+	for ctx.Err() == nil {
+		notes, err := s.Notes(ctx)
 		if err == nil {
 			return notes, nil
 		}
@@ -39,13 +31,6 @@ func readNotes(ctx context.Context, s Store, log *slog.Logger) (map[string]json.
 		}
 	}
 	return nil, ctx.Err()
-}
-
-func putNote(ctx context.Context, s Store, t store.Term, name string, value any) error {
-	if writer, ok := s.(leaderStore); ok {
-		return writer.PutNote(ctx, t, name, value)
-	}
-	return nil
 }
 
 // freshnessOf also reports whether the store is intact: a leader has compared it with Kubernetes.
@@ -229,7 +214,7 @@ func (w *Watcher) acceptBackup(ctx context.Context) {
 	notes, _ := readNotes(ctx, w.c.Store, w.c.Logger) // it fails only with ctx
 	freshness, _ := freshnessOf(notes)
 	for freshness.Restored && ctx.Err() == nil {
-		err := putNote(ctx, w.c.Store, w.c.Term, store.FreshnessNote, nil)
+		err := w.c.Store.PutNote(ctx, w.c.Term, store.FreshnessNote, nil)
 		if err == nil {
 			break
 		}

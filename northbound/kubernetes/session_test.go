@@ -73,6 +73,7 @@ func run(m *testing.M) (code int) {
 // cluster is a session whose cache the test fills, and whose subjects it reconciles.
 type cluster struct {
 	*session
+	Store
 	t        testing.TB
 	db       *state.DB
 	client   dynamic.Interface
@@ -103,7 +104,7 @@ func emptyStore(t testing.TB) {
 
 func newCluster(t testing.TB) *cluster {
 	emptyStore(t)
-	c := &cluster{t: t, db: engine.db, gone: map[*source.Kind]error{}, clock: time.Date(2026, 1, 15, 10, 0, 0, 0, time.UTC)}
+	c := &cluster{Store: engine.Store, t: t, db: engine.db, gone: map[*source.Kind]error{}, clock: time.Date(2026, 1, 15, 10, 0, 0, 0, time.UTC)}
 	c.order = rand.New(rand.NewPCG(testseed.Get(t), 0))
 	c.session = openSession(t, Config{DB: c.db, Store: c, Term: engine.term}, sourcetest.New(t).Cache, nil, c)
 	return c
@@ -177,12 +178,7 @@ func (c *cluster) replaceAll(k *source.Kind, objects []*source.Object) {
 	}
 }
 
-// PutUnder implements Store.
-func (c *cluster) PutUnder(ctx context.Context, t store.Term, changes []store.Write) (int64, error) {
-	return c.PutWith(ctx, t, changes, store.Allocation{})
-}
-
-// PutWith implements allocator.
+// PutWith implements Store.
 func (c *cluster) PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
 	rev, err := engine.PutWith(ctx, t, changes, a)
 	if err == nil {

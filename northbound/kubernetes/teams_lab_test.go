@@ -26,7 +26,7 @@ import (
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// AllocateWith implements allocator.
+// AllocateWith implements Store.
 func (c *cluster) AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
 	revision, err := engine.AllocateWith(ctx, t, w, a)
 	if err == nil {

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,13 +17,11 @@ import (
 
 // Store is where the wanted objects are written. *store.Store implements it.
 type Store interface {
-	PutUnder(ctx context.Context, t store.Term, changes []store.Write) (int64, error)
-}
-
-// allocator stores an object with the segment id, MAC or address that it lacks. *store.Store implements it.
-type allocator interface {
-	AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error)
 	PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error)
+	AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error)
+	Decide(ctx context.Context, t store.Term, d []store.Decision) (int64, error)
+	Notes(ctx context.Context) (map[string]json.RawMessage, error)
+	PutNote(ctx context.Context, t store.Term, name string, value any) error
 }
 
 // crds answers questions about the definitions of kinds. source.CRDs implements it.
@@ -51,13 +50,7 @@ func (w *writer) replace(ctx context.Context, old, next model.Object) error {
 
 // put writes one transaction. A port that lacks an address gets one.
 func (w *writer) put(ctx context.Context, writes ...store.Write) error {
-	var revision int64
-	var err error
-	if a, ok := w.store.(allocator); ok {
-		revision, err = a.PutWith(ctx, w.term, writes, w.allocationFor(writes[len(writes)-1].New))
-	} else {
-		revision, err = w.store.PutUnder(ctx, w.term, writes)
-	}
+	revision, err := w.store.PutWith(ctx, w.term, writes, w.allocationFor(writes[len(writes)-1].New))
 	if refused, ok := errors.AsType[*store.NoAddressError](err); ok {
 		return refused // a team reads it, so it goes without the store's context
 	}
@@ -82,13 +75,9 @@ func (w *writer) allocateWith(ctx context.Context, old, next model.Object, how s
 	if next == nil || source.Same(old, next) {
 		return w.replace(ctx, old, next)
 	}
-	a, ok := w.store.(allocator)
-	if !ok {
-		return fmt.Errorf("the store %T cannot allocate", w.store)
-	}
 	how.Granted = func(namespace string) bool { return w.inputs.Latest().Translator().MayUsePoolOf(next, namespace) }
 	ctx = store.WithWarnings(ctx, func(text string) { w.warnOfAllocation(next, text) })
-	revision, err := a.AllocateWith(ctx, w.term, store.Write{Old: old, New: next}, how)
+	revision, err := w.store.AllocateWith(ctx, w.term, store.Write{Old: old, New: next}, how)
 	if taken, ok := errors.AsType[*store.TakenError](err); ok {
 		return &store.AllocationError{Network: taken.Network, Reason: taken.Error()}
 	}
@@ -128,7 +117,7 @@ func (w *writer) warnOfAllocation(stored model.Object, text string) {
 }
 
 func (w *writer) putNote(ctx context.Context, name string, value any) error {
-	return putNote(ctx, w.store, w.term, name, value)
+	return w.store.PutNote(ctx, w.term, name, value)
 }
 
 const reasonValueChanged = "AllocationChanged"

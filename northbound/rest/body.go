@@ -3,7 +3,6 @@ package rest
 import (
 	"context"
 	"errors"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -51,23 +50,10 @@ func warnAll(c *gin.Context, messages []string) {
 	}
 }
 
-// allocator is a Store that fills in the segment id, MAC or address that an object lacks.
-type allocator interface {
-	PutAllocating(ctx context.Context, w store.Write) (model.Object, int64, error)
-}
-
-func (s *Server) allocate(ctx context.Context, w store.Write) (model.Object, int64, error) {
-	a, ok := s.store.(allocator)
-	if !ok {
-		return nil, 0, refuse(http.StatusNotImplemented, "this server's store does not allocate")
-	}
-	return a.PutAllocating(ctx, w)
-}
-
 // create stores obj, which was made from body, and returns it with what was allocated.
 func (s *Server) create(ctx context.Context, body api.Object, obj model.Object) (model.Object, int64, error) {
 	if api.Unallocated(body) != nil {
-		return s.allocate(ctx, store.Write{New: obj})
+		return s.store.PutAllocating(ctx, store.Write{New: obj})
 	}
 	revision, err := s.store.Create(ctx, obj)
 	return obj, revision, err
@@ -99,7 +85,7 @@ func (s *Server) update(ctx context.Context, c *gin.Context, kind model.Kind, bo
 		if !errors.Is(err, errUnallocated) {
 			return w.New, revision, err
 		}
-		stored, revision, err := s.allocate(ctx, w)
+		stored, revision, err := s.store.PutAllocating(ctx, w)
 		if _, taken := errors.AsType[*store.TakenError](err); taken || !errors.Is(err, store.ErrConflict) || attempt == putAttempts {
 			return stored, revision, err
 		}

@@ -25,6 +25,10 @@ type Store interface {
 	Update(ctx context.Context, kind model.Kind, key string, f func(old model.Object) (model.Object, error)) (int64, error)
 	Delete(ctx context.Context, kind model.Kind, key string) (int64, error)
 	Put(ctx context.Context, changes []store.Write) (int64, error)
+	// PutAllocating fills in the segment id, MAC or address that an object lacks, and returns the stored object.
+	PutAllocating(ctx context.Context, w store.Write) (model.Object, int64, error)
+	// Sandbox returns a copy of the store, for dry runs.
+	Sandbox(ctx context.Context) (*store.Store, *state.DB, error)
 	// Get reads from the store itself, not from the tables.
 	Get(ctx context.Context, kind model.Kind, key string) (model.Object, error)
 	// Ping asks the store for an answer.

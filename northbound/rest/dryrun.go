@@ -9,16 +9,9 @@ import (
 
 	"github.com/gin-gonic/gin"
 
-	"kvnet/cluster/store"
 	"kvnet/model"
-	"kvnet/model/state"
 	"kvnet/northbound/api"
 )
-
-// sandboxer is a Store that can copy itself.
-type sandboxer interface {
-	Sandbox(ctx context.Context) (*store.Store, *state.DB, error)
-}
 
 // A dry run has its own route: an older server would ignore a parameter of a write, and write.
 func (s *Server) dryRunRoutes() []route {
@@ -68,13 +61,9 @@ type sandbox struct {
 }
 
 func (s *Server) sandbox(c *gin.Context) (sandbox, error) {
-	original, ok := s.store.(sandboxer)
-	if !ok {
-		return sandbox{}, refuse(http.StatusNotImplemented, "this server's store has no dry runs")
-	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), s.withGrace(s.limits.Store))
 	defer cancel()
-	copied, db, err := original.Sandbox(ctx)
+	copied, db, err := s.store.Sandbox(ctx)
 	if err != nil {
 		return sandbox{}, unavailable("nothing was tried", err)
 	}

@@ -44,6 +44,15 @@ func (f *faultyStore) Delete(ctx context.Context, _ model.Kind, _ string) (int64
 
 func (f *faultyStore) Put(ctx context.Context, _ []store.Write) (int64, error) { return f.answer(ctx) }
 
+func (f *faultyStore) PutAllocating(ctx context.Context, w store.Write) (model.Object, int64, error) {
+	revision, err := f.answer(ctx)
+	return w.New, revision, err
+}
+
+func (*faultyStore) Sandbox(context.Context) (*store.Store, *state.DB, error) {
+	return nil, nil, store.ErrUnavailable
+}
+
 func (f *faultyStore) Get(ctx context.Context, _ model.Kind, _ string) (model.Object, error) {
 	if _, err := f.answer(ctx); err != nil {
 		return nil, err

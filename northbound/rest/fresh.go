@@ -24,12 +24,6 @@ const (
 	planPollInterval = 5 * time.Millisecond
 )
 
-// planInspector is an optional part of Inspector, like holdDownInspector.
-type planInspector interface {
-	// IsPlanning reports whether this server leads, and has yet to compute the rules of a revision.
-	IsPlanning(revision int64) bool
-}
-
 func showRevision(c *gin.Context, revision int64) {
 	c.Header(revisionHeader, strconv.FormatInt(revision, 10))
 }
@@ -80,8 +74,7 @@ func (s *Server) catchUp(ctx context.Context) (int64, error) {
 
 // waitForRules waits until the desired rules include a revision. A follower does not wait, because it forwards the request.
 func (s *Server) waitForRules(ctx context.Context, revision int64) error {
-	planner, ok := s.inspector.(planInspector)
-	for ok && planner.IsPlanning(revision) {
+	for s.inspector.IsPlanning(revision) {
 		if !pause.For(ctx, planPollInterval) {
 			return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1,
 				message: "the leader is still computing the rules of an earlier write; retry, or omit consistent=true"}

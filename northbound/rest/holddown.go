@@ -10,12 +10,6 @@ import (
 	"kvnet/northbound/api"
 )
 
-// holdDownInspector is an optional part of Inspector, which cannot get more methods because others implement it.
-type holdDownInspector interface {
-	// HoldDowns returns the values that wait for each node. The error is as that of Flows.
-	HoldDowns() (map[string][]string, error)
-}
-
 // listHoldDowns is what `kvnet get hold-downs` calls.
 //
 // @ID          listHoldDowns
@@ -26,12 +20,10 @@ type holdDownInspector interface {
 // @Success     200 {object} object{holdDowns=[]api.HoldDown} "the hold-downs, by value"
 // @x-added     true
 // @Router      /kvnet/v1/hold-downs [get]
-func (s *Server) listHoldDowns(c *gin.Context) (err error) {
-	var byNode map[string][]string
-	if inspector, ok := s.inspector.(holdDownInspector); ok {
-		if byNode, err = inspector.HoldDowns(); err != nil {
-			return unavailable("only the leader knows the hold-downs", err)
-		}
+func (s *Server) listHoldDowns(c *gin.Context) error {
+	byNode, err := s.inspector.HoldDowns()
+	if err != nil {
+		return unavailable("only the leader knows the hold-downs", err)
 	}
 	byValue := map[string][]string{}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {

@@ -17,7 +17,7 @@ import (
 )
 
 // watching is an Inspector with something to tell.
-type watching struct{}
+type watching struct{ quiet }
 
 var watchedFlows = []api.FlowView{
 	{Switch: "of:0000000000000001", Owner: "snat/r1", Rule: "table=31,actions=drop", State: "installed"},
@@ -43,8 +43,6 @@ func (watching) Switches() []api.SwitchView {
 	return []api.SwitchView{{ID: "of:0000000000000001", Address: "10.0.0.1:5", Node: "gw", Role: model.RoleMaster,
 		Generation: 1<<63 + 1, Flows: 5, Groups: 1, LastError: "e", Connected: true, TLS: true}}
 }
-
-func (watching) Kubernetes() (api.KubernetesReport, error) { return api.KubernetesReport{}, nil }
 
 func (watching) Cluster() []MemberView {
 	return []MemberView{{"kvnet", "127.0.0.1", 7946, "READY", time.UnixMilli(1700000000123)}}

@@ -15,6 +15,10 @@ type Inspector interface {
 	Switches() []api.SwitchView
 	// Kubernetes tells what is read from Kubernetes. The error is as that of Flows.
 	Kubernetes() (api.KubernetesReport, error)
+	// HoldDowns returns the values that wait for each node. The error is as that of Flows.
+	HoldDowns() (map[string][]string, error)
+	// IsPlanning reports whether this server leads, and has yet to compute the rules of a revision.
+	IsPlanning(revision int64) bool
 	// Cluster lists the members of the cluster.
 	Cluster() []MemberView
 }

@@ -124,6 +124,8 @@ type quiet struct{}
 func (quiet) Flows(FlowsQuery) (api.FlowsReport, error) { return api.FlowsReport{}, nil }
 func (quiet) Switches() []api.SwitchView                { return nil }
 func (quiet) Kubernetes() (api.KubernetesReport, error) { return api.KubernetesReport{}, nil }
+func (quiet) HoldDowns() (map[string][]string, error)   { return nil, nil }
+func (quiet) IsPlanning(int64) bool                     { return false }
 func (quiet) Cluster() []MemberView                     { return nil }
 
 // lab is a server under test.

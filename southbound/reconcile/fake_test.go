@@ -33,6 +33,7 @@ func (f *fake) Bundle(ctx context.Context, m []openflow.Message) error { return 
 func (f *fake) Send(context.Context, openflow.Message) error           { return nil }
 func (f *fake) SendAll(context.Context, []openflow.Message) error      { return nil }
 func (f *fake) Groups(context.Context) ([]openflow.GroupEntry, error)  { return nil, nil }
+func (f *fake) Meters(context.Context) ([]openflow.MeterConfig, error) { return nil, nil }
 func (f *fake) Close(string)                                           { f.closed() }
 func (f *fake) Flows(ctx context.Context, q openflow.FlowQuery) ([]openflow.FlowEntry, error) {
 	return f.flows(ctx, q)

@@ -20,6 +20,7 @@ type Session interface {
 	// EachFlow hands rules on as they come, while others are still to come.
 	EachFlow(ctx context.Context, q openflow.FlowQuery, f func(rules iter.Seq[*openflow.FlowStats])) error
 	Groups(ctx context.Context) ([]openflow.GroupEntry, error)
+	Meters(ctx context.Context) ([]openflow.MeterConfig, error)
 	Close(reason string)
 }
 

@@ -21,6 +21,7 @@ type Session interface {
 	Flows(ctx context.Context, q openflow.FlowQuery) ([]openflow.FlowEntry, error)
 	EachFlow(ctx context.Context, q openflow.FlowQuery, f func(rules iter.Seq[*openflow.FlowStats])) error
 	Groups(ctx context.Context) ([]openflow.GroupEntry, error)
+	Meters(ctx context.Context) ([]openflow.MeterConfig, error)
 	Close(reason string)
 }
 

@@ -99,19 +99,10 @@ func (c *comparison) rejectUnlimitedCopies(meters []openflow.MeterConfig) {
 	}
 }
 
-// meterReader is a session that can read meters. *openflow.Session is one.
-type meterReader interface {
-	Meters(ctx context.Context) ([]openflow.MeterConfig, error)
-}
-
 func (c *Conn) readMeters(ctx context.Context) ([]openflow.MeterConfig, error) {
-	r, ok := c.Session.(meterReader)
-	if !ok {
-		return nil, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	all, err := r.Meters(ctx)
+	all, err := c.Session.Meters(ctx)
 	if errors.As(err, new(*openflow.RefusedError)) {
 		return nil, nil
 	}

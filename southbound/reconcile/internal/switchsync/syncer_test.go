@@ -55,8 +55,9 @@ func await(ctx context.Context, result chan error) error {
 	}
 }
 
-func (*scripted) Close(string)                                          {}
-func (*scripted) Groups(context.Context) ([]openflow.GroupEntry, error) { return nil, nil }
+func (*scripted) Close(string)                                           {}
+func (*scripted) Groups(context.Context) ([]openflow.GroupEntry, error)  { return nil, nil }
+func (*scripted) Meters(context.Context) ([]openflow.MeterConfig, error) { return nil, nil }
 
 func (s *scripted) Bundle(ctx context.Context, _ []openflow.Message) error {
 	s.bundles.Add(1)
