@@ -33,17 +33,10 @@ type AllocationError struct {
 // Error implements error.
 func (e *AllocationError) Error() string { return e.Reason }
 
-// Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
-// network or its IPv6 prefix, the MAC and the external address of a router, the address of a floating IP, the VIP of a
-// balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
-// of its network's pool, or one that it may share. The transaction requires all new values to be unused. w.New is not modified.
-func (s *Store) Allocate(ctx context.Context, t Term, w Write) (int64, error) {
-	return s.AllocateWith(ctx, t, w, Allocation{})
-}
-
 // Allocation is what the caller knows about a pool and the store does not.
 type Allocation struct {
-	// Granted is as for AllocateAmong; nil: every namespace is.
+	// Granted reports whether a namespace may use the network that the object takes its prefix from; nil: every one may.
+	// What other namespaces have written into their own networks does not exhaust that pool.
 	Granted func(namespace string) bool
 	// Avoid reports whether a free address or prefix of a network should be allocated last. It may be nil.
 	Avoid func(network string, value netip.Prefix) bool
@@ -97,14 +90,12 @@ func (a Allocation) chooseAddress(db state.View, o model.Object, network string,
 	return value.Addr(), ok
 }
 
-// AllocateAmong is Allocate for a caller that knows which namespaces may use the network that w.New takes its
-// prefix from. What other namespaces have written into their own networks does not exhaust that pool.
-func (s *Store) AllocateAmong(ctx context.Context, t Term, w Write, granted func(namespace string) bool) (int64, error) {
-	return s.AllocateWith(ctx, t, w, Allocation{Granted: granted})
-}
-
-// AllocateWith is Allocate with the caller's knowledge. A new cidr6 beside cidr6From must be a free one of that pool.
-func (s *Store) AllocateWith(ctx context.Context, t Term, w Write, a Allocation) (int64, error) {
+// Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
+// network or its IPv6 prefix, the MAC and the external address of a router, the address of a floating IP, the VIP of a
+// balancer, or the salt of a security group. An address that w.New has and w.Old had not must be a free one
+// of its network's pool, or one that it may share. The transaction requires all new values to be unused. w.New is not modified.
+// A new cidr6 beside cidr6From must be a free one of that pool.
+func (s *Store) Allocate(ctx context.Context, t Term, w Write, a Allocation) (int64, error) {
 	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
 		mine, err := encodeValue(t)

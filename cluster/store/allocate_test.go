@@ -45,9 +45,9 @@ func TestConcurrentAllocationsShareNothing(t *testing.T) {
 				return
 			}
 			for _, o := range []model.Object{addressUser(i, netip.Addr{}), &model.Network{ID: fmt.Sprint(i), Type: model.NetworkVXLAN}} {
-				_, err := f.Allocate(ctx(t), term, Write{New: o})
+				_, err := f.Allocate(ctx(t), term, Write{New: o}, Allocation{})
 				for errors.Is(err, ErrUnavailable) {
-					_, err = f.Allocate(ctx(t), term, Write{New: o})
+					_, err = f.Allocate(ctx(t), term, Write{New: o}, Allocation{})
 				}
 				if err != nil && !errors.Is(err, ErrExists) {
 					t.Error(err)
@@ -83,7 +83,7 @@ func TestAnEmptyPoolStoresNothingAndRecovers(t *testing.T) {
 		holder, next := addressUser(i, only), addressUser(i+1, netip.Addr{})
 		f.at(f.Create(ctx(t), holder)) // as REST does
 		var refused *AllocationError
-		if _, err := f.Allocate(ctx(t), term, Write{New: next}); !errors.As(err, &refused) || !refused.Exhausted {
+		if _, err := f.Allocate(ctx(t), term, Write{New: next}, Allocation{}); !errors.As(err, &refused) || !refused.Exhausted {
 			t.Fatalf("beside a %s: %v", holder.Kind(), err)
 		}
 		var full *NoAddressError
@@ -91,11 +91,11 @@ func TestAnEmptyPoolStoresNothingAndRecovers(t *testing.T) {
 			t.Fatalf("a port beside a %s: %v", holder.Kind(), err)
 		}
 		f.at(f.Delete(ctx(t), holder.Kind(), holder.Key()))
-		stored := f.at(f.Allocate(ctx(t), term, Write{New: next})).Get(next.Kind(), next.Key())
+		stored := f.at(f.Allocate(ctx(t), term, Write{New: next}, Allocation{})).Get(next.Kind(), next.Key())
 		if claims := claimsOf(stored); claims[len(claims)-1] != addressClaim("net", only) {
 			t.Errorf("the %s has %v", next.Kind(), claims)
 		}
-		f.at(f.Allocate(ctx(t), term, Write{Old: stored, New: stored})) // it keeps what it has
+		f.at(f.Allocate(ctx(t), term, Write{Old: stored, New: stored}, Allocation{})) // it keeps what it has
 		f.at(f.Delete(ctx(t), next.Kind(), next.Key()))
 		f.wantRefs()
 	}
@@ -104,10 +104,10 @@ func TestAnEmptyPoolStoresNothingAndRecovers(t *testing.T) {
 func TestARequestedAddressMustBeFreeAndInThePool(t *testing.T) {
 	t.Parallel()
 	f, term := allocating(t, 3)
-	f.at(f.Allocate(ctx(t), term, Write{New: addressUser(0, netip.MustParseAddr("10.0.0.3"))}))
+	f.at(f.Allocate(ctx(t), term, Write{New: addressUser(0, netip.MustParseAddr("10.0.0.3"))}, Allocation{}))
 	for _, ip := range []string{"10.0.0.1", "10.0.0.3", "10.0.0.5", "192.0.2.1"} {
 		var refused *AllocationError
-		if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(1, netip.MustParseAddr(ip))}); !errors.As(err, &refused) || refused.Exhausted {
+		if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(1, netip.MustParseAddr(ip))}, Allocation{}); !errors.As(err, &refused) || refused.Exhausted {
 			t.Errorf("%s: %v", ip, err)
 		}
 	}
@@ -119,7 +119,7 @@ func TestAllocationAvoidsAddressesOfAnotherNetworkOnTheSameSubnet(t *testing.T) 
 	f.at(f.Create(ctx(t), pool("twin", 1)))
 	f.at(f.Create(ctx(t), &model.Router{Name: "rest", External: &model.External{NetworkID: "twin", IPText: "10.0.0.2"}}))
 	var refused *AllocationError
-	if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(1, netip.Addr{})}); !errors.As(err, &refused) {
+	if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(1, netip.Addr{})}, Allocation{}); !errors.As(err, &refused) {
 		t.Errorf("got %v, want an empty pool", err)
 	}
 }
@@ -128,17 +128,17 @@ func TestAllocationAvoidsTheSegmentsAndMACsOfOthers(t *testing.T) {
 	t.Parallel()
 	f, term := allocating(t, 1)
 	n, r := &model.Network{ID: "a", Type: model.NetworkVXLAN}, router("a")
-	segment := f.at(f.Allocate(ctx(t), term, Write{New: n})).Network("a").SegmentID
-	mac := f.at(f.Allocate(ctx(t), term, Write{New: r})).Router("a").MAC
+	segment := f.at(f.Allocate(ctx(t), term, Write{New: n}, Allocation{})).Network("a").SegmentID
+	mac := f.at(f.Allocate(ctx(t), term, Write{New: r}, Allocation{})).Router("a").MAC
 	f.at(f.Delete(ctx(t), model.KindNetwork, "a"))
 	f.at(f.Delete(ctx(t), model.KindRouter, "a"))
 
 	f.at(f.Create(ctx(t), &model.Network{ID: "rest", Type: model.NetworkGRE, SegmentID: segment}))
 	f.at(f.Create(ctx(t), &model.Port{MAC: mac, NetworkID: "net"}))
-	if got := f.at(f.Allocate(ctx(t), term, Write{New: n})).Network("a").SegmentID; got == segment || got == "" {
+	if got := f.at(f.Allocate(ctx(t), term, Write{New: n}, Allocation{})).Network("a").SegmentID; got == segment || got == "" {
 		t.Errorf("segment id %q beside %s", got, segment)
 	}
-	if got := f.at(f.Allocate(ctx(t), term, Write{New: r})).Router("a").MAC; got == mac || got.IsZero() || got.IsMulticast() {
+	if got := f.at(f.Allocate(ctx(t), term, Write{New: r}, Allocation{})).Router("a").MAC; got == mac || got.IsZero() || got.IsMulticast() {
 		t.Errorf("MAC %s beside %s", got, mac)
 	}
 }
@@ -173,7 +173,7 @@ func TestAllocationNeedsTheTerm(t *testing.T) {
 	t.Parallel()
 	f, term := allocating(t, 1)
 	term.Term++
-	_, err := f.Allocate(ctx(t), term, Write{New: router("a")})
+	_, err := f.Allocate(ctx(t), term, Write{New: router("a")}, Allocation{})
 	wantErr(t, err, ErrNotLeader)
 }
 
@@ -184,13 +184,13 @@ func TestOnlyFloatingIPsOfOneRouterShareAnAddress(t *testing.T) {
 	floating := func(id, router string, ip netip.Addr, shares bool) Write {
 		return Write{New: &model.FloatingIP{ID: id, RouterName: router, NetworkName: "net", FloatingIP: ip, ShareAddress: shares}}
 	}
-	f.at(f.Allocate(ctx(t), term, Write{New: addressUser(0, snat)}))
+	f.at(f.Allocate(ctx(t), term, Write{New: addressUser(0, snat)}, Allocation{}))
 	f.at(f.Create(ctx(t), &model.Router{Name: "stranger"}))
 	for _, ip := range []netip.Addr{snat, other} {
-		f.at(f.Allocate(ctx(t), term, floating("a"+ip.String(), "team/0", ip, true)))
-		f.at(f.Allocate(ctx(t), term, floating("b"+ip.String(), "team/0", ip, true)))
+		f.at(f.Allocate(ctx(t), term, floating("a"+ip.String(), "team/0", ip, true), Allocation{}))
+		f.at(f.Allocate(ctx(t), term, floating("b"+ip.String(), "team/0", ip, true), Allocation{}))
 		for _, w := range []Write{floating("c", "team/0", ip, false), floating("c", "stranger", ip, true), floating("c", "", ip, true)} {
-			if _, err := f.Allocate(ctx(t), term, w); !errors.As(err, new(*AllocationError)) {
+			if _, err := f.Allocate(ctx(t), term, w, Allocation{}); !errors.As(err, new(*AllocationError)) {
 				t.Errorf("%+v: %v", w.New, err)
 			}
 		}

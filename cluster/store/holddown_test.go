@@ -77,7 +77,7 @@ func holding(t *testing.T) (*fixture, Term, netip.Addr) {
 		t.Fatal(err)
 	}
 	f.at(f.Create(ctx(t), pool("net", 1)))
-	ip := f.at(f.Allocate(ctx(t), term, floatingIPOf("red", "old", netip.Addr{}))).FloatingIP("red/old").FloatingIP
+	ip := f.at(f.Allocate(ctx(t), term, floatingIPOf("red", "old", netip.Addr{}), Allocation{})).FloatingIP("red/old").FloatingIP
 	f.at(f.Delete(ctx(t), model.KindFloatingIP, "red/old"))
 	return f, term, ip
 }
@@ -98,7 +98,7 @@ func TestAnAddressOfAnAbsentGatewayStaysInItsNamespace(t *testing.T) {
 	f.at(f.Decide(ctx(t), term, absentGateway()))
 	for i := range 3 {
 		for _, requested := range []netip.Addr{{}, ip} {
-			if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(i, requested)}); !errors.As(err, new(*AllocationError)) {
+			if _, err := f.Allocate(ctx(t), term, Write{New: addressUser(i, requested)}, Allocation{}); !errors.As(err, new(*AllocationError)) {
 				t.Errorf("a %s that requests %s: %v", addressUser(i, ip).Kind(), requested, err)
 			}
 		}
@@ -106,7 +106,7 @@ func TestAnAddressOfAnAbsentGatewayStaysInItsNamespace(t *testing.T) {
 	if _, err := f.Create(ctx(t), waiting("net", 1)); !errors.As(err, new(*NoAddressError)) {
 		t.Errorf("a port: %v", err)
 	}
-	f.at(f.Allocate(ctx(t), term, floatingIPOf("red", "new", netip.Addr{})))
+	f.at(f.Allocate(ctx(t), term, floatingIPOf("red", "new", netip.Addr{}), Allocation{}))
 }
 
 // endingTables ends a hold-down when somebody waits.
@@ -136,13 +136,13 @@ func TestAnAllocationWaitsForConnectedNodes(t *testing.T) {
 	hold := f.Store.db.Snapshot().AddressHoldDown(blue.New, "net", ip)
 	end := sync.OnceFunc(func() { f.at(f.EndHoldDowns(ctx(t), term, []*model.HoldDown{hold})) })
 	follower := &Store{c: f.Store.c, log: f.Store.log, db: endingTables{f.Store.db, end}, client: f.client, engine: f.engine, life: f.life}
-	f.at(follower.Allocate(ctx(t), term, blue))
+	f.at(follower.Allocate(ctx(t), term, blue, Allocation{}))
 }
 
 func TestARestoredGrantOverrulesAHoldDown(t *testing.T) {
 	t.Parallel()
 	f, term, ip := holding(t)
-	db := f.at(f.AllocateWith(ctx(t), term, floatingIPOf("blue", "running", ip), Allocation{Restoring: true}))
+	db := f.at(f.Allocate(ctx(t), term, floatingIPOf("blue", "running", ip), Allocation{Restoring: true}))
 	if left := db.Keys(model.KindHoldDown); len(left) > 0 {
 		t.Errorf("%q would take its rules away", left)
 	}

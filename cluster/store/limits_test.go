@@ -24,7 +24,7 @@ func TestAnObjectAboveALimitIsRestoredAndUpdatedButDoesNotGrow(t *testing.T) {
 		}
 	}
 	wantRefusal(f.Create(ctx(t), port))
-	wantRefusal(f.PutUnder(ctx(t), takeTerm(f, "a", "1"), []Write{{New: port}}))
+	wantRefusal(f.PutUnder(ctx(t), takeTerm(f, "a", "1"), []Write{{New: port}}, Allocation{}))
 
 	// An earlier release had no limit.
 	key, _ := objectKey(port.Kind(), port.Key())
@@ -53,7 +53,7 @@ func TestAnObjectAboveALimitIsRestoredAndUpdatedButDoesNotGrow(t *testing.T) {
 	stored := g.at(update(func(*model.Port) {})).Port(port.MAC)
 	moved := *stored
 	moved.DeviceID = "of:0000000000000002"
-	stored = g.at(g.PutUnder(ctx(t), takeTerm(g, "b", "1"), []Write{{Old: stored, New: &moved}})).Port(port.MAC)
+	stored = g.at(g.PutUnder(ctx(t), takeTerm(g, "b", "1"), []Write{{Old: stored, New: &moved}}, Allocation{})).Port(port.MAC)
 	if stored.DeviceID != moved.DeviceID || !slices.Equal(stored.AllowedAddresses, port.AllowedAddresses) {
 		t.Fatalf("after a migration the port is on %s with %d addresses", stored.DeviceID, len(stored.AllowedAddresses))
 	}

@@ -36,7 +36,7 @@ func TestANewFieldWaitsForTheUpgrade(t *testing.T) {
 	combined := node("w1", "of:1", "of:2")
 	enable(combined)
 	wantRefusal(f.Create(ctx(t), combined))
-	wantRefusal(f.PutUnder(ctx(t), takeTerm(f, "a", "1"), []Write{{New: combined}}))
+	wantRefusal(f.PutUnder(ctx(t), takeTerm(f, "a", "1"), []Write{{New: combined}}, Allocation{}))
 	f.at(f.Create(ctx(t), node("w1", "of:1", "of:2")))
 	wantRefusal(update(enable))
 

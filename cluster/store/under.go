@@ -13,12 +13,7 @@ import (
 // force the error is ErrNotLeader. One of the changes may be a port that waits for an address; it
 // has one afterwards, or the error is a NoAddressError. A port that takes the place of another
 // one may have its address. The error is a TakenError if a change asks for an address that is in use.
-func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write) (int64, error) {
-	return s.PutWith(ctx, t, changes, Allocation{})
-}
-
-// PutWith is PutUnder with the caller's knowledge of the pool.
-func (s *Store) PutWith(ctx context.Context, t Term, changes []Write, a Allocation) (int64, error) {
+func (s *Store) PutUnder(ctx context.Context, t Term, changes []Write, a Allocation) (int64, error) {
 	doing := fmt.Sprintf("write %d objects under term %d", len(changes), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
 		mine, err := encodeValue(t)

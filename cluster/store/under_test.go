@@ -23,7 +23,7 @@ func TestAFormerLeaderWritesNothingOfWhatOthersWant(t *testing.T) {
 	if _, err := f.TakeTerm(ctx(t), "b", "2"); err != nil {
 		t.Fatal(err)
 	}
-	_, err := f.PutUnder(ctx(t), former, []Write{{New: router("r")}})
+	_, err := f.PutUnder(ctx(t), former, []Write{{New: router("r")}}, Allocation{})
 	wantErr(t, err, ErrNotLeader)
 	if _, err := f.Get(ctx(t), model.KindRouter, "r"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("the router is there: %v", err)
@@ -33,9 +33,9 @@ func TestAFormerLeaderWritesNothingOfWhatOthersWant(t *testing.T) {
 func TestAPortThatTakesThePlaceOfAnotherKeepsItsAddress(t *testing.T) {
 	t.Parallel()
 	f, term := underTerm(t)
-	rev, err := f.PutUnder(ctx(t), term, []Write{{New: pool("net", 1)}})
+	rev, err := f.PutUnder(ctx(t), term, []Write{{New: pool("net", 1)}}, Allocation{})
 	f.at(rev, err)
-	rev, err = f.PutUnder(ctx(t), term, []Write{{New: waiting("net", 1)}})
+	rev, err = f.PutUnder(ctx(t), term, []Write{{New: waiting("net", 1)}}, Allocation{})
 	old := f.at(rev, err).PortByKey(waiting("net", 1).Key())
 	if !old.IP.IsValid() {
 		t.Fatal("the port has no address")
@@ -43,18 +43,18 @@ func TestAPortThatTakesThePlaceOfAnotherKeepsItsAddress(t *testing.T) {
 
 	next := waiting("net", 2)
 	var none *NoAddressError
-	if _, err := f.PutUnder(ctx(t), term, []Write{{New: next}}); !errors.As(err, &none) || !none.Full {
+	if _, err := f.PutUnder(ctx(t), term, []Write{{New: next}}, Allocation{}); !errors.As(err, &none) || !none.Full {
 		t.Fatalf("error %v, want that no address is free", err)
 	}
 	next.IP = old.IP
-	_, err = f.PutUnder(ctx(t), term, []Write{{New: next}})
+	_, err = f.PutUnder(ctx(t), term, []Write{{New: next}}, Allocation{})
 	wantErr(t, err, ErrConflict)
-	rev, err = f.PutUnder(ctx(t), term, []Write{{Old: old}, {New: next}})
+	rev, err = f.PutUnder(ctx(t), term, []Write{{Old: old}, {New: next}}, Allocation{})
 	snap := f.at(rev, err)
 	if p := snap.PortByKey(next.Key()); p == nil || p.IP != old.IP || snap.PortByKey(old.Key()) != nil {
 		t.Errorf("port %+v, want %s at the address %s", p, next.Key(), old.IP)
 	}
-	_, err = f.PutUnder(ctx(t), term, []Write{{New: waiting("net", 3)}, {New: waiting("net", 4)}})
+	_, err = f.PutUnder(ctx(t), term, []Write{{New: waiting("net", 3)}, {New: waiting("net", 4)}}, Allocation{})
 	if err == nil {
 		t.Error("two ports got addresses in one transaction")
 	}

@@ -118,7 +118,7 @@ func TestATransactionSeesClaimsInOtherNetworksOfTheWire(t *testing.T) {
 		_, err := f.commit(ctx(t), p, clientWrite)
 		wantErr(t, err, ErrConflict)
 		for _, o := range holdersOf("net", 2, only) {
-			_, err := f.PutUnder(ctx(t), term, []Write{{New: o}})
+			_, err := f.PutUnder(ctx(t), term, []Write{{New: o}}, Allocation{})
 			wantErr(t, err, ErrConflict)
 			p := f.newPlan()
 			p.db = late
@@ -130,7 +130,7 @@ func TestATransactionSeesClaimsInOtherNetworksOfTheWire(t *testing.T) {
 		}
 		late = f.at(f.Delete(ctx(t), rival.Kind(), rival.Key()))
 	}
-	f.at(f.PutUnder(ctx(t), term, []Write{{New: holdersOf("net", 2, only)[0]}}))
+	f.at(f.PutUnder(ctx(t), term, []Write{{New: holdersOf("net", 2, only)[0]}}, Allocation{}))
 	f.wantRefs()
 }
 
@@ -140,7 +140,7 @@ func TestAnObjectTakesItsAddressToAnotherNetworkOfTheWire(t *testing.T) {
 	only := netip.MustParseAddr("10.0.0.2")
 	f.at(f.Create(ctx(t), pool("twin", 1)))
 	old := f.at(f.Create(ctx(t), &model.FloatingIP{ID: "f", NetworkName: "twin", FloatingIP: only})).FloatingIP("f")
-	f.at(f.Allocate(ctx(t), term, Write{Old: old, New: &model.FloatingIP{ID: "f", NetworkName: "net", FloatingIP: only}}))
+	f.at(f.Allocate(ctx(t), term, Write{Old: old, New: &model.FloatingIP{ID: "f", NetworkName: "net", FloatingIP: only}}, Allocation{}))
 	var none *NoAddressError
 	if _, err := f.Create(ctx(t), waiting("twin", 1)); !errors.As(err, &none) {
 		t.Errorf("a port in the network that it left: %v", err)

@@ -372,13 +372,13 @@ type overtaken struct {
 	first func()
 }
 
-// PutWith implements Store.
-func (s *overtaken) PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
+// PutUnder implements Store.
+func (s *overtaken) PutUnder(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
 	if first := s.first; first != nil {
 		s.first = nil
 		first()
 	}
-	return s.Store.PutWith(ctx, t, changes, a)
+	return s.Store.PutUnder(ctx, t, changes, a)
 }
 
 func TestARequestedAddressThatIsTakenMeanwhileIsNotStored(t *testing.T) {

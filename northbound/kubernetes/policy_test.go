@@ -62,13 +62,13 @@ func (s checkedStore) after(ctx context.Context, revision int64, err error) (int
 	return revision, err
 }
 
-func (s checkedStore) PutWith(ctx context.Context, t store.Term, w []store.Write, a store.Allocation) (int64, error) {
-	revision, err := s.Store.PutWith(ctx, t, w, a)
+func (s checkedStore) PutUnder(ctx context.Context, t store.Term, w []store.Write, a store.Allocation) (int64, error) {
+	revision, err := s.Store.PutUnder(ctx, t, w, a)
 	return s.after(ctx, revision, err)
 }
 
-func (s checkedStore) AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
-	revision, err := s.Store.AllocateWith(ctx, t, w, a)
+func (s checkedStore) Allocate(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
+	revision, err := s.Store.Allocate(ctx, t, w, a)
 	return s.after(ctx, revision, err)
 }
 

@@ -204,11 +204,11 @@ type expiringStore struct {
 	left atomic.Int64
 }
 
-func (s *expiringStore) AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
+func (s *expiringStore) Allocate(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
 	if s.left.Add(-1) < 0 {
 		return 0, store.ErrNotLeader
 	}
-	return s.Store.AllocateWith(context.WithoutCancel(ctx), t, w, a) // so that none arrives in the next term
+	return s.Store.Allocate(context.WithoutCancel(ctx), t, w, a) // so that none arrives in the next term
 }
 
 // converge retries what was refused until nothing changes, and then writes the statuses.

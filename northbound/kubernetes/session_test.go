@@ -178,9 +178,9 @@ func (c *cluster) replaceAll(k *source.Kind, objects []*source.Object) {
 	}
 }
 
-// PutWith implements Store.
-func (c *cluster) PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
-	rev, err := engine.PutWith(ctx, t, changes, a)
+// PutUnder implements Store.
+func (c *cluster) PutUnder(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
+	rev, err := engine.PutUnder(ctx, t, changes, a)
 	if err == nil {
 		c.countWrite()
 	}

@@ -25,14 +25,14 @@ func (s *racingStore) race() {
 	}
 }
 
-func (s *racingStore) PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
+func (s *racingStore) PutUnder(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error) {
 	s.race()
-	return s.cluster.PutWith(ctx, t, changes, a)
+	return s.cluster.PutUnder(ctx, t, changes, a)
 }
 
-func (s *racingStore) AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
+func (s *racingStore) Allocate(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
 	s.race()
-	return s.cluster.AllocateWith(ctx, t, w, a)
+	return s.cluster.Allocate(ctx, t, w, a)
 }
 
 func TestAnObjectWhoseAddressIsTakenSaysSoAndGetsItLater(t *testing.T) {

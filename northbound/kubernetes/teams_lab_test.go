@@ -26,9 +26,9 @@ import (
 	"kvnet/northbound/kubernetes/internal/team"
 )
 
-// AllocateWith implements Store.
-func (c *cluster) AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
-	revision, err := engine.AllocateWith(ctx, t, w, a)
+// Allocate implements Store.
+func (c *cluster) Allocate(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error) {
+	revision, err := engine.Allocate(ctx, t, w, a)
 	if err == nil {
 		c.countWrite()
 	}

@@ -17,8 +17,8 @@ import (
 
 // Store is where the wanted objects are written. *store.Store implements it.
 type Store interface {
-	PutWith(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error)
-	AllocateWith(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error)
+	PutUnder(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error)
+	Allocate(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error)
 	Decide(ctx context.Context, t store.Term, d []store.Decision) (int64, error)
 	Notes(ctx context.Context) (map[string]json.RawMessage, error)
 	PutNote(ctx context.Context, t store.Term, name string, value any) error
@@ -50,7 +50,7 @@ func (w *writer) replace(ctx context.Context, old, next model.Object) error {
 
 // put writes one transaction. A port that lacks an address gets one.
 func (w *writer) put(ctx context.Context, writes ...store.Write) error {
-	revision, err := w.store.PutWith(ctx, w.term, writes, w.allocationFor(writes[len(writes)-1].New))
+	revision, err := w.store.PutUnder(ctx, w.term, writes, w.allocationFor(writes[len(writes)-1].New))
 	if refused, ok := errors.AsType[*store.NoAddressError](err); ok {
 		return refused // a team reads it, so it goes without the store's context
 	}
@@ -77,7 +77,7 @@ func (w *writer) allocateWith(ctx context.Context, old, next model.Object, how s
 	}
 	how.Granted = func(namespace string) bool { return w.inputs.Latest().Translator().MayUsePoolOf(next, namespace) }
 	ctx = store.WithWarnings(ctx, func(text string) { w.warnOfAllocation(next, text) })
-	revision, err := w.store.AllocateWith(ctx, w.term, store.Write{Old: old, New: next}, how)
+	revision, err := w.store.Allocate(ctx, w.term, store.Write{Old: old, New: next}, how)
 	if taken, ok := errors.AsType[*store.TakenError](err); ok {
 		return &store.AllocationError{Network: taken.Network, Reason: taken.Error()}
 	}
