@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"syscall"
 	"time"
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/client"
 	"kvnet/northbound/internal/slowreader"
 )
 
@@ -45,10 +43,7 @@ func (s Session) capture(ctx context.Context, q api.CaptureQuery, w io.Writer) (
 		started = true
 		s.notef("Capturing %s on %s, interface %s, for at most %s.\n", model.Workload(status.VM), status.Node, status.Interface, q.Duration())
 	})
-	switch {
-	case client.Refused(err, http.StatusNotFound):
-		return false, errors.New("capture: the server has no captures; it needs a version after v0.5.0")
-	case !started:
+	if !started {
 		return false, fmt.Errorf("capture: %w", err)
 	}
 	s.notef("Packets captured: %d. Lost: %d.\n", status.Packets, status.Lost)

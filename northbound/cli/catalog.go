@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 
 	"kvnet/model"
 	"kvnet/northbound/api"
@@ -95,12 +94,10 @@ func (x *catalog) add(k *Kind, list ...api.StoredObject) error {
 func (x *catalog) loadSelected(k *Kind, s client.Selection) error {
 	if x.search != nil && !x.complete[k] {
 		list, err := x.search(k, s)
-		if err == nil {
-			return x.add(k, list...)
-		}
-		if !client.Refused(err, http.StatusNotFound) { // as during an upgrade
+		if err != nil {
 			return fmt.Errorf("list %s: %w", k.Plural, err)
 		}
+		return x.add(k, list...)
 	}
 	_, err := x.all(k)
 	return err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -31,9 +30,6 @@ func listFirewallPolicies(ctx context.Context, s Session) ([]row, error) {
 		return row{key: text(p.Name), cells: []string{
 			text(p.Name), text(p.Priority), text(p.Action), selectionText(p), fmt.Sprint(len(p.Rules)), firewallRulesText(p.Rules)}}
 	}, nil)(ctx, s)
-	if client.Refused(err, http.StatusNotFound) { // an older server has none
-		return nil, nil
-	}
 	ranked := func(r row) *model.FirewallPolicy {
 		p := r.value.(api.FirewallPolicy)
 		return &model.FirewallPolicy{Priority: *cmp.Or(p.Priority, new(int32)), Action: model.FirewallAction(text(p.Action))}

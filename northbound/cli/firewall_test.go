@@ -115,10 +115,7 @@ func TestAMistakeThatIsAcceptedGetsAWarning(t *testing.T) {
 }
 
 func TestAnExportWithoutPoliciesSuitsAnOlderRelease(t *testing.T) {
-	s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == client.FirewallPolicies.Path {
-			w.WriteHeader(http.StatusNotFound)
-		}
+	s, out := sessionWith(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("{}"))
 	})
 	s.Format = YAML

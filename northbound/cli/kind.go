@@ -6,7 +6,6 @@ import (
 	"io"
 	"iter"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -244,10 +243,7 @@ func listOf[T any](c client.Collection[T], rowOf func(T) row, keep func(T, Filte
 func selectionOf[T any](kind model.Kind, c client.Collection[T], rowOf func(T) row, keep func(T, Filter) bool) func(context.Context, Session) ([]row, error) {
 	return rowsOf(func(ctx context.Context, s Session) ([]T, error) {
 		if !s.selection.IsZero() {
-			list, err := client.Select[T](ctx, s.Client, kind, s.selection)
-			if !client.Refused(err, http.StatusNotFound) { // as during an upgrade
-				return list, err
-			}
+			return client.Select[T](ctx, s.Client, kind, s.selection)
 		}
 		return c.List(ctx, s.Client)
 	}, rowOf, keep)

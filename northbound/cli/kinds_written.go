@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"net/http"
 	"net/netip"
 	"strings"
 
@@ -77,7 +76,7 @@ func withBindings(list func(context.Context, Session) ([]row, error)) func(conte
 			return rows, err
 		}
 		bindings, err := s.Client.SelectBindings(ctx, s.selection)
-		if err != nil && !client.Refused(err, http.StatusNotFound) { // an older server has none
+		if err != nil {
 			return nil, err
 		}
 		byMAC := make(map[string]api.PortBinding, len(bindings))

@@ -1,15 +1,21 @@
 package cli
 
 import (
+	"encoding/json"
+	"errors"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"kvnet/northbound/client"
 )
+
+const testURL = "http://kvnet.test"
 
 // memoryTransport serves requests without a socket, so it works with a fake clock.
 type memoryTransport struct{ http.Handler }
@@ -23,16 +29,38 @@ func (m memoryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // sessionWith returns a session that h serves, and its output. The test must not be parallel.
-// h need not select objects: commands then list their kind.
+// h need not select objects: a selection gets all that h lists.
 func sessionWith(t *testing.T, h http.HandlerFunc) (Session, *strings.Builder) {
 	t.Helper()
 	return sessionWithSelections(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/kvnet/v1/objects" && r.URL.Query().Has("kind") {
-			http.NotFound(w, r)
+			selectAll(t, w, r)
 			return
 		}
 		h(w, r)
 	})
+}
+
+// selectAll responds to a selection with all objects of its kind.
+func selectAll(t *testing.T, w http.ResponseWriter, r *http.Request) {
+	t.Helper()
+	kind := r.URL.Query().Get("kind")
+	listed, err := kindNamed(kind).store.list(r.Context(), client.Client{URL: testURL})
+	if refused, ok := errors.AsType[*client.Refusal](err); ok {
+		w.WriteHeader(refused.Status)
+		return
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	var objects []map[string]any
+	for _, key := range slices.Sorted(maps.Keys(listed)) {
+		objects = append(objects, map[string]any{"kind": kind, "key": key, "object": listed[key]})
+	}
+	if err := json.NewEncoder(w).Encode(map[string]any{"objects": objects}); err != nil {
+		t.Error(err)
+	}
 }
 
 // sessionWithSelections is sessionWith for an h that gets all requests.
@@ -41,7 +69,7 @@ func sessionWithSelections(t *testing.T, h http.HandlerFunc) (Session, *strings.
 	http.DefaultClient.Transport = memoryTransport{h}
 	t.Cleanup(func() { http.DefaultClient.Transport = nil })
 	out := new(strings.Builder)
-	return Session{Client: client.Client{URL: "http://kvnet.test"}, Out: out, Err: out}, out
+	return Session{Client: client.Client{URL: testURL}, Out: out, Err: out}, out
 }
 
 func TestClientDoesNotDependOnTheServer(t *testing.T) {

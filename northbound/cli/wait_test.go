@@ -64,20 +64,15 @@ func TestOnlyALongApplyShowsProgress(t *testing.T) {
 }
 
 func TestAnObjectWithUnknownRulesIsNotReady(t *testing.T) {
-	for server, description := range map[string]string{
-		"current": `{"rulesError":"no leader","warnings":["in other words"]}`,
-		"v0.4.0":  `{"warnings":["its rules are not known: no leader"]}`,
-	} {
-		s, _ := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == client.Routers.Path {
-				fmt.Fprint(w, `{"routers":[{"name":"r"}]}`)
-			} else {
-				fmt.Fprint(w, description)
-			}
-		})
-		if err := s.Wait(t.Context(), routers, []string{"r"}, Condition{State: Ready}); !strings.Contains(fmt.Sprint(err), "no leader") {
-			t.Errorf("%s: %v", server, err)
+	s, _ := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == client.Routers.Path {
+			fmt.Fprint(w, `{"routers":[{"name":"r"}]}`)
+		} else {
+			fmt.Fprint(w, `{"rulesError":"no leader","warnings":["in other words"]}`)
 		}
+	})
+	if err := s.Wait(t.Context(), routers, []string{"r"}, Condition{State: Ready}); !strings.Contains(fmt.Sprint(err), "no leader") {
+		t.Error(err)
 	}
 }
 

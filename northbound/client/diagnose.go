@@ -53,11 +53,6 @@ func (c Client) Kubernetes(ctx context.Context) (out api.KubernetesReport, err e
 // Describe returns the story of an object.
 func (c Client) Describe(ctx context.Context, kind model.Kind, key string) (out api.Story, err error) {
 	err = c.Get(ctx, fmt.Sprintf("%s/describe/%s/%s", ownPath, kind, url.PathEscape(key)), &out)
-	for _, w := range out.Warnings { // servers up to v0.4.0 send only the warning
-		if why, ok := strings.CutPrefix(w, api.RulesUnknown); ok && out.RulesError == "" {
-			out.RulesError = why
-		}
-	}
 	return out, err
 }
 

@@ -213,9 +213,6 @@ func (w *Writer) write(ctx context.Context, o Event) error {
 func renew(ctx context.Context, events dynamic.ResourceInterface, name, now string) error {
 	patch := fmt.Appendf(nil, `{"firstTimestamp":%q,"lastTimestamp":%[1]q}`, now)
 	_, err := events.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
-	if apierrors.IsForbidden(err) { // the role of an earlier release allows only create
-		return nil
-	}
 	return err
 }
 

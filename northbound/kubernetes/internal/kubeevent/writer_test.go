@@ -89,8 +89,7 @@ func TestEventsAreLimitedForEachObjectAndNamespace(t *testing.T) {
 type existingClient struct {
 	dynamic.NamespaceableResourceInterface
 
-	patches  []string
-	patchErr error
+	patches []string
 }
 
 func (c *existingClient) Resource(schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
@@ -107,20 +106,17 @@ func (c *existingClient) Create(_ context.Context, u *unstructured.Unstructured,
 func (c *existingClient) Patch(_ context.Context, name string, _ types.PatchType, patch []byte, _ metav1.PatchOptions,
 	_ ...string) (*unstructured.Unstructured, error) {
 	c.patches = append(c.patches, name+" "+string(patch))
-	return nil, c.patchErr
+	return nil, nil
 }
 
 func TestAnEventThatRecursGetsThePresentTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		event := Event{Namespace: "blue", Name: "vm", UID: "1", Text: "x"}
 		want := fmt.Sprintf(`%s {"firstTimestamp":%q,"lastTimestamp":%[2]q}`, eventName(event), time.Now().UTC().Format(time.RFC3339))
-		for role, patchErr := range map[string]error{"present": nil, "former": apierrors.NewForbidden(schema.GroupResource{}, "", nil)} {
-			client := &existingClient{patchErr: patchErr}
-			w := &Writer{client: client}
-			err := w.write(t.Context(), event)
-			if err != nil || !slices.Equal(client.patches, []string{want}) {
-				t.Errorf("with the %s role: patches %q, want %q: %v", role, client.patches, want, err)
-			}
+		client := &existingClient{}
+		w := &Writer{client: client}
+		if err := w.write(t.Context(), event); err != nil || !slices.Equal(client.patches, []string{want}) {
+			t.Errorf("patches %q, want %q: %v", client.patches, want, err)
 		}
 	})
 }
