@@ -20,17 +20,8 @@ type Health struct {
 	Learner bool
 	// Voters is the number of members with a vote.
 	Voters int
-	// Committed and Applied are the last entries of etcd's log that this member
-	// knows to be in force, and that its data contains.
-	Committed, Applied uint64
-}
-
-// Lag is by how many entries the data is behind what is known to be in force.
-func (h Health) Lag() uint64 {
-	if h.Committed < h.Applied {
-		return 0
-	}
-	return h.Committed - h.Applied
+	// Committed is the last entry of etcd's log that this member knows to be in force.
+	Committed uint64
 }
 
 // Health returns the present health. ok is always true: only an external cluster has none.
@@ -40,7 +31,7 @@ func (e *Server) Health() (h Health, ok bool) {
 	self := server.Cluster().Member(server.MemberID()) // nil once it is removed, when IsLearner would end the server
 	h = Health{
 		Quorum: lead != 0, Leads: lead == uint64(server.MemberID()), Learner: self != nil && self.IsLearner,
-		Applied: server.AppliedIndex(), Committed: server.CommittedIndex(),
+		Committed: server.CommittedIndex(),
 	}
 	for _, m := range server.Cluster().Members() {
 		if !m.IsLearner {

@@ -42,7 +42,7 @@ func React(names *localdns.Directory, p desired.Packet) Reaction {
 		return pass
 	}
 	query := d.UDP()
-	response := names.RespondFor(p.Register, d.Dst, query.Payload)
+	response := names.Respond(p.Register, d.Dst, query.Payload)
 	if response == nil {
 		return pass
 	}

@@ -273,7 +273,7 @@ func (w *world) settles(seed uint64) {
 			return
 		}
 		if time.Now().After(end) {
-			w.t.Fatalf("seed %d: %s\nsteps:\n  %s\nwaiting: %v", seed, bad, strings.Join(w.log, "\n  "), w.engine.Waiting(reconcile.Filter{}))
+			w.t.Fatalf("seed %d: %s\nsteps:\n  %s\nwaiting: %v", seed, bad, strings.Join(w.log, "\n  "), w.engine.Problems(reconcile.Filter{}))
 		}
 		time.Sleep(time.Millisecond)
 	}

@@ -77,7 +77,7 @@ func askAt(t *testing.T, d *Directory, from ZoneID, server netip.Addr, name stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	packed := d.RespondFor(from, server, query)
+	packed := d.Respond(from, server, query)
 	if packed == nil {
 		return forwarded
 	}
@@ -176,7 +176,7 @@ func TestEDNSFollowsItsRFCs(t *testing.T) {
 		c.edit(query)
 		packed, err := query.Pack()
 		var response dns.Msg
-		if err != nil || response.Unpack(d.RespondFor(app, builtIn, packed)) != nil || len(response.Extra) != 1 {
+		if err != nil || response.Unpack(d.Respond(app, builtIn, packed)) != nil || len(response.Extra) != 1 {
 			t.Fatalf("%s: %v: %v", why, err, &response)
 		}
 		opt := response.IsEdns0()
@@ -224,7 +224,7 @@ func FuzzRespond(f *testing.F) {
 	}
 	d := example(f)
 	f.Fuzz(func(t *testing.T, query []byte) {
-		packed := d.RespondFor(app, gateway, query)
+		packed := d.Respond(app, gateway, query)
 		var response dns.Msg
 		if packed != nil && (response.Unpack(packed) != nil || !response.Response || len(packed) > dns.MinMsgSize) {
 			t.Errorf("the response is %x", packed)

@@ -17,14 +17,9 @@ const (
 	maxQuery = 1232
 )
 
-// Respond is RespondFor with a built-in server. Released programs can reach it through package handlers/dns.
-func (d *Directory) Respond(from ZoneID, message []byte) []byte {
-	return d.RespondFor(from, netip.Addr{}, message)
-}
-
-// RespondFor returns the response to a query that a VM of a zone has sent to a server. It returns nil if that server is
+// Respond returns the response to a query that a VM of a zone has sent to a server. It returns nil if that server is
 // to get the query, as it does all malformed and signed ones.
-func (d *Directory) RespondFor(from ZoneID, server netip.Addr, message []byte) []byte {
+func (d *Directory) Respond(from ZoneID, server netip.Addr, message []byte) []byte {
 	var query dns.Msg
 	if len(message) > maxQuery || query.Unpack(message) != nil || query.Response || query.Opcode != dns.OpcodeQuery ||
 		len(query.Question) != 1 || query.Question[0].Qclass != dns.ClassINET || query.IsTsig() != nil {

@@ -10,13 +10,10 @@ const (
 // These functions are documented in package diagnosis.
 var (
 	Causes           = diagnosis.Causes
-	ChangedIPv6      = diagnosis.ChangedIPv6
 	DeclinedAddress  = diagnosis.DeclinedAddress
 	DownMembers      = diagnosis.DownMembers
-	Individual       = diagnosis.Individual
 	Learned          = diagnosis.Learned
 	NameSwitches     = diagnosis.NameSwitches
-	Problems         = diagnosis.Problems
 	SegmentConflicts = diagnosis.SegmentConflicts
 	Standing         = diagnosis.Standing
 	SwitchName       = diagnosis.SwitchName

@@ -18,13 +18,13 @@ func TestDuplicateMatchesOfAnOwnerAreMergedOrReported(t *testing.T) {
 
 	w.want("a", rule(t, 1, http+"drop"), rule(t, 1, http+"goto_table:80"))
 	holds(t, s, http+"drop")
-	if got := w.engine.Waiting(Filter{}); len(got) != 1 || !strings.Contains(got[0].For, http+"goto_table:80") {
+	if got := w.engine.Problems(Filter{}); len(got) != 1 || !strings.Contains(got[0].Problem.Message, http+"goto_table:80") {
 		t.Errorf("the rule that is not installed is reported as %v", got)
 	}
 
 	w.want("a", rule(t, 1, http+"goto_table:80"), rule(t, 1, http+"goto_table:80"))
 	holds(t, s, http+"goto_table:80")
-	if got := w.engine.Waiting(Filter{}); len(got) != 0 {
+	if got := w.engine.Problems(Filter{}); len(got) != 0 {
 		t.Errorf("equal rules are reported as %v", got)
 	}
 }
@@ -36,8 +36,8 @@ func TestDuplicateGroupsOfAnOwnerAreReported(t *testing.T) {
 	elsewhere.Switch = 2
 	different.Buckets = []flow.Bucket{{Actions: []flow.Action{flow.Output{Port: flow.Normal}}}}
 	e := planned(t, map[flow.Owner]flow.Set{"w/a": {Groups: []flow.Group{first, first, elsewhere, different}}})
-	groups, conflicts := e.Rules(Filter{}), e.Waiting(Filter{})
-	if len(groups) != 2 || len(conflicts) != 1 || !strings.Contains(conflicts[0].For, different.String()) {
+	groups, conflicts := e.Rules(Filter{}), e.Problems(Filter{})
+	if len(groups) != 2 || len(conflicts) != 1 || !strings.Contains(conflicts[0].Problem.Message, different.String()) {
 		t.Errorf("got groups %v and conflicts %q", groups, conflicts)
 	}
 }

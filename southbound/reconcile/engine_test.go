@@ -116,8 +116,8 @@ func TestPortsAreFollowedByName(t *testing.T) {
 		w.want("a", rule(t, 1, `table=0,priority=5,in_port="p2",actions=output:"p1"`), rule(t, 1, drop1))
 		holds(t, s, drop1) // adding doesn't wait for what others lack
 		until(t, "the missing port shows", func() bool {
-			ws := w.engine.Waiting(Filter{})
-			return len(ws) == 1 && ws[0].Owner == "w/a" && ws[0].For == "port p2 on switch of:0000000000000001"
+			ws := w.engine.Problems(Filter{})
+			return len(ws) == 1 && ws[0].Owner == "w/a" && ws[0].Problem.Message == "port p2 on switch of:0000000000000001"
 		})
 		s.AddPort(7, "p2", true)
 		holds(t, s, drop1, "table=0,priority=5,in_port=7,actions=output:1")
@@ -138,7 +138,7 @@ func TestRuleWhosePortIsMissingAtTheTakeOverStays(t *testing.T) {
 		s.RemovePort(2)
 		w.takeOver()
 		until(t, "the switch is read", func() bool { return s.Counts().FlowQueries > before.FlowQueries })
-		until(t, "the port is missed", func() bool { return len(w.engine.Waiting(Filter{})) == 1 })
+		until(t, "the port is missed", func() bool { return len(w.engine.Problems(Filter{})) == 1 })
 		s.AddPort(2, "p2", true)
 		w.settled()
 		if after := s.Counts(); after.FlowMods != before.FlowMods {

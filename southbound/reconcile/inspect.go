@@ -31,12 +31,6 @@ type RuleView struct {
 	Reason string
 }
 
-// WaitingView is something that an owner still lacks.
-type WaitingView struct {
-	Owner flow.Owner
-	For   string
-}
-
 // SwitchView is what the engine knows of a switch.
 type SwitchView struct {
 	DPID      model.DPID
@@ -142,14 +136,6 @@ func sortedRules(out []RuleView) []RuleView {
 	return slices.CompactFunc(out, func(a, b RuleView) bool {
 		return a.Switch == b.Switch && a.Owner == b.Owner && a.Rule == b.Rule
 	})
-}
-
-// Waiting lists the messages of Problems.
-func (e *Engine) Waiting(f Filter) (out []WaitingView) {
-	for _, p := range e.Problems(f) {
-		out = append(out, WaitingView{p.Owner, p.Problem.Message})
-	}
-	return out
 }
 
 // OwnerProblem is a reason why rules of an owner are not on their switch.

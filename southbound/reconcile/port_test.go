@@ -27,7 +27,7 @@ func TestNumberThatPassesToAnotherPortKeepsItsRule(t *testing.T) {
 		until(t, "the state knows the port", func() bool { return w.db.Snapshot().SwitchPort(1, "p3") != nil })
 		close(g.open)
 		until(t, "the change is taken in", func() bool {
-			ws := w.engine.Waiting(Filter{})
+			ws := w.engine.Problems(Filter{})
 			return len(ws) == 1 && ws[0].Owner == "w/a"
 		})
 		until(t, "the rule has its new owner", func() bool {
@@ -48,7 +48,7 @@ func TestPortThatComesBackWithAnotherNumberIsFollowedWhileDeletesAreHeld(t *test
 		w.want("a", rule(t, 1, `table=0,priority=5,in_port="p2",actions=output:"p1"`))
 		w.settled()
 		s.RemovePort(2)
-		until(t, "the port is missed", func() bool { return len(w.engine.Waiting(Filter{})) == 1 })
+		until(t, "the port is missed", func() bool { return len(w.engine.Problems(Filter{})) == 1 })
 		holds(t, s, "table=0,priority=5,in_port=2,actions=output:1")
 		s.AddPort(9, "p2", true)
 		holds(t, s, "table=0,priority=5,in_port=9,actions=output:1")
@@ -101,7 +101,7 @@ func TestHoldOnDeletesKeepsTheRulesOfAllOwners(t *testing.T) {
 		delete(w.wishes.sets, "w/b")
 		w.wishes.mu.Unlock()
 		w.takeOver()
-		until(t, "the port is missed", func() bool { return len(w.engine.Waiting(Filter{})) == 1 })
+		until(t, "the port is missed", func() bool { return len(w.engine.Problems(Filter{})) == 1 })
 		w.want("c") // nor is anything deleted that ends now
 		const third = "table=31,priority=100,ip,nw_dst=10.0.0.3,actions=drop"
 		w.want("d", rule(t, 1, third)) // adding never waits

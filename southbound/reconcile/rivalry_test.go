@@ -131,19 +131,19 @@ func TestAnnouncementOfAMovedResponderDoesNotWaitForASilentSwitch(t *testing.T) 
 		quiet(t, s2, 0)
 		w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = true })
 		until(t, "announced from the second", func() bool { return s2.Counts().PacketOuts == 3 })
-		waiting := w.engine.Waiting(Filter{})
-		if len(waiting) != 1 || waiting[0].For != "switch of:0000000000000001 to reconnect" {
+		waiting := w.engine.Problems(Filter{})
+		if len(waiting) != 1 || waiting[0].Problem.Message != "switch of:0000000000000001 to reconnect" {
 			t.Errorf("what waits is %v", waiting)
 		}
 		w.want("b", rule(t, 1, drop1))
-		until(t, "the new rule waits", func() bool { return len(w.engine.Waiting(Filter{})) == 2 })
-		if got := w.engine.Waiting(Filter{WithoutRemovals: true}); len(got) != 1 || got[0].Owner != "w/b" {
+		until(t, "the new rule waits", func() bool { return len(w.engine.Problems(Filter{})) == 2 })
+		if got := w.engine.Problems(Filter{WithoutRemovals: true}); len(got) != 1 || got[0].Owner != "w/b" {
 			t.Errorf("without removals, what waits is %v", got)
 		}
 		w.want("b")
 		s1.Thaw()
 		w.db.SwitchChanged(1, func(sw *model.Switch) { sw.Silent = false })
 		holds(t, s1)
-		until(t, "nothing waits", func() bool { return len(w.engine.Waiting(Filter{})) == 0 })
+		until(t, "nothing waits", func() bool { return len(w.engine.Problems(Filter{})) == 0 })
 	})
 }

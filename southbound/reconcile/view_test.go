@@ -76,8 +76,8 @@ func TestOwnersThatWaitForAPortAreListed(t *testing.T) {
 	})
 	waiting := func() string {
 		var out []string
-		for _, v := range e.Waiting(Filter{Switch: 1}) {
-			out = append(out, string(v.Owner)+": "+v.For)
+		for _, v := range e.Problems(Filter{Switch: 1}) {
+			out = append(out, string(v.Owner)+": "+v.Problem.Message)
 		}
 		return strings.Join(out, "; ")
 	}

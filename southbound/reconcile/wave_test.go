@@ -311,7 +311,7 @@ func TestAnnouncementWaitsNoLongerWhenTheOldResponderWasRemovedByHand(t *testing
 		until(t, "announced from the first", func() bool { return s1.Counts().PacketOuts == 3 })
 		// A port that is missed on the first holds its deletes.
 		w.want("b", rule(t, 1, `table=0,priority=5,in_port="p9",actions=drop`))
-		until(t, "the port is missed", func() bool { return len(w.engine.Waiting(Filter{})) == 1 })
+		until(t, "the port is missed", func() bool { return len(w.engine.Problems(Filter{})) == 1 })
 		w.want("a", responderRule(t, 2, "172.16.0.100"))
 		until(t, "the responder is on the second", func() bool { return len(s2.Rules()) == 1 })
 		quiet(t, s2, 0)
@@ -345,7 +345,7 @@ func TestResponderOfAnotherRuleOnTheSameSwitchIsStillWaitedFor(t *testing.T) {
 		w.settled()
 		// A port that is missed keeps the old rule until after the new one has come.
 		w.want("b", rule(t, 1, `table=0,priority=5,in_port="p9",actions=drop`))
-		until(t, "the port is missed", func() bool { return len(w.engine.Waiting(Filter{})) == 1 })
+		until(t, "the port is missed", func() bool { return len(w.engine.Problems(Filter{})) == 1 })
 		r := responderRule(t, 1, "172.16.0.100")
 		r.Match.InPort = flow.NamedPort("p2")
 		w.want("a", r)

@@ -58,14 +58,6 @@ type PortSettings struct {
 	Tag uint16 // 0: the port is a trunk
 }
 
-// Names reports whether the interface is marked as that of a port's VM.
-func (i Interface) Names(p *model.Port) bool {
-	if mac, err := model.ParseMAC(i.AttachedMAC); err == nil {
-		return mac == p.MAC
-	}
-	return i.ID != "" && slices.Contains(p.InterfaceIDs, i.ID)
-}
-
 // Inspect reads the database of a host, and changes nothing.
 func Inspect(ctx context.Context, remote ovsdb.Remote, c ovsdb.Config) (Inventory, error) {
 	s, err := ovsdb.Dial(ctx, remote, c)

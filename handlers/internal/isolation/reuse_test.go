@@ -255,7 +255,7 @@ func TestADisconnectedNodeReservesOnlyWhatItMayHave(t *testing.T) {
 		if got := fmt.Sprint(h.leader().HoldDowns()); got != "map[w2:[segment 1001 segment 1002]]" {
 			h.t.Errorf("the leader reports %s", got)
 		}
-		if got := fmt.Sprint(h.leader().Waiting(reconcile.Filter{})); !strings.Contains(got, "segmentId 1001 (not confirmed by w2)") {
+		if got := fmt.Sprint(h.leader().Problems(reconcile.Filter{})); !strings.Contains(got, "segmentId 1001 (not confirmed by w2)") {
 			h.t.Errorf("blue waits for %s", got)
 		}
 		h.change(func(db state.Snapshot) { h.remove(db.Node("w2")) })

@@ -92,11 +92,7 @@ func renumbering(before, now model.Addressing6) string {
 	return "their connections end, and kvnet tells running guests to stop using them"
 }
 
-// ChangedIPv6 says what a new cidr6 or ipv6Mode of a network does to the objects that use it.
-func ChangedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) []string {
-	return changedIPv6(db, before, n).Strings()
-}
-
+// changedIPv6 says what a new cidr6 or ipv6Mode of a network does to the objects that use it.
 func changedIPv6(db state.Snapshot, before model.Addressing6, n *model.Network) (out lint.Findings) {
 	if before == n.Addressing6() {
 		return nil

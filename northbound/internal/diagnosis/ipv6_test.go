@@ -41,7 +41,7 @@ func TestAChangeOfCIDR6WarnsOfWhatItBreaks(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(ChangedIPv6(db.Snapshot(), before, n), "; "); !regexp.MustCompile(want).MatchString(got) {
+		if got := strings.Join(changedIPv6(db.Snapshot(), before, n).Strings(), "; "); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("cidr6 %q: got %q, want %s", cidr6, got, want)
 		}
 	}

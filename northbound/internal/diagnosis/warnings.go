@@ -1,8 +1,6 @@
 package diagnosis
 
 import (
-	"slices"
-
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
@@ -31,14 +29,4 @@ func Warnings(db state.Snapshot, o model.Object) []string {
 // Standing is Warnings for an object that was written some time ago.
 func Standing(db state.Snapshot, o model.Object) []string {
 	return Findings(db, o, lint.Advisory).Bounded().Strings()
-}
-
-// Problems returns the warnings of Standing as values. Cause and Field say what to correct, where that is known.
-func Problems(db state.Snapshot, o model.Object) []*model.Problem {
-	return Findings(db, o, lint.Advisory).Bounded().Problems()
-}
-
-// Individual returns the Problems of an object without those that many ports share, which callers summarise.
-func Individual(db state.Snapshot, o model.Object) []*model.Problem {
-	return slices.DeleteFunc(Problems(db, o), func(p *model.Problem) bool { return p.Code != model.CodeWarning })
 }
