@@ -86,6 +86,9 @@ func TestDistributedFloatingIPs(t *testing.T) {
 		{"NAT translates ICMP errors", icmpErrorsThroughNAT, short},
 		{"external addresses need no upstream router", externalOnLink, short},
 		{"no change of node or reason ends a connection", changesOfDistribution, short},
+		{"connections wait for a VM that is on no node", interfaceComesAndGoes, short},
+		{"connections survive a change of the network's type", networkTypeChanges, short},
+		{"connections survive a change of the external prefix", externalPrefixChanges, short},
 
 		{"no host outside passes for a health check", forgedHealthCheck, long},
 		{"errors may come from an internal address", errorsFromInsideSources, long},
@@ -218,19 +221,8 @@ func changesOfDistribution(s *site, l layoutPair) {
 	s.expectDistribution(floatingVIP, gw1, model.FallbackNoVM)
 	listen := s.ignoreAnnouncements(floating)
 
-	path := func(name string, client *host, to netip.Addr, port uint16, server *host) workload.Path {
-		return workload.Path{
-			Name: name, Client: client.NS, To: netip.AddrPortFrom(to, port), Servers: []*netns.NS{server.NS}, TargetPort: workloadPort,
-			Kinds: []workload.Kind{workload.Echo, workload.ClientFirst, workload.ServerFirst}, Interval: 20 * time.Millisecond,
-		}
-	}
 	var balancer string
-	steps := []struct {
-		name   string
-		do     func()
-		node   string // empty: the network does not distribute
-		reason model.FallbackReason
-	}{
+	steps := []distributionStep{
 		{"a bandwidth limit", func() { s.UpdateRouter(red, object{"bandwidth": object{egressKbps: 1e6}}) }, gw1, model.FallbackRouterBandwidth},
 		{"its removal", func() { s.UpdateRouter(red, object{"bandwidth": object{}}) }, w1, ""},
 		{"a load balancer", func() { balancer = addBalancer(red.First, vm.host) }, gw1, model.FallbackLoadBalancerMember},
@@ -243,12 +235,90 @@ func changesOfDistribution(s *site, l layoutPair) {
 		{"the removal of the field", func() { listen(); s.Update("network", testbed.External.ID, testbed.External.Body()) }, "", ""},
 		{"its return", func() { s.distribute(nil) }, w2, ""},
 	}
-	traffic := s.StartWorkload(workload.Config{Checks: len(steps)},
-		path("inbound", s.Upstream, floating, workloadPort, vm.host),
-		path("outbound", vm.host, s.Upstream.Addr, workloadPort, s.Upstream),
-		path("to a VM's floating IP", vm.host, neighbourIP, workloadPort, neighbour),
-		path("to a load balancer's floating IP", vm.host, floatingVIP, balancedWorkloadPort, member),
+	s.expectConnectionsSurvive(vm.host, floating, steps,
+		connectionsTo("to a VM's floating IP", vm.host, neighbourIP, workloadPort, neighbour),
+		connectionsTo("to a load balancer's floating IP", vm.host, floatingVIP, balancedWorkloadPort, member),
 	)
+}
+
+// interfaceComesAndGoes leaves a running guest on no node for a while. Its connections can only wait.
+func interfaceComesAndGoes(s *site, l layoutPair) {
+	red := s.addMixedTenant("red", l)
+	vm := s.addMobile(red.First, w1, 11)
+	floating := s.floatingIPOf(red, vm.host)
+	s.expectDistribution(floating, w1, "")
+	replug := func(worker string) {
+		s.NoError(vm.mobile.Unplug(s.Ctx, s.Node(vm.Worker)))
+		s.expectDistribution(floating, gw1, model.FallbackNoVM)
+		s.plugMobile(vm, worker)
+		s.NoError(vm.mobile.Run(s.Ctx, s.Node(worker)))
+		vm.Worker = worker
+	}
+	s.expectConnectionsSurvive(vm.host, floating, []distributionStep{
+		{"a return to the same node", func() { replug(w1) }, w1, ""},
+		{"a return to another node", func() { replug(w2) }, w2, ""},
+		{"a return that the upstream router ignores", func() { s.T.Cleanup(s.ignoreAnnouncements(floating)); replug(w1) }, w1, ""},
+	})
+}
+
+// networkTypeChanges turns a tunnel network into a FLAT one. Its VMs are on br-int, so they need no other interface.
+func networkTypeChanges(s *site, l layoutPair) {
+	red := s.addMixedTenant("red", layoutPair{vxlanOnBrInt, l.second})
+	vm := s.addMobile(red.First, w1, 11)
+	floating := s.floatingIPOf(red, vm.host)
+	s.expectDistribution(floating, w1, "")
+	s.T.Cleanup(s.ignoreAnnouncements(floating))
+	asFlat := testbed.Network{ID: red.First.ID, CIDR: red.First.Prefix(), MTU: 1400, PoolEnd: 250}.Body()
+	asFlat["name"] = "flt"
+	s.expectConnectionsSurvive(vm.host, floating, []distributionStep{
+		{"the change to FLAT", func() { s.Update("network", red.First.ID, asFlat) }, gw1, model.FallbackNotTunnelNetwork},
+		{"the change back", func() { s.Update("network", red.First.ID, red.First.Body) }, w1, ""},
+	})
+}
+
+// externalPrefixChanges has a floating IP that is in the external network's prefix only while that is wider.
+func externalPrefixChanges(s *site, l layoutPair) {
+	red := s.addMixedTenant("red", l)
+	vm, floating, id := s.AddVM("public", red.First, w1, 11), netip.MustParseAddr("172.16.1.10"), s.NewName("fip")
+	s.Add("floating-ip", id, object{"id": id, "routerName": red.Name, "networkName": "external", "floatingIp": floating, "fixedIp": vm.Addr, "vmName": vm.Name})
+	route := func(to ...string) {
+		s.RunIP(s.Upstream, append([]string{"route", "replace", floating.String()}, to...)...)
+	}
+	route("via", red.SNAT.String())
+	s.T.Cleanup(func() { s.RunIP(s.Upstream, "route", "del", floating.String()) })
+	s.expectDistribution(floating, gw1, model.FallbackOutsideSubnet)
+	widen, narrow := func() { s.distribute(object{"cidr": "172.16.0.0/23"}) }, func() { s.distribute(nil) }
+	s.T.Cleanup(narrow)
+	s.expectConnectionsSurvive(vm, floating, []distributionStep{
+		{"a wider prefix", widen, w1, ""},
+		{"the former prefix", narrow, gw1, model.FallbackOutsideSubnet},
+		{"a wider prefix that is on the upstream router's link", func() { widen(); route("dev", "eth0") }, w1, ""},
+		{"the former prefix, which that router ignores", func() { s.T.Cleanup(s.ignoreAnnouncements(floating)); narrow() }, gw1, model.FallbackOutsideSubnet},
+	})
+}
+
+// distributionStep is a change, and the distribution that a floating IP has after it.
+type distributionStep struct {
+	name   string
+	do     func()
+	node   string // empty: the network does not distribute
+	reason model.FallbackReason
+}
+
+func connectionsTo(name string, client *host, to netip.Addr, port uint16, server *host) workload.Path {
+	return workload.Path{
+		Name: name, Client: client.NS, To: netip.AddrPortFrom(to, port), Servers: []*netns.NS{server.NS}, TargetPort: workloadPort,
+		Kinds: []workload.Kind{workload.Echo, workload.ClientFirst, workload.ServerFirst}, Interval: 20 * time.Millisecond,
+	}
+}
+
+// expectConnectionsSurvive takes some steps while a VM has connections to and from the upstream router, and on more paths.
+// No packet may leave with the VM's own address.
+func (s *site) expectConnectionsSurvive(vm *host, floating netip.Addr, steps []distributionStep, more ...workload.Path) {
+	traffic := s.StartWorkload(workload.Config{Checks: len(steps)}, append(more,
+		connectionsTo("inbound", s.Upstream, floating, workloadPort, vm),
+		connectionsTo("outbound", vm, s.Upstream.Addr, workloadPort, s.Upstream),
+	)...)
 	for _, step := range steps {
 		if step.do(); step.node != "" {
 			s.expectDistribution(floating, step.node, step.reason)
