@@ -10,6 +10,7 @@ import (
 
 	"kvnet/internal/pause"
 	"kvnet/internal/quote"
+	"kvnet/internal/spelling"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
@@ -24,7 +25,7 @@ const drainPollInterval = 500 * time.Millisecond
 func (s Session) Drain(ctx context.Context, node string, force bool) error {
 	s.Client.Consistent = true
 	c := s.clientWithin(shortTimeout)
-	g, err := c.Drain(ctx, node, force)
+	g, err := s.beginDrain(ctx, c, node, force)
 	// The floating IPs of a node's VMs may have left before the response, and still need the time to settle.
 	if err == nil && (len(g.Routers) > 0 || g.RunVMs) {
 		err = awaitDrained(ctx, c, node, g)
@@ -36,6 +37,21 @@ func (s Session) Drain(ctx context.Context, node string, force bool) error {
 		return s.printf("%s runs no router until \"kvnet gateway undrain %s\". Its VMs stay there.\n", printable(node), quote.Operand(node))
 	}
 	return s.printf("%s runs no router until \"kvnet gateway undrain %s\".\n", printable(node), quote.Operand(node))
+}
+
+// beginDrain marks a gateway as drained, and names its floating IPs. It reads those first, because the response may lack them.
+func (s Session) beginDrain(ctx context.Context, c client.Client, node string, force bool) (api.GatewayView, error) {
+	before, err := client.Gateways.List(ctx, c)
+	if err != nil {
+		return api.GatewayView{}, err
+	}
+	g, err := c.Drain(ctx, node, force)
+	i := slices.IndexFunc(before, func(o api.GatewayView) bool { return o.Hostname == node })
+	if err != nil || i < 0 || len(before[i].FloatingIPs) == 0 {
+		return g, err
+	}
+	ids := before[i].FloatingIPs
+	return g, s.printf("Waiting for %s to leave %s: %s\n", spelling.Count(len(ids), "floating IP"), printable(node), quote.Message(strings.Join(ids, ", ")))
 }
 
 func awaitDrained(ctx context.Context, c client.Client, node string, g api.GatewayView) error {

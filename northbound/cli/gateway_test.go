@@ -49,19 +49,25 @@ func TestDrainEndsWhenTheGatewayServesNothingOrSaysWhyNot(t *testing.T) {
 	}
 }
 
-func TestDrainLetsFloatingIPsSettleThatLeftBeforeTheResponse(t *testing.T) {
+func TestDrainNamesAndAwaitsFloatingIPsThatLeftBeforeTheResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		empty := api.GatewayView{Hostname: "w1", State: "COMPLETE", Drained: true, RunVMs: true}
-		s, _ := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
+		now := api.GatewayView{Hostname: "w1", State: "COMPLETE", RunVMs: true, FloatingIPs: []string{"db", "web"}}
+		other := api.GatewayView{Hostname: "w2", State: "COMPLETE", RunVMs: true, FloatingIPs: []string{"mail"}}
+		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
-				_ = json.NewEncoder(w).Encode(empty)
+				now = empty
+				_ = json.NewEncoder(w).Encode(now)
 				return
 			}
-			_ = json.NewEncoder(w).Encode(map[string]any{"gateways": []api.GatewayView{empty}})
+			_ = json.NewEncoder(w).Encode(map[string]any{"gateways": []api.GatewayView{other, now}})
 		})
 		began := time.Now()
 		if err := s.Drain(t.Context(), "w1", false); err != nil || time.Since(began) < settleTime {
 			t.Errorf("it returns %v after %s", err, time.Since(began))
+		}
+		if !strings.Contains(out.String(), "2 floating IPs to leave w1: db, web\n") {
+			t.Errorf("it says %q", out)
 		}
 	})
 }

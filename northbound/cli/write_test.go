@@ -26,6 +26,8 @@ func TestRedirectedWritesFail(t *testing.T) {
 			http.Redirect(w, r, "https://kvnet.test"+r.URL.Path, http.StatusMovedPermanently)
 		case r.URL.Path == client.SecurityGroups.Path:
 			_, _ = io.WriteString(w, `{"security-groups":[{"id":"g","name":"g"}]}`)
+		case r.URL.Path == client.Gateways.Path:
+			_, _ = io.WriteString(w, `{"gateways":[]}`)
 		default:
 			_, _ = io.WriteString(w, `{"id":"g","name":"g"}`)
 		}
