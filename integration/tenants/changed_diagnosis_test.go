@@ -23,6 +23,7 @@ func TestChangedDiagnosis(t *testing.T) {
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1}).overIPv6()
 	s.run("a pool address that a LAN host has", true, poolAddressInUse)
 	s.run("one uplink for all networks", true, traceOnOneUplink)
+	s.run("a missing route to a router with only IPv6 outside", true, missingIPv6Route)
 	s.run("LAN hosts, guests and the upstream router", false, wrongAddresses)
 }
 
@@ -107,6 +108,23 @@ func traceOnOneUplink(s *site) {
 				return nil
 			})
 		}
+	}
+}
+
+// missingIPv6Route has a router without an IPv4 next hop, whose MAC would be that of the IPv6 one too.
+func missingIPv6Route(s *site) {
+	red := s.AddTenant("red", vxlanOnBrInt)
+	s.RouteExternal6(red)
+	s.UpdateRouter(red, object{"enableSnat": false, "peerRouter": nil})
+	vm := s.AddVM("vm", red.First, w1, 11)
+	s.Settle()
+	s.ExpectReach(vm, s.Upstream)
+	s.expectFindings([]string{"address", "route"})
+
+	s.RunIP(s.Upstream, "route", "del", red.First.Prefix())
+	s.expectFindings([]string{"address", "route"}, []string{"problem", red.First.Prefix() + " via " + testsite.IPv6Of(red.SNAT).String()})
+	if out, err := s.Client(s.Server, "describe", "router", red.Name).CombinedOutput(); err != nil || strings.Contains(string(out), "not resolved") {
+		s.T.Errorf("describe: %v: %s", err, out)
 	}
 }
 

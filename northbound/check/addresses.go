@@ -35,6 +35,10 @@ type evaluation func(tap.Seen)
 
 // addresses tests what other machines believe of kvnet's addresses: guests, LAN hosts and upstream routers.
 func (c *checker) addresses(ctx context.Context) error {
+	upstream, err := c.resolveUpstream6(ctx)
+	if err != nil {
+		return err
+	}
 	x := tap.Experiment{Wait: addressWait}
 	var evaluations []evaluation
 	for _, p := range c.portsWithDrops(ctx) {
@@ -42,9 +46,9 @@ func (c *checker) addresses(ctx context.Context) error {
 	}
 	for r := range c.DB.Routers() {
 		site := handlers.SiteOf(c.DB.View, r.Name)
-		if uplink := c.DB.SwitchPort(site.Integration, site.Patch); uplink != nil && c.controls(site.Integration) {
+		if uplink := c.uplinkOf(site); uplink != nil {
 			tests := []evaluation{c.addressConflicts(&x, site, uplink)}
-			tests = append(tests, c.returnPaths(&x, r, uplink)...)
+			tests = append(tests, c.returnPaths(&x, r, uplink, upstream)...)
 			evaluations = append(evaluations, c.unlessMoved(r, tests))
 		}
 	}
@@ -56,6 +60,56 @@ func (c *checker) addresses(ctx context.Context) error {
 		evaluate(seen)
 	}
 	return nil
+}
+
+// uplinkOf returns the port by which a router's gateway reaches the external network, or nil if test packets cannot leave by it.
+func (c *checker) uplinkOf(site handlers.Site) *model.SwitchPort {
+	if !c.controls(site.Integration) {
+		return nil
+	}
+	return c.DB.SwitchPort(site.Integration, site.Patch)
+}
+
+// nextHop is an upstream router as one gateway sees it.
+type nextHop struct {
+	gateway, network string
+	ip               netip.Addr
+}
+
+func nextHopOf(site handlers.Site) nextHop { return nextHop{site.Hostname, site.External, site.PeerIP} }
+
+// resolveUpstream6 asks the IPv6 next hops of routed prefixes for their MACs, which only the switches keep. It leaves out silent ones.
+func (c *checker) resolveUpstream6(ctx context.Context) (map[nextHop]model.MAC, error) {
+	x, taps := tap.Experiment{Wait: addressWait, Enough: allSeen}, map[nextHop]int{}
+	isIPv6 := func(route model.Route) bool { return route.Nexthop.Is6() }
+	for r := range c.DB.Routers() {
+		if !slices.ContainsFunc(decide.UpstreamRoutes(c.DB.View, r), isIPv6) {
+			continue
+		}
+		site := handlers.SiteOf(c.DB.In(model.IPv6), r.Name)
+		_, asked := taps[nextHopOf(site)]
+		if uplink := c.uplinkOf(site); uplink != nil && site.PeerIP.IsValid() && !asked {
+			taps[nextHopOf(site)] = askWhoHas(&x, site, uplink, solicitingMAC(len(x.Taps)), site.PeerIP)
+		}
+	}
+	seen, err := c.run(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	macs := map[nextHop]model.MAC{}
+	for hop, i := range taps {
+		if len(seen[i]) > 0 {
+			macs[hop], _ = guest.Source(seen[i][0])
+		}
+	}
+	return macs, nil
+}
+
+// askWhoHas sends a request for an address to a router's external network. It returns the index of the tap for the responses.
+func askWhoHas(x *tap.Experiment, site handlers.Site, uplink *model.SwitchPort, from model.MAC, ip netip.Addr) int {
+	x.Taps = append(x.Taps, flow.Rule{Switch: uplink.DPID, Match: flow.Match{InPort: flow.NumberedPort(uplink.Number), EthDst: from}})
+	x.Probes = append(x.Probes, sendFrom(uplink, packet.Tagged(guest.Request(from, ip), site.ExternalTag)))
+	return len(x.Taps) - 1
 }
 
 // unlessMoved evaluates a router's tests only if it is still on the gateway that sent them. Its new gateway would
@@ -137,13 +191,10 @@ func (c *checker) addressConflicts(x *tap.Experiment, site handlers.Site, uplink
 		holders[handlers.SiteOf(c.DB.In(f), site.Router).SNATIP] = model.Ref{Kind: model.KindRouter, Key: site.Router}
 	}
 	delete(holders, netip.Addr{})
-	port, taps := flow.NumberedPort(uplink.Number), map[netip.Addr]int{}
+	taps := map[netip.Addr]int{}
 	// Each address has its own requester, so that the responses for one do not crowd out those for others.
 	for ip := range holders {
-		taps[ip] = len(x.Taps)
-		mac := probeMAC(len(x.Taps))
-		x.Taps = append(x.Taps, flow.Rule{Switch: uplink.DPID, Match: flow.Match{InPort: port, EthDst: mac}})
-		x.Probes = append(x.Probes, sendFrom(uplink, packet.Tagged(guest.Request(mac, ip), site.ExternalTag)))
+		taps[ip] = askWhoHas(x, site, uplink, probeMAC(len(x.Taps)), ip)
 	}
 	return func(seen tap.Seen) {
 		for ip, i := range taps {
@@ -185,7 +236,7 @@ func sendFrom(uplink *model.SwitchPort, frame []byte) tap.Probe {
 
 // returnPaths tests the upstream router's route for each routed prefix, with a ping from the prefix and a packet to it.
 // A firewall may drop either, so a route is missing only if neither comes back while a ping from the router's own address does.
-func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.SwitchPort) (out []evaluation) {
+func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.SwitchPort, upstream6 map[nextHop]model.MAC) (out []evaluation) {
 	witnesses := map[netip.Addr]int{}
 	for _, route := range append(decide.UpstreamRoutes(c.DB.View, r), c.floatingPoolRoutes(r)...) {
 		inside := route.Destination.Addr()
@@ -193,6 +244,9 @@ func (c *checker) returnPaths(x *tap.Experiment, r *model.Router, uplink *model.
 			inside = inside.Next()
 		}
 		site := handlers.SiteOf(c.DB.In(model.FamilyOf(inside)), r.Name)
+		if inside.Is6() {
+			site.PeerMAC = upstream6[nextHopOf(site)]
+		}
 		if site.PeerMAC.IsZero() || !site.PeerIP.IsValid() || !site.SNATIP.IsValid() {
 			continue
 		}

@@ -25,6 +25,9 @@ func probeMAC(n int) model.MAC {
 // floodedMAC returns the nth MAC that no test packet is sent from. No switch learns it, so all flood packets to it.
 func floodedMAC(n int) model.MAC { return probeMAC(1<<23 | n) }
 
+// solicitingMAC returns the nth MAC that asks for an upstream router's. No other test uses it, so none sees what that router sends to it later.
+func solicitingMAC(n int) model.MAC { return probeMAC(1<<22 | n) }
+
 // probe does the checks that send test packets.
 func (c *checker) probe(ctx context.Context) {
 	if c.Taps == nil {
