@@ -36,7 +36,7 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 	s.apply(file(t, "networks.yaml"))
 	s.apply(file(t, "vm.yaml"))
 	s.apply(strings.NewReplacer("vm1", "vm2", ":31", ":32", ".31", ".32").Replace(file(t, "vm.yaml")))
-	s.apply(router1("a"))
+	s.apply(strings.Replace(router1("a"), "mac:", "internal: [tenant-a], mac:", 1))
 	s.apply("kind: VirtualRouter\nmetadata: {name: b}\nspec: {name: b}")
 	s.apply("kind: LoadBalancer\nmetadata: {name: web}\nspec: {name: web, networkId: tenant-a, vip: 10.10.0.200, members: [10.10.0.31, 10.10.0.32], rules: [{protocol: tcp, portRangeMin: 80, portRangeMax: 80}]}")
 	s.apply("kind: FloatingIP\nmetadata: {name: f}\nspec: {id: f, routerName: a, networkName: x, floatingIp: 172.16.0.9, fixedIp: 10.10.0.200}")

@@ -83,8 +83,11 @@ func unused(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 		}
 		return nil // it waits for somebody
 	}
-	if exists(db.LoadBalancersByVIP(f.FixedIP)) {
+	if len(BalancersBehind(db, f)) > 0 {
 		return nil
+	}
+	if db.Router(f.RouterName) == nil && exists(db.LoadBalancersByVIP(f.FixedIP)) {
+		return nil // any of them may be meant, and the floating IP waits for its router
 	}
 	switch {
 	case f.ShareAddress:
@@ -97,6 +100,14 @@ func unused(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 		return lint.Found("the floating IP has no effect until VM %s has a port with address %s behind router %s, as {ipAddress} or in {allowedAddresses}", model.Shown(*f.VMName), f.FixedIP, model.Shown(f.RouterName))
 	}
 	return nil
+}
+
+// BalancersBehind returns the names of the load balancers behind a floating IP's router whose VIP is its fixed address.
+func BalancersBehind(db state.Snapshot, f *model.FloatingIP) []string {
+	r := db.Router(f.RouterName)
+	return slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(f.FixedIP)), func(name string) bool {
+		return r == nil || !slices.Contains(r.Internal, db.LoadBalancer(name).NetworkID)
+	})
 }
 
 // holderWarning says who else has the address of a floating IP in its external network; empty:

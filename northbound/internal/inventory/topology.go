@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/distribution"
 )
 
@@ -241,11 +242,8 @@ func targetOf(db state.Snapshot, f *model.FloatingIP) model.Object {
 	if p := db.PortOfFloatingIP(f); p != nil {
 		return p
 	}
-	r := db.Router(f.RouterName)
-	for name := range db.LoadBalancersByVIP(f.FixedIP) {
-		if lb := db.LoadBalancer(name); r != nil && slices.Contains(r.Internal, lb.NetworkID) {
-			return lb
-		}
+	if names := diagnosis.BalancersBehind(db, f); len(names) > 0 {
+		return db.LoadBalancer(names[0])
 	}
 	return nil
 }

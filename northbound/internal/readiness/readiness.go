@@ -135,7 +135,8 @@ func missingDependencies(db state.Snapshot, o model.Object) (out []*model.Proble
 				group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
 				out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, model.Workload(p.QualifiedVMName())))
 			}
-		} else if b := loadBalancerBehind(db, x); b != nil {
+		} else if names := diagnosis.BalancersBehind(db, x); len(names) > 0 {
+			b := db.LoadBalancer(names[0])
 			if network(b.NetworkID); !hasWorkingMember(db, b, idleMembers(db, b)) {
 				out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a healthy member of %s", model.RefOf(b)))
 			}
@@ -170,17 +171,6 @@ func missingUplink(db state.Snapshot, o model.Object) *model.Problem {
 	}
 	if missing := site.Check(handlers.RequireGateway, handlers.RequirePeer); len(missing) > 0 {
 		return missing[0]
-	}
-	return nil
-}
-
-// loadBalancerBehind returns the load balancer whose VIP a floating IP stands for, or nil.
-func loadBalancerBehind(db state.Snapshot, f *model.FloatingIP) *model.LoadBalancer {
-	r := db.Router(f.RouterName)
-	for name := range db.LoadBalancersByVIP(f.FixedIP) {
-		if b := db.LoadBalancer(name); r != nil && slices.Contains(r.Internal, b.NetworkID) {
-			return b
-		}
 	}
 	return nil
 }
