@@ -15,6 +15,7 @@ import (
 // gateways checks that each gateway could run each router, and that there is a standby.
 func (c *checker) gateways() {
 	c.gatewayCount()
+	c.unfitNodes()
 	serving := 0
 	for n := range c.DB.Gateways() {
 		c.gatewayFaults(n)

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/northbound/internal/distribution"
 )
 
 // answeringSite returns the site of a router that answers for one of its external addresses. If the address is a
@@ -20,7 +21,7 @@ func (f *fabric) answeringSite(r *model.Router, ip netip.Addr) handlers.Site {
 			f.note("Floating IP %s is distributed: its VM's node %s answers for it.", ip, d.Home)
 			return handlers.SiteOn(db, r.Name, d.Home)
 		}
-		f.note("The router's gateway answers for floating IP %s, because %s (%s).", ip, d.Reason.Explain(), d.Reason)
+		f.note("The router's gateway answers for floating IP %s, because %s (%s).", ip, distribution.Explain(f.DB, floating), d.Reason)
 		break
 	}
 	return handlers.SiteOf(viewOf(f.DB, ip), r.Name)

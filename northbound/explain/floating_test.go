@@ -18,7 +18,8 @@ func TestTraceFollowsAFloatingIPToTheNodeThatAnswers(t *testing.T) {
 	}{
 		{"a fit node", func(*site) {}, "w2", "its VM's node w2 answers for it"},
 		{"no gateway", func(s *site) { s.status.Gateway = "" }, "w2", "its VM's node w2 answers for it"},
-		{"an unfit node", func(s *site) { s.workers[1].FloatingNetworks = nil }, "gw", "(NodeUnfit)"},
+		{"an unfit node", func(s *site) { s.workers[1].FloatingNetworks = nil }, "gw", "node w2 is not known to reach"},
+		{"a drained node", func(s *site) { s.workers[1].FloatingNetworks, s.nodes["w2"].Drained = nil, true }, "gw", "node w2 is drained (NodeUnfit)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := routedSite()

@@ -156,11 +156,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		if p := db.PortOfFloatingIP(x); p != nil {
 			d.add("forwards to port", p.Key())
 		} else {
-			r := db.Router(x.RouterName)
-			ofAnotherRouter := func(name string) bool {
-				return r == nil || !slices.Contains(r.Internal, db.LoadBalancer(name).NetworkID)
-			}
-			d.add("forwards to load balancer", slices.DeleteFunc(slices.Collect(db.LoadBalancersByVIP(x.FixedIP)), ofAnotherRouter)...)
+			d.add("forwards to load balancer", diagnosis.BalancersBehind(db, x)...)
 		}
 		d.forwardedPorts(db, x.RouterName, x.FloatingIP)
 		if route, why := handlers.FloatingIPRoute(db.View, x); why != "" {
@@ -229,7 +225,9 @@ func (d *details) site(db state.Snapshot, router string) {
 		peer = site.PeerMAC.String()
 	}
 	d.add("gateway", site.Hostname)
-	d.add("next hop MAC", peer)
+	if site.PeerIP.IsValid() { // only the switch knows the MAC of an IPv6 next hop
+		d.add("next hop MAC", peer)
+	}
 	if site.Zone != 0 {
 		d.add("conntrack zone", fmt.Sprint(site.Zone))
 	}
@@ -242,8 +240,8 @@ func (d *details) distribution(db state.Snapshot, f *model.FloatingIP) {
 		return
 	}
 	d.add("answering node", answering.Node)
-	if reason := model.FallbackReason(answering.Reason); reason != "" {
-		d.add("not distributed", fmt.Sprintf("%s (%s)", reason.Explain(), reason))
+	if answering.Reason != "" {
+		d.add("not distributed", fmt.Sprintf("%s (%s)", distribution.Explain(db, f), answering.Reason))
 	}
 }
 
