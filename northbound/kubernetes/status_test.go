@@ -46,7 +46,7 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 	s.untilReady(source.Routers, "a", "False Waiting waits for a gateway")
 	s.untilReady(source.LoadBalancers, "web", "True Ready member 10.10.0.31 waits for its worker")
 	s.untilReady(source.FloatingIPs, "f", "True Ready")
-	s.untilReady(source.FloatingIPs, "g", "False NoEffect the floating IP has no effect until a load balancer has the VIP 10.10.0.7, or vmName names the VM with that address")
+	s.untilReady(source.FloatingIPs, "g", "False NoEffect the floating IP has no effect until a load balancer behind its router has the VIP 10.10.0.7, or vmName names the VM with that address")
 	s.untilReady(source.SecurityGroupRules, "r", "False Waiting waits for security group sg")
 
 	problems.Store(new([]*model.Problem))

@@ -91,9 +91,9 @@ func unused(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	}
 	switch {
 	case f.ShareAddress:
-		return lint.Found("the floating IP has no effect until a load balancer has the VIP %s: {shareAddress} forwards to load balancers only", f.FixedIP)
+		return lint.Found("the floating IP has no effect until a load balancer behind its router has the VIP %s: {shareAddress} forwards to load balancers only", f.FixedIP)
 	case !ofVM:
-		return lint.Found("the floating IP has no effect until a load balancer has the VIP %s, or {vmName} names the VM with that address", f.FixedIP)
+		return lint.Found("the floating IP has no effect until a load balancer behind its router has the VIP %s, or {vmName} names the VM with that address", f.FixedIP)
 	case !f.FixedIP.IsValid():
 		return lint.Found("the floating IP has no effect without {fixedIp}, the address of the VM")
 	case db.PortOfFloatingIP(f) == nil:

@@ -213,7 +213,7 @@ examples:
   says: 'allows the target port, TCP 80'
   objects: [*app, *router, *vm, {<<: *group, spec: {vmSelector: {}, ingress: []}}, {<<: *service, spec: {<<: *balanced, publishNotReadyAddresses: true}}]
 - check: IdleFloatingIP
-  says: 'has no effect until a load balancer has the VIP'
+  says: 'has no effect until a load balancer behind its router has the VIP'
   objects:
   - {apiVersion: kubevirt.io/v1, kind: FloatingIP, metadata: {name: idle}, spec: {id: idle, routerName: r, networkName: x, floatingIp: 192.0.2.9, fixedIp: 10.1.0.99}}
 - check: SharedDNSName
