@@ -19,6 +19,8 @@ import (
 type Recorder interface {
 	// Announced says that an address was claimed from a port's own or allowed MAC.
 	Announced(ctx context.Context, mac model.MAC, ip netip.Addr) error
+	// SentFrom says that a port has sent from an allowed MAC. ip is the address that it has claimed, or invalid.
+	SentFrom(ctx context.Context, port, mac model.MAC, ip netip.Addr) error
 }
 
 const (

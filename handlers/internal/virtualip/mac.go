@@ -2,7 +2,6 @@ package virtualip
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -38,12 +37,6 @@ func macReports(db state.View, p *model.Port, out *rule.Output) {
 	for _, mac := range macs {
 		copies.In(flow.TableMetered, flow.PriorityException).FromMAC(mac).Do(act.PortMeter(p.MAC), act.ToLeader)
 	}
-}
-
-// macRecorder is a Recorder that can tell apart the ports that list one MAC.
-type macRecorder interface {
-	// SentFrom says that a port has sent from an allowed MAC. ip is the address that it has claimed, or invalid.
-	SentFrom(ctx context.Context, port, mac model.MAC, ip netip.Addr) error
 }
 
 // handleMACReport reports whether a frame is such a copy, and queues the move of the MAC.
@@ -88,8 +81,8 @@ func senderOf(db state.Snapshot, mac model.MAC, sw model.DPID, inPort uint32) (s
 
 // store writes an announcement.
 func (l *Listener) store(ctx context.Context, a announcement) error {
-	if r, ok := l.recorder.(macRecorder); ok && a.mac != a.port {
-		return r.SentFrom(ctx, a.port, a.mac, a.ip)
+	if a.mac != a.port {
+		return l.recorder.SentFrom(ctx, a.port, a.mac, a.ip)
 	}
 	if p := l.db.Snapshot().PortWithMAC(a.mac); p == nil || p.MAC != a.port || !a.ip.IsValid() {
 		return nil // Announced would take it for another port's

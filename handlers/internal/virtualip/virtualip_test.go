@@ -51,6 +51,10 @@ func (r *recorder) Announced(_ context.Context, _ model.MAC, ip netip.Addr) erro
 	return errors.New("not stored")
 }
 
+func (r *recorder) SentFrom(ctx context.Context, _, mac model.MAC, ip netip.Addr) error {
+	return r.Announced(ctx, mac, ip)
+}
+
 // recorded returns the addresses that a listener records of what send gives it.
 func recorded(t *testing.T, l *handlertest.Lab, send func(*virtualip.Listener)) []netip.Addr {
 	var r recorder
