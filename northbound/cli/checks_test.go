@@ -218,7 +218,7 @@ func tryExample(t *testing.T, check *lint.Check) lint.Finding {
 	l.must(err)
 	outputs := map[string]string{}
 	if slices.Contains(lint.Checks, check) {
-		outputs["the client's own checks"] = l.output(l.released, DryRunServer, l.apply(file))
+		outputs["the client's own checks"] = l.output(l.unchecked, DryRunServer, l.apply(file))
 	}
 	if slices.Contains(refusedExamples, check.Name) {
 		request = l.storeRefused(changes[0], request)

@@ -45,7 +45,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool, known
 	if s.Format.structured() {
 		return s.printDocument(story)
 	}
-	if story.Spec == nil { // an older server, or a kind that nobody writes
+	if story.Spec == nil { // a kind that nobody writes
 		story.Spec = story.Object
 	}
 	object, err := YAML.encode(withoutLongLists(story.Spec))

@@ -101,10 +101,6 @@ func (s Session) untried(err error) error {
 		return nothingChanged(fmt.Errorf("check the changes: %w", err))
 	}
 	switch {
-	case r.Status == http.StatusNotFound, r.Status == http.StatusMethodNotAllowed, r.Status == http.StatusNotImplemented:
-		if s.DryRun != "" {
-			s.warnUntried(errors.New("it does not support dry runs; upgrade it"))
-		}
 	case r.Status == http.StatusRequestEntityTooLarge, r.Status == http.StatusServiceUnavailable && s.DryRun == "":
 		s.warnUntried(err)
 	case r.Status == http.StatusForbidden:

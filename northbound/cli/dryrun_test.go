@@ -32,8 +32,8 @@ type liveServer struct {
 	store *kvstore.Store
 	db    *state.DB
 	admin client.Client
-	// released reaches it through a proxy without the route for dry runs, as a released server has none.
-	released client.Client
+	// unchecked reaches it through a proxy that refuses each dry run as too large, so that only the client checks.
+	unchecked client.Client
 }
 
 // noInspector is for tests that ask for neither switches nor rules.
@@ -69,7 +69,7 @@ func startServer(t testing.TB) *liveServer {
 	target := &url.URL{Scheme: "http", Host: server.Addr().String()}
 	routes := http.NewServeMux()
 	routes.Handle("/", httputil.NewSingleHostReverseProxy(target))
-	routes.Handle(dryRunPath, http.NotFoundHandler())
+	routes.HandleFunc(dryRunPath, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusRequestEntityTooLarge) })
 	proxy := httptest.NewServer(routes)
 	t.Cleanup(proxy.Close)
 	return &liveServer{t, st, db,
@@ -77,6 +77,8 @@ func startServer(t testing.TB) *liveServer {
 }
 
 const dryRunPath = "/kvnet/v1/dry-run"
+
+var uncheckedWarning = regexp.MustCompile(`Warning: the server did not check the changes.*\n`)
 
 type command func(Session) error
 
@@ -182,7 +184,7 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 	}
 	for range steps {
 		file := randomFile(r)
-		cmd, admin, released := l.apply(file), l.admin, l.released
+		cmd, admin, unchecked := l.apply(file), l.admin, l.unchecked
 		switch r.IntN(10) {
 		case 0, 1:
 			cmd = l.withFile(file, Session.DeleteAll)
@@ -190,7 +192,7 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 			file = "delete router r0 r1"
 			cmd = func(s Session) error { return s.Delete(t.Context(), routers, []string{"r0", "r1"}) }
 		case 3:
-			admin.User, admin.Password, released.User, released.Password = "guest", "guest", "guest", "guest"
+			admin.User, admin.Password, unchecked.User, unchecked.Password = "guest", "guest", "guest", "guest"
 		case 4:
 			l.giveToKubernetes(r)
 		}
@@ -208,7 +210,8 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 				}
 			}
 		}
-		got, _, err := l.run(released, "", cmd)
+		got, _, err := l.run(unchecked, "", cmd)
+		got = uncheckedWarning.ReplaceAllString(got, "")
 		if (err == nil) != (dryErr == nil) || err == nil && got != strings.ReplaceAll(predicted, " (dry run)", "") {
 			t.Fatalf("%s\ndry run: %v\n%s\nreal run: %v\n%s", file, dryErr, predicted, err, got)
 		}
@@ -261,9 +264,9 @@ func TestARefusalNamesItsCause(t *testing.T) {
 	if out, _, err := l.run(viewer, "", l.diff("{name: new, cidr: 10.9.0.0/24}")); err != nil || !strings.Contains(out, "+name: new") {
 		t.Errorf("diff by a viewer: %v\n%s", err, out)
 	}
-	out, wrote, err := l.run(l.released, DryRunServer, l.apply("{name: new, cidr: 10.9.0.0/24}"))
+	out, wrote, err := l.run(l.unchecked, DryRunServer, l.apply("{name: new, cidr: 10.9.0.0/24}"))
 	if err != nil || wrote || !strings.Contains(out, "the server did not check the changes") {
-		t.Errorf("dry run against a released server: %v, has written: %t\n%s", err, wrote, out)
+		t.Errorf("a dry run that is too large: %v, has written: %t\n%s", err, wrote, out)
 	}
 }
 
@@ -325,10 +328,10 @@ floating-ips:
 - {vmName: vm, routerName: r, floatingIp: auto, fixedIp: auto}
 - {id: late, routerName: r, networkName: in, floatingIp: 10.0.0.10}
 `
-	for _, released := range []bool{false, true} {
+	for _, unchecked := range []bool{false, true} {
 		l := startServer(t)
-		if released {
-			l.admin = l.released
+		if unchecked {
+			l.admin = l.unchecked
 		}
 		// What diff prints for new objects is a file with the same meaning.
 		printed, _, err := l.run(l.admin, "", l.diff(file))
@@ -417,7 +420,7 @@ func TestSlipsGetTheSameWarningFromServerAndClient(t *testing.T) {
 
 		"---\n{name: e, cidr: 0.0.0.0/0, gatewayIp: 10.0.0.1, ipPool: {start: 10.0.0.2, end: 10.0.0.3}}": "cidr 0.0.0.0/0 has length 0",
 	} {
-		for _, c := range []client.Client{l.admin, l.released} {
+		for _, c := range []client.Client{l.admin, l.unchecked} {
 			out, _, err := l.run(c, DryRunServer, l.apply(networks+file))
 			if warned := regexp.MustCompile(`Warning: \S+/\S+: `).MatchString(out); err != nil || warned != (want != "") || !strings.Contains(out, want) {
 				t.Errorf("%s\ngives %s%v\nwant  %q", file, out, err, want)

@@ -32,7 +32,7 @@ func eventRows(list []api.PastEvent) (rows []row) {
 // changeText names the fields that an event has changed, with their values.
 func changeText(e api.PastEvent) string {
 	var parts []string
-	for _, c := range api.ChangesBetween(e.Old, e.New) { // an older server sends no e.Changes
+	for _, c := range e.Changes {
 		if c.Old == "" && c.New == "" {
 			parts = append(parts, c.Field)
 		} else {

@@ -48,7 +48,7 @@ func TestOnlyALongApplyShowsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == dryRunPath {
-				w.WriteHeader(http.StatusNotFound)
+				w.WriteHeader(http.StatusRequestEntityTooLarge)
 			} else if r.Method == http.MethodPost {
 				time.Sleep(progressDelay * 3 / 4)
 			}
@@ -57,7 +57,7 @@ func TestOnlyALongApplyShowsProgress(t *testing.T) {
 		s.Terminal = out
 		err := applyText(t, s, "security-groups: [{id: a}, {id: b}, {id: c}]")
 		const want = "security-group/a created\nsecurity-group/b created\n\rApplied 2 of 3 objects\r\x1b[Ksecurity-group/c created\n\rApplied 3 of 3 objects\r\x1b[K"
-		if err != nil || out.String() != want {
+		if err != nil || uncheckedWarning.ReplaceAllString(out.String(), "") != want {
 			t.Errorf("%q, %v", out, err)
 		}
 	})

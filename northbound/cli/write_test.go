@@ -59,7 +59,7 @@ func legacyServer(writes *string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == dryRunPath:
-			http.NotFound(w, r)
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
 		case r.Method != http.MethodGet:
 			*writes += r.Method
 		case r.URL.Path == client.SecurityGroups.Path:
