@@ -112,7 +112,7 @@ release: ## Build a release in bin/release, and push its images and charts (REGI
 .PHONY: generate
 generate: go ## Regenerate API descriptions, CRDs and the manual's reference
 	$(GO) generate ./...
-	$(GO) test -vet=off ./internal/doctest ./internal/rulefields ./cmd/kvnet ./northbound/internal/diagnosis -run '^TestGenerated' -update
+	$(GO) test -vet=off ./internal/test/doctest ./internal/test/rulefields ./cmd/kvnet ./northbound/internal/diagnosis -run '^TestGenerated' -update
 
 .PHONY: clean
 clean: ## Remove what the targets built, and the data of make run
@@ -201,7 +201,7 @@ FUZZTIME ?= 1m
 .PHONY: fuzz
 fuzz: deps ## Run property tests with a new seed, then each fuzzer (FUZZTIME=1m)
 	@seed=$$(date +%s); echo "== RAPID_SEED=$$seed"; RAPID_SEED=$$seed $(GO) test -vet=off -count 1 -timeout 60m -skip '^Test(Faults|Linearizable|Upgrade)$$' \
-		$$(grep -rlE --include='*_test.go' 'pgregory.net/rapid|internal/testseed' . | xargs -rn1 dirname | sort -u)
+		$$(grep -rlE --include='*_test.go' 'pgregory.net/rapid|internal/test/testseed' . | xargs -rn1 dirname | sort -u)
 	@set -e; grep -rho --include='*_test.go' -H '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file fuzz; do \
 		echo "== $${fuzz#func } ($$(dirname "$$file"))"; \
 		$(GO) test -run '^$$' -fuzz "^$${fuzz#func }$$" -fuzztime $(FUZZTIME) "$$(dirname "$$file")"; \

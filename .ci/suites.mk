@@ -2,7 +2,7 @@
 
 # Takes the beginnings of tests' names without "Test", and gives the flag that runs them. A name may go on with /SUBTEST.
 select   = -run '$(subst $() ,|,$(addprefix ^Test,$(1)))'
-VERDICT := $(GO) run ./internal/testenv/verdict
+VERDICT := $(GO) run ./internal/test/testenv/verdict
 
 DATAPATH ?= userspace
 $(if $(filter userspace kernel,$(DATAPATH)),,$(error DATAPATH must be userspace or kernel, not $(DATAPATH)))

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/internal/rulefields"
+	"kvnet/internal/test/rulefields"
 	"kvnet/model"
 )
 

@@ -54,4 +54,4 @@ jobs:
         with:
           pattern: results-*
           path: bin/test-long
-      - run: go run -buildvcs=false ./internal/testenv/verdict skipped bin/test-long
+      - run: go run -buildvcs=false ./internal/test/testenv/verdict skipped bin/test-long

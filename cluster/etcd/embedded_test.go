@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/integration/freeport"
+	"kvnet/internal/test/freeport"
 )
 
 func config(t *testing.T, name, listen string) Config {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 )
 
 func TestAReleasedIdentityOpensWhole(t *testing.T) {

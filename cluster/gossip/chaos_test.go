@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestAFailedStartDoesNotWaitForUnreadDatagrams(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"

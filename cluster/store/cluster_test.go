@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )

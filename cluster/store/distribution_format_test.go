@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"kvnet/cluster/etcd"
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 	"kvnet/model"
 	"kvnet/model/state"
 )

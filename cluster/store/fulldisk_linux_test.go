@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model/state"
 )
 

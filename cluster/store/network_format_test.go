@@ -3,7 +3,7 @@ package store
 import (
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

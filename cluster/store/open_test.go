@@ -16,8 +16,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"kvnet/integration/freeport"
 	"kvnet/internal/pause"
+	"kvnet/internal/test/freeport"
 	"kvnet/model"
 	"kvnet/model/state"
 )

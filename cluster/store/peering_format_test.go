@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 )
 
 func TestTheReleasedNoteOfServersNodesOpensWhole(t *testing.T) {

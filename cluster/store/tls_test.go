@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 	"kvnet/model/state"
 )
 

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"kvnet/cmd/internal/usage"
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 )
 
 // externalEtcd runs an etcd that is no part of kvnet, and returns its URL.

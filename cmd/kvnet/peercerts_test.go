@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 )
 
 // ownCerts are the arguments for a certificate of an authority of the user's.

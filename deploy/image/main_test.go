@@ -24,7 +24,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

@@ -10,7 +10,7 @@ import (
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/routing"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"

@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 )
 
 const (

@@ -23,7 +23,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/northbound/api"
 )
 

@@ -8,7 +8,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // moveRouter waits first, because a gateway that has just returned takes no router.

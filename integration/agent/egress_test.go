@@ -17,7 +17,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )

@@ -10,7 +10,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestEncryptionRepeatsAtOnceAHandshakeThatBothEndsHaveStarted(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // network is a pod behind node a, which has a link to node b. Addresses end in the node's number.

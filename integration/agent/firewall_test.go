@@ -14,7 +14,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var realFirewalls = flag.Bool("firewalls", false, "run the tests with firewalld and ufw, after integration/firewall/run build")

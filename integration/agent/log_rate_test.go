@@ -10,7 +10,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/ovs"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 

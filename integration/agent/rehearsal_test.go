@@ -20,7 +20,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // isCopy is what kvnet check says on a restored server once it is certain that the original runs.

@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 )
 
 // unreadHost is a part of the finding about a host that keeps its rules.

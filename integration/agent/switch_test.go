@@ -16,7 +16,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // allRules lists the rules, groups and meters of a host, without the lease that its agent takes anew after a restart.

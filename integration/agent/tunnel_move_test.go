@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 

@@ -9,7 +9,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // waitLocalIPs waits until a number of a node's tunnel and BFD ports have a local_ip.

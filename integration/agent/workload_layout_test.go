@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 )
 
 // siteLayout is what varies between the workload's sites.

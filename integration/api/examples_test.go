@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 	"kvnet/northbound/api"
 )
 

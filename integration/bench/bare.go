@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client" //nolint:depguard // as above
 	"go.uber.org/zap"
 
-	"kvnet/integration/freeport"
+	"kvnet/internal/test/freeport"
 )
 
 // bare is the engine of the store by itself, in this process, with the settings

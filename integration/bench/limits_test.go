@@ -18,9 +18,9 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/handlers/all"
-	"kvnet/integration/freeport"
 	"kvnet/integration/server"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/freeport"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"

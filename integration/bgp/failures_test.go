@@ -10,7 +10,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // openConnections creates the tenant red, and connects to its routed VM in both families and to a floating IP.

@@ -1,5 +1,5 @@
 package bgp
 
-import "kvnet/internal/testns"
+import "kvnet/internal/test/testns"
 
 func init() { testns.Enter() }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvnet/integration/internal/restfields"
-	"kvnet/internal/rulefields"
+	"kvnet/internal/test/rulefields"
 )
 
 // needLab are the kinds of changes that do more than edit objects.

@@ -15,7 +15,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // terminals are those of a reader of the README and of docs/tasks/rest.md.

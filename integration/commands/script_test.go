@@ -15,7 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"kvnet/integration/lab"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var update = flag.Bool("update", false, "write what the commands print into the scripts")

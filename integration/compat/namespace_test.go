@@ -1,5 +1,5 @@
 package compat
 
-import "kvnet/internal/testns"
+import "kvnet/internal/test/testns"
 
 func init() { testns.Enter() }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 

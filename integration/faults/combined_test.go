@@ -14,7 +14,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var threeCombined = lab.BareConfig{Workers: 3, Combined: 3}

@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // linkFault is a failure of some links of a gateway.

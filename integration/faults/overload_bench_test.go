@@ -12,8 +12,8 @@ import (
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 )
 
 var (

@@ -15,8 +15,8 @@ import (
 	"kvnet/integration/internal/labdump"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestTheStoreGivesSpaceBack(t *testing.T) {

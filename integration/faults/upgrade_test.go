@@ -16,7 +16,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/released"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // tries is how often an upgrade is tried on a machine that loses packets by itself.

@@ -11,7 +11,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/relay"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // Timeout bounds the wait for something that must happen. It is generous for the sake of busy

@@ -12,7 +12,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/netns"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var enabled = flag.Bool("install", false, "run the tests, which need the packages in bin/")

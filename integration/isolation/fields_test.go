@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kvnet/integration/internal/restfields"
-	"kvnet/internal/rulefields"
+	"kvnet/internal/test/rulefields"
 )
 
 func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"kvnet/integration/ovs"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 )
 

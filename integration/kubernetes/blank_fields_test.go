@@ -10,7 +10,7 @@ import (
 
 	"kvnet/integration/internal/released"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // blankOutcome is what becomes of an object with a blank field.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestNoDeletionOpensTheNodeEgress(t *testing.T) {

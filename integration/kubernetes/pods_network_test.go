@@ -14,7 +14,7 @@ import (
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // podTeamObjects admits all traffic, so that only routes and members decide.

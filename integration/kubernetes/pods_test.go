@@ -27,7 +27,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/internal/dedup"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 const podSeeds = 3

@@ -13,7 +13,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild(t *testing.T) {

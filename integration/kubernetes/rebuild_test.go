@@ -21,7 +21,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
 	"kvnet/internal/pause"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // sendSteadily sends a text by UDP from a fixed port until the test ends.

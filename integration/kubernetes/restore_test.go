@@ -15,8 +15,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 )
 
 const (

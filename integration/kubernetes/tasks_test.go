@@ -63,7 +63,7 @@ var otherTasks = []string{
 	"keep-log", "vlan#a-trunk",
 	// Package kubelets, integration/install and integration/packets run some commands of these.
 	"kubernetes", "encrypt", "install", "moving-from-onos",
-	// No test executes these. Package kubelets has its own copy of the move to the chart, internal/doctest compares
+	// No test executes these. Package kubelets has its own copy of the move to the chart, internal/test/doctest compares
 	// the alerts, and restore_test.go makes Velero's writes.
 	"without-helm", "alerts", "backup#with-velero",
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // The definitions are those that a live ONOS served. Three of them have no vlan, which is worth a warning.

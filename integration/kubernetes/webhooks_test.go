@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"kvnet/integration/kubernetes/internal/kubevirt"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // oldMachine is a VM as KubeVirt 1.7 has stored it.

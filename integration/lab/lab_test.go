@@ -11,7 +11,7 @@ import (
 
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // A lab without a controller forwards nothing through br-int; with one rule that

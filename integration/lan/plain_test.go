@@ -17,7 +17,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 )
 
 // Two tenants have the same MACs in the same VLANs. No guest responds, so the switches learn only from the drawn frames.

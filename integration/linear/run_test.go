@@ -15,8 +15,8 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 )
 
 var duration = flag.Duration("linear", 10*time.Minute, "how long clients and faults go on")

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 // runDir is where iproute2 keeps named namespaces.

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"kvnet/internal/rulefields"
+	"kvnet/internal/test/rulefields"
 	"kvnet/model"
 	"kvnet/model/state"
 )

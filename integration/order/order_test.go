@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kvnet/handlers"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )

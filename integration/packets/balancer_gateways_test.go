@@ -12,7 +12,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // The cases with two gateways: LB-17, then LB-16, after which one of them is dead.

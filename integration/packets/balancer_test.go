@@ -19,7 +19,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // forBalancerWorlds runs a test in FLAT networks and, with tags inside and outside, in VLAN networks.

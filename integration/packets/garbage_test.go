@@ -11,7 +11,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/relay"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // A switch that sends garbage loses its connection, nothing else.

@@ -12,7 +12,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/relay"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // newRestartWorld is a gateway and a worker whose only bridges with a controller

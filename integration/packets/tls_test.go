@@ -17,7 +17,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 )
 
 // tlsWorld is a node with two bridges that connect to three servers over TLS, all

@@ -7,7 +7,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // Two hosts on one learning switch can do all that the probes know.

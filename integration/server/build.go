@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // The environment variables that hold the path of a binary to test instead of one

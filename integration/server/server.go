@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"kvnet/integration/freeport"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
+	"kvnet/internal/test/freeport"
 )
 
 // Config says how a server is run.

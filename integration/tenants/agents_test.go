@@ -21,7 +21,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/internal/pause"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var gatewayAndWorkers = lab.BareConfig{Gateways: 1, Workers: 2}

@@ -18,7 +18,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/northbound/api"
 )
 

@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 

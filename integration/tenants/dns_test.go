@@ -19,7 +19,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // These sites have no agents, so the leader answers.

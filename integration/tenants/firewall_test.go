@@ -18,7 +18,7 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/pause"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/southbound/flow"
 )
 

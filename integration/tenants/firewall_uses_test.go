@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )

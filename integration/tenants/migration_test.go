@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestAMigrationTargetReceivesOnlyAfterItsRARP(t *testing.T) {

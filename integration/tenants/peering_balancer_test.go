@@ -12,7 +12,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // peeredBalancer is a hub's load balancer whose clients are in the first network of a peer.

@@ -13,7 +13,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 )
 
 // The peering oracle draws two networks, and runs each path twice: behind one router, and between two peered routers.

@@ -3,7 +3,7 @@ package tenants
 import (
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // TestTenants runs each case with each of its layouts. The short suite runs the first layout of

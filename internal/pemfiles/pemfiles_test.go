@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"kvnet/internal/pemfiles"
+	"kvnet/internal/test/tlstest"
 	"kvnet/internal/textfile/textfiletest"
-	"kvnet/internal/tlstest"
 )
 
 func TestPEMIsReadInEveryEncoding(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"kvnet/handlers"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	kvstore "kvnet/cluster/store"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"kvnet/integration/server"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 func init() { testns.Enter() }

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow/ovstest"

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/effect"

@@ -14,7 +14,7 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/internal/externalids"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"

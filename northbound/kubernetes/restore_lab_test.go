@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"

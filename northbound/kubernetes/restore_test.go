@@ -12,7 +12,7 @@ import (
 
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"

@@ -21,7 +21,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/internal/dedup"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"

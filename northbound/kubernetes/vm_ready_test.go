@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 )
 
 // writeCertificate makes a certificate with this name and writes it with its key.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 
 	"pgregory.net/rapid"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/openflow"

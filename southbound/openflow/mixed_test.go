@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )

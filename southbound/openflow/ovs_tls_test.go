@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/tlstest"
 	"kvnet/model"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/ovstest"

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // A process that reads nothing is told from a host that receives nothing.

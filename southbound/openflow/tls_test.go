@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/oftest"
 	"kvnet/southbound/openflow/wire"

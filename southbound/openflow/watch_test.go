@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // The switch never replies, as if its process were stalled. Its host first drops all packets, and then acknowledges them.

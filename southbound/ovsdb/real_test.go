@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 	"kvnet/southbound/openflow/ovstest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"

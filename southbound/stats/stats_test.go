@@ -17,7 +17,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/snat"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/internal/uplinks"
 	"kvnet/model"
 	"kvnet/southbound/bridges"

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 	"kvnet/southbound/ovsdb"
 )
 

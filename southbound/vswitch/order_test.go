@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/openflow/ovstest"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvnet/internal/externalids"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 	"kvnet/southbound/ovsdb"
 )

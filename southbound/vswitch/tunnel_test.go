@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/openflow/ovstest"
 )

@@ -22,8 +22,8 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/externalids"
 	"kvnet/internal/pki"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 	"kvnet/southbound/openflow/ovstest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 )
 
 func TestThePluginReadsADatabaseOfFormat1(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 
 	"kvnet/internal/pause"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testsample"
 )
 
 const leaderAssignsMACs = "ovs-vsctl set open_vswitch . external_ids:kvnet-term=7 external_ids:kvnet-mac-term=7"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestSmallPluginNeedsLessThan12MB(t *testing.T) {

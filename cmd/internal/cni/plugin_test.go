@@ -21,7 +21,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 // shortLeaderTimeout, at the end of CNI_ARGS, makes the test binary wait only a second for a leader.

@@ -17,8 +17,8 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testsample"
 )
 
 // podIn returns the call for the interface net1 of a pod in blue. Its eth0 has a /32, and leads to the namespace node.

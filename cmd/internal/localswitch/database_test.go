@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testsample"
 )
 
 // The sample is from a worker with one VM. The tests of the CNI plugin and of package vswitch read its keys.

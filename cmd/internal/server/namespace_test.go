@@ -1,7 +1,7 @@
 package server
 
 import (
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 func init() { testns.Enter() }

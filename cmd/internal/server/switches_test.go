@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cmd/internal/server/servertest"
-	"kvnet/internal/tlstest"
+	"kvnet/internal/test/tlstest"
 	"kvnet/southbound/openflow/oftest"
 )
 

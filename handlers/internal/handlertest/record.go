@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvnet/handlers/internal/offload"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 )

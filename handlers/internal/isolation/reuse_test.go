@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"kvnet/handlers"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"kvnet/integration/server"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 // prefix is the path below which the proxy serves kvnet.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"kvnet/integration/bench"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 // limit is the time after which the measurement gives up. Cases w and x get more.

@@ -18,7 +18,7 @@ import (
 
 	"kvnet/integration/cmd/benchovn/internal/measure"
 	"kvnet/integration/cmd/benchovn/internal/report"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 // sizes is a flag with comma-separated numbers.

@@ -14,7 +14,7 @@ import (
 	"kvnet/integration/cmd/internal/stage"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 // demo is what has been built so far.

@@ -10,7 +10,7 @@ import (
 
 	"kvnet/integration/cluster"
 	"kvnet/integration/cmd/internal/stage"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 func main() {

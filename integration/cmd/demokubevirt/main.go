@@ -11,7 +11,7 @@ import (
 	"kvnet/integration/cmd/internal/stage"
 	"kvnet/integration/kubernetes"
 	"kvnet/integration/probe"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 func main() {

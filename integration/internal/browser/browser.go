@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var enabled = flag.Bool("browser", false, "run the tests that need Chromium and the packages of integration/ui")

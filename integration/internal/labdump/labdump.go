@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // directory is relative to the repository. integration/kernel/run shares it with its machine.

@@ -9,7 +9,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // Binary returns the kvnet of a release, such as v0.7.0, and makes the test a long one. Name the release in

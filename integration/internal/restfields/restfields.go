@@ -6,7 +6,7 @@ import (
 	"maps"
 	"testing"
 
-	"kvnet/internal/rulefields"
+	"kvnet/internal/test/rulefields"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"kvnet/integration/netns"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 const (

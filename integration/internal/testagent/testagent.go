@@ -21,7 +21,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/server"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var timeout = ovs.Patience(testenv.Timeout)

@@ -10,7 +10,7 @@ import (
 
 	"kvnet/integration/kubernetes/internal/testcluster"
 	"kvnet/integration/probe"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 )
 

@@ -19,7 +19,7 @@ import (
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 const timeLimit = 30 * time.Minute

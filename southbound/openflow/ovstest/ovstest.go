@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 	"kvnet/model"
 )
 

@@ -12,7 +12,7 @@ import (
 	"kvnet/internal/connlog"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pki"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

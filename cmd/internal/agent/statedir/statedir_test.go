@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/renameio/v2"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestKeyIsReadableOnlyByTheUserOfOpenVSwitch(t *testing.T) {

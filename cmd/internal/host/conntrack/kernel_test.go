@@ -14,8 +14,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

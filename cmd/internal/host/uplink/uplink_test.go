@@ -17,8 +17,8 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 	"kvnet/internal/uplinks"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testsample"
 	"kvnet/internal/uplinks"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pki"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/ovsdb"

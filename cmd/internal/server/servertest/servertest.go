@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/integration/freeport"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/freeport"
+	"kvnet/internal/test/testenv"
 )
 
 // FreePort returns an unused loopback address.

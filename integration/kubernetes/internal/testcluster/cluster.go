@@ -17,7 +17,7 @@ import (
 
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"kvnet/integration/internal/qemu"
 	"kvnet/internal/pause"
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 var emulation = flag.Bool("qemu-nodes", false, "run the tests whose nodes are emulated machines")

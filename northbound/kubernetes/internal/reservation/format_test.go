@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

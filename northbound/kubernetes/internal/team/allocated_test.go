@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 )
 
 // format1 has the fields with which the annotation began.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 )

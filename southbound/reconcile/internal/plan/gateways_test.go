@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kvnet/handlers/all"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvnet/handlers/all"
-	"kvnet/internal/testseed"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"

@@ -11,7 +11,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testns"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

@@ -8,7 +8,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/internal/externalids"
-	"kvnet/internal/testsample"
+	"kvnet/internal/test/testsample"
 	"kvnet/model"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
-	"kvnet/internal/testenv"
-	"kvnet/internal/testns"
+	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testns"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 
 	"golang.org/x/sys/unix"
 )

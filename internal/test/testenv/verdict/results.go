@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 type testID struct{ Package, Test string }

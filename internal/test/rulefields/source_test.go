@@ -17,7 +17,7 @@ import (
 	"sync"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // source has the handlers and the packages of kvnet that they import, with their types.
@@ -42,7 +42,7 @@ func loadSource(t *testing.T) *source {
 }
 
 func load() (*source, error) {
-	if err := testenv.DependOnSources("../../handlers"); err != nil {
+	if err := testenv.DependOnSources("../../../handlers"); err != nil {
 		return nil, err
 	}
 	list := exec.Command("go", "list", "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export", "kvnet/handlers/all")

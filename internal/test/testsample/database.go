@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 // ServeDatabase serves a copy of an OVSDB file until the test ends, and returns the path of the socket.

@@ -30,7 +30,7 @@ func TestASuitePassesOnceEachTestHasRunInItsOwnPackage(t *testing.T) {
 	if passIn("kvnet/other") == nil {
 		t.Error("the tests of another package count")
 	}
-	if err := passIn("kvnet/internal/testenv/verdict/testdata/sample"); err != nil {
+	if err := passIn("kvnet/internal/test/testenv/verdict/testdata/sample"); err != nil {
 		t.Error(err)
 	}
 }

@@ -4,7 +4,7 @@ package sample
 import (
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func long(t *testing.T) {

@@ -98,7 +98,7 @@ func TestResultsAreReusedUntilAnInputOfAChildProcessChanges(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(programs, "ovs-vswitchd"), []byte(script), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.CommandContext(t.Context(), Repository(t)+"/.ci/test", "unit", "./internal/testenv/verdict/testdata/sample")
+		cmd := exec.CommandContext(t.Context(), Repository(t)+"/.ci/test", "unit", "./internal/test/testenv/verdict/testdata/sample")
 		cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"), "RESULTS="+t.TempDir(), "RACE=0", "CGO_ENABLED=0")
 		out, err := cmd.CombinedOutput()
 		if err != nil {

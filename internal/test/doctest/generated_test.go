@@ -20,7 +20,7 @@ const generatedNote = "<!-- Written by `make generate`. Do not edit. -->\n\n"
 func checkGenerated(t *testing.T, name, want string) {
 	t.Helper()
 	if *update {
-		if err := os.WriteFile("../../"+name, []byte(want), 0o644); err != nil {
+		if err := os.WriteFile("../../../"+name, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

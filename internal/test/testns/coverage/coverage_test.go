@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/testenv"
+	"kvnet/internal/test/testenv"
 )
 
 func TestEveryTestThatCanStartAServerIsConfined(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-test", "-f",
 		`{{if eq .Name "main"}}{{.ImportPath}}|{{join .Deps " "}}{{end}}`, "./...")
-	list.Dir = "../../.."
+	list.Dir = "../../../.."
 	if err := testenv.DependOnSources(list.Dir); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestEveryTestThatCanStartAServerIsConfined(t *testing.T) {
 			continue
 		}
 		found++
-		if !slices.Contains(deps, "kvnet/internal/testns") {
+		if !slices.Contains(deps, "kvnet/internal/test/testns") {
 			t.Errorf("%s can start a server and does not call testns.Enter", program)
 		}
 	}
