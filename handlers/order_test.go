@@ -13,8 +13,8 @@ import (
 
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"

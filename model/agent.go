@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 // AgentReport is what only the agent on a host knows. It is zero for a host without one.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvnet/internal/netid"
+	"kvnet/model/netid"
 )
 
 // Two identifiers mark records that reserve no single value.

@@ -14,10 +14,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"kvnet/internal/ipam"
-	"kvnet/internal/netid"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 )
 

@@ -11,8 +11,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"kvnet/cluster/etcd"
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 )
 
 // claim is an address, segment id or MAC that an object has. Every write records its claims under

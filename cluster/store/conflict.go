@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 

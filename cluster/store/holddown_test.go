@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 )
 

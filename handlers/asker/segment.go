@@ -8,8 +8,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 	frames "kvnet/southbound/packet"
 )

@@ -8,11 +8,11 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/connlog"
 	"kvnet/internal/dedup"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 )
 

@@ -4,8 +4,8 @@ import (
 	"reflect"
 
 	"kvnet/handlers/securitygroup"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 )
 

@@ -3,7 +3,7 @@ package securitygroup
 import (
 	"slices"
 
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )

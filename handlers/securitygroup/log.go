@@ -8,9 +8,9 @@ import (
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
-	"kvnet/internal/connlog"
 	"kvnet/internal/dedup"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )

@@ -7,7 +7,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )

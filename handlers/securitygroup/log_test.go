@@ -9,8 +9,8 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/securitygroup"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 )
 

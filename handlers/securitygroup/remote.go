@@ -9,8 +9,8 @@ import (
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
 )

@@ -26,8 +26,8 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 )
 
 // logLine is a line of the connection log, without time and source port.

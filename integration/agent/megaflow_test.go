@@ -10,7 +10,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
-	"kvnet/internal/ovsbugs"
+	"kvnet/model/ovsbugs"
 )
 
 func TestStaleMegaflowsAreReportedUntilAnAgentPurgesThem(t *testing.T) {

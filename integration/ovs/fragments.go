@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"kvnet/internal/ovsbugs"
+	"kvnet/model/ovsbugs"
 )
 
 // LeaksFragments reports whether the switch has a version and a datapath that give fragments to other tenants.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"kvnet/internal/ovsbugs"
+	"kvnet/model/ovsbugs"
 )
 
 // Megaflows are the IPv4 flows that a datapath has cached, as dpctl/dump-flows prints them.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"strings"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 

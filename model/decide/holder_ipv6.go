@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 

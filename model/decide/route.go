@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"kvnet/internal/fieldtext"
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 

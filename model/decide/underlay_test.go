@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 

@@ -3,9 +3,9 @@ package decide
 import (
 	"cmp"
 
-	"kvnet/internal/uplinks"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/model/uplinks"
 )
 
 // UplinkChange names a patch port that leads to an uplink which has begun to work anew: by another interface or NIC, or after

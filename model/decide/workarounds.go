@@ -1,8 +1,8 @@
 package decide
 
 import (
-	"kvnet/internal/ovsbugs"
 	"kvnet/model"
+	"kvnet/model/ovsbugs"
 	"kvnet/model/state"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 )
 
 // This file feeds the address index, and answers from it who holds an address.

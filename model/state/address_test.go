@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 )
 
 func drawHolder(t *rapid.T) model.Object {

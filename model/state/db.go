@@ -9,8 +9,8 @@ import (
 
 	"github.com/cilium/statedb"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 )
 
 // DB holds the tables. Its zero value is not usable; see New.

@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 )
 
 // A host's conntrack knows a router of the node egress only by its address. So the hold-down of that address also names

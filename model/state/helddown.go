@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 )
 
 // This file says whom a hold-down keeps from its identifier, and holddown.go which writes cause one.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kvnet/internal/dedup"
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 )
 
 func segmentOf(n *model.Network) netid.ID {

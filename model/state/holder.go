@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 )
 
 // This file says which object holds a MAC or an address that several want.

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 )
 
 // AddressSpace returns the ids of the networks in which an address of n must be unique: n first, then the

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 )
 
 func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {

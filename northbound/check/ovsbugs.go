@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kvnet/internal/ovsbugs"
 	"kvnet/model"
+	"kvnet/model/ovsbugs"
 	"kvnet/northbound/api"
 	"kvnet/southbound/vswitch"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 )
 
 // This file checks that uplinks and physical switches carry the MTU of provider networks.

@@ -3,9 +3,9 @@ package check
 import (
 	"testing"
 
-	"kvnet/internal/uplinks"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/model/uplinks"
 )
 
 func TestAnUplinksReportedMTUIsChecked(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"kvnet/internal/quote"
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // This file words the remedies that depend on who owns an object. kvnet would undo an edit of what comes from Kubernetes.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/southbound/reconcile"
 )
 

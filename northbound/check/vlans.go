@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 )
 
 // filteredVLANs reports the VLAN networks whose frames a node's Linux bridge drops.

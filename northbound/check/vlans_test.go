@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 func TestTheRemedyForADroppedVLANFitsItsCause(t *testing.T) {

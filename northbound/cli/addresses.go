@@ -13,9 +13,9 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/internal/dedup"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"

@@ -8,8 +8,8 @@ import (
 
 	"kvnet/internal/document"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // The functions of this file fill in the fields that REST requires and a file leaves out. Only a network's

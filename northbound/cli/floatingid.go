@@ -8,8 +8,8 @@ import (
 
 	"kvnet/internal/document"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/defaults"
 )
 
 // This file chooses the id of a floating IP whose file gives none. The short id is the VM's name or the address, and

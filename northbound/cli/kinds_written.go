@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 

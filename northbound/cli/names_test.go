@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // commandsOn returns the commands that take the name of an object.

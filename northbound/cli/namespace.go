@@ -11,8 +11,8 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // Namespaced reports whether objects of the kind can belong to a namespace.

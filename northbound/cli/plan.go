@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // This file keeps a file from changing another tenant's object. Names are global, so a copy of a tenant's file may name one.

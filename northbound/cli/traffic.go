@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/internal/connlog"
 	"kvnet/internal/spelling"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/northbound/api"
 )
 

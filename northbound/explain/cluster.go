@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"kvnet/handlers"
-	"kvnet/internal/istio"
 	"kvnet/model"
+	"kvnet/model/istio"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/vmname"
 	"kvnet/southbound/flow"

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kvnet/handlers/securitygroup"
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kvnet/internal/istio"
 	"kvnet/model"
+	"kvnet/model/istio"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"

@@ -10,7 +10,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/vmport"

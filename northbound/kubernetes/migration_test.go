@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

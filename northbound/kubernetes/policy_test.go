@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"

@@ -9,7 +9,7 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/kubernetes/internal/source"

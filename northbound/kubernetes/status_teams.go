@@ -10,7 +10,7 @@ import (
 
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/internal/readiness"

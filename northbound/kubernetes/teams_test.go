@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

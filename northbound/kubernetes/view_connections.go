@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

@@ -11,9 +11,9 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/handlers"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/northbound/api"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"

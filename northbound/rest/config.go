@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/northbound/check"
 	"kvnet/northbound/rest/events"

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/northbound/rest/internal/view"
 )

@@ -9,10 +9,10 @@ import (
 
 	"github.com/gin-gonic/gin"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/defaults"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/rest/internal/view"
 )
 

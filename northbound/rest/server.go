@@ -16,11 +16,11 @@ import (
 	"github.com/gin-gonic/gin"
 	"golang.org/x/sync/singleflight"
 
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/check"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"

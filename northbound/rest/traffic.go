@@ -7,8 +7,8 @@ import (
 
 	"github.com/gin-gonic/gin"
 
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/northbound/api"
 )
 

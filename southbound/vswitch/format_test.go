@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"kvnet/internal/test/testsample"
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )

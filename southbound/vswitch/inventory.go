@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"kvnet/internal/externalids"
-	"kvnet/internal/ovsbugs"
 	"kvnet/model"
+	"kvnet/model/ovsbugs"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"kvnet/internal/externalids"
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 )
 
 // Bounds of what is read of an agent's report. A host may write anything there.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"kvnet/internal/externalids"
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/ovsdb"
 )

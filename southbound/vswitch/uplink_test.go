@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"kvnet/internal/externalids"
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 	"kvnet/southbound/openflow/ovstest"
 )
 

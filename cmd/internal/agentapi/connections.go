@@ -1,6 +1,6 @@
 package agentapi
 
-import "kvnet/internal/connlog"
+import "kvnet/model/connlog"
 
 const (
 	// ConnectionsPath takes a POST of a list of PortConnections. The agent sends it to all servers, because each may come

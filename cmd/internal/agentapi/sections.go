@@ -3,7 +3,7 @@ package agentapi
 import (
 	"cmp"
 
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 )
 
 // Sections are the optional parts of a line of NamesPath. Each replaces its former value as a whole. One that is nil stays

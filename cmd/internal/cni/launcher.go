@@ -12,8 +12,8 @@ import (
 
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/externalids"
-	"kvnet/internal/istio"
 	"kvnet/model"
+	"kvnet/model/istio"
 )
 
 // Interfaces of a launcher pod.

@@ -1,8 +1,8 @@
 package diagnosis
 
 import (
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
 )

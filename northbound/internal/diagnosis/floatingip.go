@@ -6,10 +6,10 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/defaults"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 

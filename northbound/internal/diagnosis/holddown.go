@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
 )

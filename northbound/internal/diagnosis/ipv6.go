@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/lint"
 )

@@ -3,8 +3,8 @@ package diagnosis
 import (
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 

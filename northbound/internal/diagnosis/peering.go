@@ -6,8 +6,8 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 )
 

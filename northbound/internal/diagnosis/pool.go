@@ -3,8 +3,8 @@ package diagnosis
 import (
 	"net/netip"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 )
 
 // FieldToWiden names the field that gives a network more addresses.

@@ -7,11 +7,11 @@ import (
 	"kvnet/handlers"
 	"kvnet/internal/dedup"
 	"kvnet/internal/fieldtext"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/defaults"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/internal/reserved"
 )

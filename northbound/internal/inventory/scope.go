@@ -7,9 +7,9 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // kinds are the kinds that are searched, in the order of results that match equally well.

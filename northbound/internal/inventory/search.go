@@ -9,9 +9,9 @@ import (
 
 	"kvnet/handlers/dns"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 )
 
 // Query selects objects. Empty fields match all.

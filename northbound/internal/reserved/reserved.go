@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 )
 
 // Ports returns the port with a MAC, or those of the VMs that are called NAME or NAMESPACE/NAME. If no VM has that

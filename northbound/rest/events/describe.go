@@ -9,10 +9,10 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/events"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/rest/internal/view"
 )
 

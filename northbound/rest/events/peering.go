@@ -3,8 +3,8 @@ package events
 import (
 	"iter"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 )
 

@@ -9,11 +9,11 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/connlog"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pki"
 	"kvnet/internal/test/testsample"
 	"kvnet/model"
+	"kvnet/model/connlog"
 )
 
 var settingsOfFormat1 = &agentapi.Settings{

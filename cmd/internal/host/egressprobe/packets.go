@@ -19,8 +19,8 @@ import (
 
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/uplinks"
 	"kvnet/model"
+	"kvnet/model/uplinks"
 )
 
 // ErrDetached says that the bridge is not connected to Open vSwitch yet, so no probe can enter it.

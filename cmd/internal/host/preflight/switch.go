@@ -14,8 +14,8 @@ import (
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/externalids"
-	"kvnet/internal/ovsbugs"
 	"kvnet/model"
+	"kvnet/model/ovsbugs"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/externalids"
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 // uplinks returns a result for each fault of an uplink, or one if it has none.

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 // portState is the spanning tree state of a Linux bridge's port. Without spanning tree, a port that is not disabled forwards.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvnet/internal/agent/ruleset"
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 // br_netfilter passes what a Linux bridge forwards through the host's conntrack and NAT. Tenants would

@@ -19,7 +19,7 @@ import (
 
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testns"
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 func filtersVLANs(link netlink.Link) bool {

@@ -7,7 +7,7 @@ import (
 
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testsample"
-	"kvnet/internal/uplinks"
+	"kvnet/model/uplinks"
 )
 
 // vlanFunctions change the VLANs of the NIC and of kvnet's port, and build their bridge.

@@ -11,8 +11,8 @@ import (
 	"unicode"
 
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 )
 

@@ -17,10 +17,10 @@ import (
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 )
 

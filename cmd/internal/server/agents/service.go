@@ -24,9 +24,9 @@ import (
 	"kvnet/cmd/internal/server/agents/moves"
 	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/handlers/dns"
-	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
+	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/southbound/bridges"
 )

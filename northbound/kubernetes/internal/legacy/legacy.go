@@ -9,9 +9,9 @@ import (
 	"fmt"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"
 )

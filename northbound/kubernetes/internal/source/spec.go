@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 

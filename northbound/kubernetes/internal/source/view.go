@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 

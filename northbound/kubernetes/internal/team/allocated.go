@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 )
 
 // AllocatedAnnotation records on an object what kvnet has chosen for it, so that backups of Kubernetes have that.

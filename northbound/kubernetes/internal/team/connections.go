@@ -6,9 +6,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"kvnet/internal/connlog"
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/connlog"
+	"kvnet/model/defaults"
 )
 
 // Connection is one that was denied, or that only a group with audit allowed.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // Consent is what the object of a router offers to peers, whether it is valid or not. The zero value offers nothing.

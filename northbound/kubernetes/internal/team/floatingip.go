@@ -6,7 +6,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/internal/diagnosis"
 )
 

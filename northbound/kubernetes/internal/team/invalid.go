@@ -10,7 +10,7 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // This file decides what an invalid object means. What is stored for it stays, but keeps following other objects: it

@@ -9,8 +9,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/diagnosis"
 )
 

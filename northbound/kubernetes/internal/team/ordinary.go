@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"kvnet/internal/istio"
 	"kvnet/model"
+	"kvnet/model/istio"
 	"kvnet/model/state"
 )
 

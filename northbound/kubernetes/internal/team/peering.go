@@ -9,9 +9,9 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/defaults"
 	"kvnet/northbound/internal/diagnosis"
 )
 

@@ -6,7 +6,7 @@ import (
 	"reflect"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/internal/diagnosis"
 )
 

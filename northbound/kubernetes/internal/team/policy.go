@@ -12,7 +12,7 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/internal/fields"
 )
 

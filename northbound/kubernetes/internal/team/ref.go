@@ -2,7 +2,7 @@ package team
 
 import (
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // Kind is a kind of Kubernetes object that is translated.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/lint"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // Shown is what the status of an object says that kvnet has chosen for it. Teams cannot write a status, so it counts for

@@ -8,11 +8,11 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/handlers/dns"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/defaults"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/defaults"
 )
 
 // This file computes what a team may see of the store: the statuses of the read-only kinds, and pool usage.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 // LostRestrictions names what an edit has removed from a selector or from a policy. To a merge patch, as of Helm's

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"kvnet/handlers"
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/internal/reserved"
 	"kvnet/northbound/kubernetes/internal/legacy"

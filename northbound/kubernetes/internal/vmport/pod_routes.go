@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"kvnet/internal/dedup"
-	"kvnet/internal/ipam"
 	"kvnet/model"
+	"kvnet/model/ipam"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )

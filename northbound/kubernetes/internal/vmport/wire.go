@@ -6,9 +6,9 @@ import (
 
 	"go4.org/netipx"
 
-	"kvnet/internal/ipam"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/ipam"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 )

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 )
 

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"kvnet/internal/dedup"
-	"kvnet/internal/netid"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 	"kvnet/southbound/reconcile/internal/switchsync"
 )

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"net/netip"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/southbound/flow"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 	"kvnet/southbound/reconcile/internal/switchsync"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"kvnet/internal/netid"
 	"kvnet/model"
+	"kvnet/model/netid"
 	"kvnet/model/state"
 	"kvnet/southbound/reconcile/internal/switchsync"
 )

@@ -21,9 +21,9 @@ import (
 
 	"kvnet/cmd/internal/host/bridgeconn"
 	"kvnet/handlers"
-	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/wire"

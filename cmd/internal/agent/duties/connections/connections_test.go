@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/handlers"
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/wire"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kvnet/handlers"
-	"kvnet/internal/connlog"
 	"kvnet/model"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )

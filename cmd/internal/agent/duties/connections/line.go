@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 )
 
 // The types in this file are the format of the log. Fields may be added, and none may change.

@@ -4,7 +4,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/handlers"
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kvnet/handlers"
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 )
 
 func sourcesWithRate(rate uint32) connlog.Sources {

@@ -9,8 +9,8 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/cmd/internal/host/conntrack"
-	"kvnet/internal/connlog"
 	"kvnet/internal/pause"
+	"kvnet/model/connlog"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvnet/cmd/internal/host/conntrack"
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 )
 
 func translationFrom(source string) conntrack.Translation {

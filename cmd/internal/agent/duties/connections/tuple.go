@@ -8,7 +8,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"kvnet/internal/connlog"
+	"kvnet/model/connlog"
 )
 
 var be = binary.BigEndian

@@ -7,7 +7,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/internal/externalids"
-	"kvnet/internal/ovsbugs"
+	"kvnet/model/ovsbugs"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/defaults"
+	"kvnet/model/defaults"
 )
 
 func TestASubnetIsCompletedOrRefused(t *testing.T) {
