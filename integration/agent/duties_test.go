@@ -15,8 +15,8 @@ import (
 	"kvnet/integration/internal/testagent"
 	"kvnet/integration/lab"
 	"kvnet/integration/server"
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 var recordAgent = flag.String("record-agent", "", "write what the agent of KVNET_BINARY shows to this `file`")

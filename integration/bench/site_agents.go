@@ -13,9 +13,9 @@ import (
 
 	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/server"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pki"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 // The servers' ports for nodes with an agent.

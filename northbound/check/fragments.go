@@ -3,8 +3,8 @@ package check
 import (
 	"fmt"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/flow"
 )
 

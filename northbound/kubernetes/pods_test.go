@@ -13,12 +13,12 @@ import (
 	"testing"
 
 	"kvnet/internal/dedup"
-	"kvnet/internal/externalids"
 	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/southbound/externalids"
 )
 
 // podLab plays the plugin and the OVSDB of the node w1.

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/model/state"
 	"kvnet/northbound/internal/diagnosis"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/vmport"
+	"kvnet/southbound/externalids"
 )
 
 // RefusalOf returns why an interface of a launcher pod must not be attached on a node, or "". It also tells the VM, by an

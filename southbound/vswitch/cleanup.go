@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"strconv"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/ovsdb"
 )

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/ovsbugs"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

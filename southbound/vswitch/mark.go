@@ -3,7 +3,7 @@ package vswitch
 import (
 	"maps"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

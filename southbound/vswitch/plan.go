@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"kvnet/internal/externalids"
 	"kvnet/southbound/bridges"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

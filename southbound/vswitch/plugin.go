@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

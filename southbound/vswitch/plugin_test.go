@@ -6,9 +6,9 @@ import (
 	"os"
 	"testing"
 
-	"kvnet/internal/externalids"
 	"kvnet/internal/test/testsample"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 
@@ -21,7 +21,7 @@ func TestTheLeaderReadsTheAddressesOfPodsInFormat1(t *testing.T) {
 	}
 	var samples []externalids.IPConfig
 	sample := func(name string) string {
-		text, err := os.ReadFile("../../internal/externalids/testdata/" + name)
+		text, err := os.ReadFile("../externalids/testdata/" + name)
 		check(err)
 		c, err := externalids.ParseIPConfig(string(text))
 		check(err)
@@ -60,7 +60,7 @@ func TestTheLeaderReadsTheAddressesOfPodsInFormat1(t *testing.T) {
 // A released plugin would take any value of kvnet-mac for its MAC, or ignore it if it has one of its own.
 func TestARefusalOfFormat1ComesInsteadOfTheMAC(t *testing.T) {
 	var want map[string]string
-	if err := json.Unmarshal(testsample.Read(t, "../../internal/externalids/testdata/format-1-mac-refusal.json"), &want); err != nil {
+	if err := json.Unmarshal(testsample.Read(t, "../externalids/testdata/format-1-mac-refusal.json"), &want); err != nil {
 		t.Fatal(err)
 	}
 	const intf = "kvdf61f2f8d2f0b"

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/southbound/bridges"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

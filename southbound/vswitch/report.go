@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/uplinks"
+	"kvnet/southbound/externalids"
 )
 
 // Bounds of what is read of an agent's report. A host may write anything there.

@@ -6,8 +6,8 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 // encryptionReport is zero without a valid public key. value returns a key of the agent's report.

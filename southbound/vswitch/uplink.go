@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/uplinks"
 	"kvnet/southbound/bridges"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/uplinks"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/openflow/ovstest"
 )
 

@@ -19,7 +19,7 @@ import (
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/cmd/internal/localswitch"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 	"kvnet/southbound/vswitch"
 )

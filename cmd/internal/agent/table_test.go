@@ -20,10 +20,10 @@ import (
 	"kvnet/cmd/internal/agent/feed"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pki"
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testns"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/openflow/ovstest"
 )
 

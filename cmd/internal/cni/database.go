@@ -8,8 +8,8 @@ import (
 
 	"github.com/containernetworking/cni/pkg/types"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

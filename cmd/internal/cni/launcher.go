@@ -11,9 +11,9 @@ import (
 	"go4.org/netipx"
 
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/istio"
+	"kvnet/southbound/externalids"
 )
 
 // Interfaces of a launcher pod.

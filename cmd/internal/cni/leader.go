@@ -14,7 +14,7 @@ import (
 
 	"github.com/containernetworking/cni/pkg/types"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
 
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 // assignMAC gives the container's interface the MAC of its VM's port, so that the guest has the same at each start.

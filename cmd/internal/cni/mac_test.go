@@ -49,7 +49,7 @@ func TestALauncherGetsTheMACThatTheLeaderSends(t *testing.T) {
 func TestALauncherFailsWithARefusalOfFormat1(t *testing.T) {
 	var ids map[string]string
 	w := newWorker(t)
-	w.must(json.Unmarshal(testsample.Read(t, "../../../internal/externalids/testdata/format-1-mac-refusal.json"), &ids))
+	w.must(json.Unmarshal(testsample.Read(t, "../../../southbound/externalids/testdata/format-1-mac-refusal.json"), &ids))
 	w.sh(leaderAssignsMACs)
 	for i, args := range []string{"", ";MAC=02:00:00:00:00:07"} {
 		c := w.newPod(fmt.Sprint("virt-launcher-", i))

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 // This file configures the interface of a pod that joins a network itself.

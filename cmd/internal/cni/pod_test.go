@@ -37,7 +37,7 @@ func (w *worker) podIn(name string) (c lab.CNICall, node *netns.NS) {
 
 // storedResponse returns the sample that has 10.10.0.5 and fd00:10::a0a:5.
 func (w *worker) storedResponse() string {
-	text, err := os.ReadFile("../../../internal/externalids/testdata/format-1-ip.json")
+	text, err := os.ReadFile("../../../southbound/externalids/testdata/format-1-ip.json")
 	w.must(err)
 	return strings.TrimSpace(string(text))
 }

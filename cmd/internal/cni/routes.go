@@ -14,7 +14,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 )
 
 // A pod responds through the interface that has the queried address. So each has a routing table, and a rule for its addresses.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/containernetworking/cni/pkg/types"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 )
 
 // maxWaiting bounds the plugins of a node that wait for longer than an ordinary start takes. After a power failure all

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"kvnet/internal/inactivity"
 	"kvnet/internal/pause"
+	"kvnet/southbound/openflow/oftest/inactivity"
 	"kvnet/southbound/openflow/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/preflight"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

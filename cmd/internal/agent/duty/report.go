@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"kvnet/cmd/internal/host/ovs"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 )
 
 // Table has all duties of an agent.

@@ -15,9 +15,9 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
+	"kvnet/southbound/externalids"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/uplink"
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/model/ovsbugs"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"kvnet/cmd/internal/host/uplink"
-	"kvnet/internal/externalids"
 	"kvnet/model/uplinks"
+	"kvnet/southbound/externalids"
 )
 
 // uplinks returns a result for each fault of an uplink, or one if it has none.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"kvnet/cluster/store"
-	"kvnet/internal/externalids"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
+	"kvnet/southbound/externalids"
 )
 
 // Response is the result of an ADD that waits.

@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -13,9 +13,9 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/host/firewall"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
 	"kvnet/internal/pki"
+	"kvnet/southbound/externalids"
 )
 
 var task = duty.Task{Name: "capture", Goal: "listen for captures"}

@@ -20,10 +20,10 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/cmd/internal/host/ovs"
-	"kvnet/internal/externalids"
 	"kvnet/internal/localdns"
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
+	"kvnet/southbound/externalids"
 )
 
 const (

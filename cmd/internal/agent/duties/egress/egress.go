@@ -20,8 +20,8 @@ import (
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"
-	"kvnet/internal/externalids"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 var (

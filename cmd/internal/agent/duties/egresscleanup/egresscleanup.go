@@ -15,8 +15,8 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/internal/agent/filter"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
+	"kvnet/southbound/externalids"
 )
 
 // settingsLag bounds how much later a server lists a new router than its rules pass packets.

@@ -13,7 +13,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 )
 
 var (

@@ -7,9 +7,9 @@ import (
 
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/host/ovs"
-	"kvnet/internal/externalids"
 	"kvnet/internal/test/testsample"
 	"kvnet/model"
+	"kvnet/southbound/externalids"
 )
 
 func TestAReleasedReportStaysUntilEncryptionIsOff(t *testing.T) {

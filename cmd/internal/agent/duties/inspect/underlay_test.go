@@ -10,9 +10,9 @@ import (
 
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/preflight"
-	"kvnet/internal/externalids"
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testns"
+	"kvnet/southbound/externalids"
 )
 
 func TestMain(m *testing.M) { testns.Main(m) }

@@ -10,7 +10,7 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/preflight"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

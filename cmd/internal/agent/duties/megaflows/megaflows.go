@@ -6,8 +6,8 @@ import (
 
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/host/ovs"
-	"kvnet/internal/externalids"
 	"kvnet/model/ovsbugs"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -16,8 +16,8 @@ import (
 	"kvnet/cmd/internal/agent/feed"
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
-	"kvnet/internal/externalids"
 	"kvnet/internal/pause"
+	"kvnet/southbound/externalids"
 )
 
 var task = duty.Task{Name: "migration", Goal: "copy the connections of a migrating VM"}

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cmd/internal/host/bridgeconn"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/wire"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 )
 
 // An uplink is reported while the agent has had to set it up flapLimit times within flapWindow. Once is normal after a boot.

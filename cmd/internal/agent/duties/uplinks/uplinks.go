@@ -14,7 +14,7 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/uplink"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 	"kvnet/southbound/ovsdb"
 )
 

@@ -14,7 +14,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
-	"kvnet/internal/externalids"
+	"kvnet/southbound/externalids"
 )
 
 // nearlyFull is the percentage from which a zone or a table is reported.
