@@ -75,7 +75,7 @@ func TestTheArchitecturePageQuotesRealRulesAndCode(t *testing.T) {
 		}
 		return text
 	}
-	originals := read("testdata/rules/*.txt") + read("internal/switching/port.go")
+	originals := read("testdata/rules/*.txt") + read("switching/port.go")
 	quotes := regexp.MustCompile(`(?m)^(table=|a\.output).*\n`).FindAllString(read("../docs/develop/architecture.md"), -1)
 	if len(quotes) == 0 {
 		t.Error("the page quotes nothing")

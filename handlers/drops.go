@@ -1,9 +1,9 @@
 package handlers
 
 import (
+	"kvnet/handlers/counted"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
-	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )

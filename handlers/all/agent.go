@@ -2,7 +2,7 @@ package all
 
 import (
 	"kvnet/handlers/dhcp"
-	"kvnet/handlers/internal/icmp"
+	"kvnet/handlers/icmp"
 	"kvnet/handlers/internal/offload"
 )
 

@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"kvnet/handlers"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/handlers/internal/shared"
 	"kvnet/internal/dedup"
-	"kvnet/internal/localdns"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/connlog"

@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kvnet/handlers/dns/localdns"
 	"kvnet/handlers/internal/handlertest"
-	"kvnet/internal/localdns"
 	"kvnet/model"
 	"kvnet/model/state"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/dedup"
-	"kvnet/internal/localdns"
 	"kvnet/model"
 	"kvnet/model/state"
 )

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/state"

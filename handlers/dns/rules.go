@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/localdns"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"

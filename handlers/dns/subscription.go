@@ -1,7 +1,7 @@
 package dns
 
 import (
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/pause"
 )
 

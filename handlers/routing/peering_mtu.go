@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/icmp"
 	"kvnet/handlers/internal/act"
-	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"

@@ -2,9 +2,9 @@ package securitygroup
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/counted"
 	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"

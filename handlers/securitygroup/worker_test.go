@@ -11,9 +11,9 @@ import (
 
 	"kvnet/handlers/guard"
 	"kvnet/handlers/internal/handlertest"
-	"kvnet/handlers/internal/switching"
 	"kvnet/handlers/pipeline"
 	"kvnet/handlers/securitygroup"
+	"kvnet/handlers/switching"
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 )
 
 const (

@@ -3,8 +3,8 @@ package traffic
 import (
 	"net/netip"
 
+	"kvnet/handlers/counted"
 	"kvnet/handlers/loadbalancer"
-	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/southbound/desired"

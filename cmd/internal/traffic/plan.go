@@ -5,7 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
-	"kvnet/internal/counted"
+	"kvnet/handlers/counted"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"

@@ -2,7 +2,7 @@ package traffic
 
 import (
 	"kvnet/handlers"
-	"kvnet/internal/counted"
+	"kvnet/handlers/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
 	"kvnet/northbound/effect"

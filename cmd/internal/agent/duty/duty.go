@@ -11,7 +11,7 @@ import (
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/southbound/ovsdb"
 )
 

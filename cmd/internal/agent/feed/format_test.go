@@ -9,7 +9,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/pki"
 	"kvnet/internal/test/testsample"
 	"kvnet/model"

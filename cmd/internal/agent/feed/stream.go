@@ -12,8 +12,8 @@ import (
 
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agentapi"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/jsonl"
-	"kvnet/internal/localdns"
 	"kvnet/internal/pause"
 )
 

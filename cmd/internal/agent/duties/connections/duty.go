@@ -20,7 +20,7 @@ import (
 	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/cmd/internal/host/ovs"
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
 	"kvnet/southbound/externalids"

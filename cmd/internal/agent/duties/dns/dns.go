@@ -11,7 +11,7 @@ import (
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/host/bridgeconn"
 	"kvnet/handlers/dns"
-	"kvnet/internal/localdns"
+	"kvnet/handlers/dns/localdns"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/openflow"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/handlers/internal/external"
+	"kvnet/handlers/external"
 	"kvnet/handlers/internal/handlertest"
 )
 

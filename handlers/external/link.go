@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"kvnet/handlers"
+	"kvnet/handlers/icmp"
 	"kvnet/handlers/internal/act"
-	"kvnet/handlers/internal/icmp"
 	"kvnet/handlers/internal/reg"
 	"kvnet/model"
 	"kvnet/model/state"

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/handlers/internal/external"
+	"kvnet/handlers/external"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
 )

@@ -4,9 +4,9 @@ package switching
 
 import (
 	"kvnet/handlers"
+	"kvnet/handlers/counted"
 	"kvnet/handlers/internal/rule"
 	"kvnet/handlers/internal/shared"
-	"kvnet/internal/counted"
 	"kvnet/model"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"

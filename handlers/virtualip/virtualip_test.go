@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kvnet/handlers/internal/handlertest"
-	"kvnet/handlers/internal/virtualip"
+	"kvnet/handlers/virtualip"
 	"kvnet/model"
 	"kvnet/southbound/packet"
 )

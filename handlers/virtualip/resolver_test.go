@@ -13,7 +13,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers/internal/handlertest"
-	"kvnet/handlers/internal/virtualip"
+	"kvnet/handlers/virtualip"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"

@@ -8,7 +8,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
-	"kvnet/handlers/internal/switching"
+	"kvnet/handlers/switching"
 	"kvnet/model"
 )
 
