@@ -112,7 +112,7 @@ release: ## Build a release in bin/release, and push its images and charts (REGI
 .PHONY: generate
 generate: go ## Regenerate API descriptions, CRDs and the manual's reference
 	$(GO) generate ./...
-	$(GO) test -vet=off ./internal/test/doctest ./internal/test/rulefields ./cmd/kvnet ./northbound/internal/diagnosis -run '^TestGenerated' -update
+	$(GO) test -vet=off ./internal/test/doctest ./internal/test/rulefields ./cmd/kvnet ./northbound/diagnosis -run '^TestGenerated' -update
 
 .PHONY: clean
 clean: ## Remove what the targets built, and the data of make run

@@ -69,7 +69,7 @@ func TestEveryCommandHasAnOperation(t *testing.T) {
 }
 
 func TestEveryPageHasAnOperation(t *testing.T) {
-	script, err := os.ReadFile("../../northbound/internal/statuspage/static/main.js")
+	script, err := os.ReadFile("../../northbound/rest/internal/statuspage/static/main.js")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"strings"
 
-	"kvnet/northbound/internal/fields"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/fields"
+	"kvnet/northbound/api/lint"
 )
 
 // blankRestrictions warns of the restricting fields that a body names without a value, as a template does for an unset

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 // failingClosed is implemented by types in which any field that is not read as it was meant may let traffic pass.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 // LiftedRestrictions warns of each field with the tag restricts that a stored object had and its next version lacks.

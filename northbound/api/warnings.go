@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/fields"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/fields"
+	"kvnet/northbound/api/lint"
 )
 
 // maxWarnings bounds the warnings about one body.

@@ -11,7 +11,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/slowreader"
+	"kvnet/northbound/api/slowreader"
 )
 
 // Capture writes the packets of a VM to a new file, or to s.Out if file is "-". All else goes to s.Err.

@@ -12,7 +12,7 @@ import (
 
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/machine"
+	"kvnet/northbound/diagnosis/machine"
 )
 
 // Check prints what is wrong and what to do. It fails if there is a problem.

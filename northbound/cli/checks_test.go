@@ -21,10 +21,10 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/fields"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/fields"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/diagnosis"
 )
 
 var update = flag.Bool("update", false, "write the recorded findings")

@@ -7,7 +7,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 // taggedColumns returns the headings and the cells of those fields of a REST body that have the tag wide.

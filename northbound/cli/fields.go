@@ -15,8 +15,8 @@ import (
 	"kvnet/internal/document"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/fields"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/fields"
+	"kvnet/northbound/api/lint"
 )
 
 // field describes a field of a REST body.

@@ -11,8 +11,8 @@ import (
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/lint"
 )
 
 var firewallPolicies = &Kind{

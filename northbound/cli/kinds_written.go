@@ -11,8 +11,8 @@ import (
 	"kvnet/model"
 	"kvnet/model/defaults"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/lint"
 )
 
 var networks = &Kind{

@@ -13,7 +13,7 @@ import (
 	"kvnet/internal/document"
 	"kvnet/internal/textfile/textfiletest"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 const (

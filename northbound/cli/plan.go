@@ -12,8 +12,8 @@ import (
 	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/lint"
 )
 
 // The results of apply and delete.

@@ -9,8 +9,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/fields"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/fields"
 )
 
 // These are valid as files and in REST. Each takes one more field.

@@ -9,7 +9,7 @@ import (
 	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
 )
 
 // Each template has a %s for a value.

@@ -12,8 +12,8 @@ import (
 	"kvnet/internal/document"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/fields"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/fields"
 )
 
 // store reads the objects of one kind from files, and writes them to a server.

@@ -13,8 +13,8 @@ import (
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/client"
-	"kvnet/northbound/internal/lint"
 )
 
 // DryRun says how far apply and delete go. With either kind of dry run they write nothing.

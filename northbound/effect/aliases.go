@@ -1,6 +1,6 @@
 package effect
 
-import "kvnet/northbound/internal/diagnosis"
+import "kvnet/northbound/diagnosis"
 
 // Warnings that many ports may have, for callers that summarise them.
 const (

@@ -16,8 +16,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/sourcetest"

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/record"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/vmport"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvnet/model/state"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/vmport"

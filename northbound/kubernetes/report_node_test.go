@@ -6,7 +6,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/diagnosis/readiness"
 )
 
 func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/model/state"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/queue"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/sourcetest"

@@ -15,7 +15,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/claim"
 	"kvnet/northbound/kubernetes/internal/record"
 	"kvnet/northbound/kubernetes/internal/source"

@@ -9,7 +9,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/diagnosis/readiness"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

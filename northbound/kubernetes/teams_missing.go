@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

@@ -13,7 +13,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/defaults"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

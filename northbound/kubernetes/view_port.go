@@ -9,7 +9,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

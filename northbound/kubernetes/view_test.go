@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kvnet/model/defaults"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

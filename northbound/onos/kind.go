@@ -10,7 +10,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/ipam"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
-	"kvnet/northbound/internal/reserved"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
 

@@ -16,7 +16,7 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 const apiConfigPath = nodePath + "/api-config"

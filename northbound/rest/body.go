@@ -9,8 +9,8 @@ import (
 	"kvnet/cluster/store"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 )
 
 // decodeBody reads the body of a request, and adds a Warning header for each part that it ignores or changes.

@@ -16,7 +16,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/vmname"
+	"kvnet/northbound/diagnosis/vmname"
 	"kvnet/northbound/rest/gate"
 )
 

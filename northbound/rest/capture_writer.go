@@ -14,7 +14,7 @@ import (
 	"kvnet/internal/jsonl"
 	"kvnet/internal/tcptimeout"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/slowreader"
+	"kvnet/northbound/api/slowreader"
 )
 
 const (

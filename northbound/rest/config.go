@@ -13,7 +13,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/connlog"
 	"kvnet/model/state"
-	"kvnet/northbound/check"
+	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"

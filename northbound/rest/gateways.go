@@ -12,7 +12,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/distribution"
+	"kvnet/northbound/diagnosis/distribution"
 )
 
 // gatewayView describes a gateway. floating are the floating IPs of its own VMs that it answers for.

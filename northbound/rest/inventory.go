@@ -9,8 +9,8 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/check"
-	"kvnet/northbound/internal/inventory"
+	"kvnet/northbound/diagnosis/check"
+	"kvnet/northbound/rest/internal/inventory"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 const nodesPath = nodePath + "/node"

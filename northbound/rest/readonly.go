@@ -10,9 +10,9 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/fields"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/fields"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/rest/internal/view"
 )
 

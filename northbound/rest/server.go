@@ -20,7 +20,7 @@ import (
 	"kvnet/model/connlog"
 	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/check"
+	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/rest/events"
 	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"

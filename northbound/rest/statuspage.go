@@ -9,7 +9,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/statuspage"
+	"kvnet/northbound/rest/internal/statuspage"
 )
 
 // statusPageRoutes need no credentials: the files hold no data. The page has its own sign-in form,

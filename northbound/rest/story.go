@@ -8,10 +8,10 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/check"
-	"kvnet/northbound/internal/describe"
-	"kvnet/northbound/internal/mactable"
-	"kvnet/northbound/internal/vmname"
+	"kvnet/northbound/diagnosis/check"
+	"kvnet/northbound/diagnosis/mactable"
+	"kvnet/northbound/diagnosis/vmname"
+	"kvnet/northbound/rest/internal/describe"
 	"kvnet/northbound/rest/internal/view"
 )
 

@@ -26,7 +26,7 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
 	"kvnet/model/state"
-	"kvnet/northbound/check"
+	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/rest"
 	"kvnet/northbound/rest/gate"
 	"kvnet/southbound/openflow"

@@ -8,7 +8,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/distribution"
+	"kvnet/northbound/diagnosis/distribution"
 )
 
 // distributionChanges returns the floating IPs whose distribution has changed with other objects. It is derived and not

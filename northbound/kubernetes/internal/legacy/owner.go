@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/effect"
-	"kvnet/northbound/internal/lint"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

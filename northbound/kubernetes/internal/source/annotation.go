@@ -11,7 +11,7 @@ import (
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
 )

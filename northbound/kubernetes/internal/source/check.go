@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
 )

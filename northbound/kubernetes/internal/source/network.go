@@ -11,7 +11,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 // NetworkAnnotation has the network of a NetworkAttachmentDefinition as JSON, with the fields of REST.

@@ -12,8 +12,8 @@ import (
 
 	"kvnet/internal/quote"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/kubeevent"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"

@@ -14,7 +14,7 @@ import (
 
 	"kvnet/internal/spelling"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/warning"
 )
 

@@ -13,8 +13,8 @@ import (
 	"kvnet/internal/spelling"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kvnet/model/state"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/warning"
 )
 

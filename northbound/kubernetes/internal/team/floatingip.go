@@ -7,7 +7,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/defaults"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 // target is what a floating IP leads to.

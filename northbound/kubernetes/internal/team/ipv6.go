@@ -11,7 +11,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 // autoPrefix is the cidr6 of a Network that wants a unique local prefix.

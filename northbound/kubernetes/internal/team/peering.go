@@ -12,7 +12,7 @@ import (
 	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 // written returns an entry of a Router in a namespace with the peer's stored name, and the key as the team wrote it.

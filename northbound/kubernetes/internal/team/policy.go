@@ -13,7 +13,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/defaults"
-	"kvnet/northbound/internal/fields"
+	"kvnet/northbound/api/fields"
 )
 
 // This file translates a FirewallPolicy. Package firewall decides which ports name it.

@@ -14,7 +14,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/defaults"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 // maxServicePorts bounds the rules of one Service on its gateway.

@@ -6,8 +6,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/defaults"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 )
 
 // closedTargetPort skips the load balancers of Services, which do not show who their clients are.

@@ -11,7 +11,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/defaults"
 	"kvnet/model/state"
-	"kvnet/northbound/internal/distribution"
+	"kvnet/northbound/diagnosis/distribution"
 )
 
 // The statuses are written as merge patches, in which null removes a field.

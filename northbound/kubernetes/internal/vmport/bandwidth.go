@@ -2,7 +2,7 @@ package vmport
 
 import (
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 )
 
 // bandwidthOf returns the limits of an interface's port. A guest in a network may only lower the network's.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/legacy"
 	"kvnet/northbound/kubernetes/internal/source"
 )

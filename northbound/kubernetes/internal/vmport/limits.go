@@ -8,7 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

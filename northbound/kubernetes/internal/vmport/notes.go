@@ -8,8 +8,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/readiness"
+	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/readiness"
 	"kvnet/northbound/kubernetes/internal/legacy"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"

@@ -5,7 +5,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )

@@ -7,7 +7,7 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/ipam"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/warning"
 )

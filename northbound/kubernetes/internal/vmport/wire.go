@@ -9,7 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/ipam"
-	"kvnet/northbound/internal/diagnosis"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/team"
 )
 

@@ -11,8 +11,8 @@ import (
 	"kvnet/internal/dedup"
 	"kvnet/internal/fieldtext"
 	"kvnet/model"
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 )
 
 // IgnoreAnnotation lists the advisory checks that the owner of an object has dealt with.

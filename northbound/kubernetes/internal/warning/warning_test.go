@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"kvnet/northbound/internal/diagnosis"
-	"kvnet/northbound/internal/lint"
+	"kvnet/northbound/api/lint"
+	"kvnet/northbound/diagnosis"
 )
 
 func TestOnlyAdvisoryChecksCanBeIgnored(t *testing.T) {
