@@ -23,7 +23,7 @@ import (
 	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/events"
 	restapi "kvnet/northbound/rest"
 	"kvnet/southbound/desired"
@@ -215,7 +215,7 @@ func (l *leader) store(objects ...model.Object) (w work) {
 	for _, c := range changes {
 		w.events += len(eventsOf(c))
 	}
-	w.warnings = len(strings.Join(effect.Warnings(snap, last(objects)), ""))
+	w.warnings = len(strings.Join(diagnosis.Warnings(snap, last(objects)), ""))
 	runtime.ReadMemStats(&after)
 	w.allocated = int(after.TotalAlloc - before.TotalAlloc)
 	return w

@@ -14,7 +14,7 @@ import (
 	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/model/state"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -190,7 +190,7 @@ func (l *addressLab) storeDuplicate() {
 	for _, u := range before {
 		l.duplicates[[2]string{mine.name, u.name}], l.seen["a duplicate of REST"] = true, true
 		// Within a network, routers, floating IPs and VIPs have warnings of their own, for the objects that are in use.
-		if warnings := fmt.Sprint(effect.Warnings(db, mine.object)); u.network != mine.network && !strings.Contains(warnings, " older ") {
+		if warnings := fmt.Sprint(diagnosis.Warnings(db, mine.object)); u.network != mine.network && !strings.Contains(warnings, " older ") {
 			l.fail("%s has the warnings %s beside %s", mine.name, warnings, u.name)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/reconcile"
 )
@@ -41,7 +41,7 @@ func (a adopter) Adopt(ctx context.Context, r rest.AdoptRequest) (out api.AdoptR
 	for _, v := range views {
 		out.Switches = append(out.Switches, adoptView(v))
 	}
-	out.Waiting, out.Warnings = waiting(a.s.db.Snapshot(), l, r), effect.OfAdoption(a.s.db.Snapshot())
+	out.Waiting, out.Warnings = waiting(a.s.db.Snapshot(), l, r), diagnosis.OfAdoption(a.s.db.Snapshot())
 	return out, nil
 }
 
@@ -59,7 +59,7 @@ func adoptView(v reconcile.AdoptView) api.AdoptView {
 
 // waiting lists whose rules are not whole yet.
 func waiting(db state.Snapshot, l *leading, r rest.AdoptRequest) (out []api.WaitingView) {
-	for _, w := range effect.NameSwitches(db, l.engine.Problems(reconcile.Filter{Switch: r.Switch})) {
+	for _, w := range diagnosis.NameSwitches(db, l.engine.Problems(reconcile.Filter{Switch: r.Switch})) {
 		out = append(out, api.WaitingView{Owner: string(w.Owner), For: w.Problem.Message})
 	}
 	return out

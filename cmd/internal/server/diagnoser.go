@@ -11,10 +11,10 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/diagnosis/explain"
 	"kvnet/northbound/diagnosis/traffic"
-	"kvnet/northbound/effect"
 	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/hosts"
 	"kvnet/southbound/openflow"
@@ -49,9 +49,9 @@ func (d diagnoser) RulesOf(kind model.Kind, key string) (api.FlowsReport, error)
 	}
 	rules, problems := l.engine.Object(all.CommonNamePart(kind, key), all.OwnersOf(kind, key))
 	if kind == model.KindPort {
-		return flowsReport(rules, effect.Waits(problems)), nil
+		return flowsReport(rules, diagnosis.Waits(problems)), nil
 	}
-	return flowsReport(rules, effect.Causes(d.s.db.Snapshot(), problems)), nil
+	return flowsReport(rules, diagnosis.Causes(d.s.db.Snapshot(), problems)), nil
 }
 
 func (d diagnoser) traffic(ctx context.Context, objects []model.Object) ([]api.Traffic, error) {

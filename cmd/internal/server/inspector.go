@@ -9,7 +9,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/rest"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/reconcile"
@@ -26,7 +26,7 @@ func (i inspector) Flows(q rest.FlowsQuery) (api.FlowsReport, error) {
 	f := reconcile.Filter{Switch: q.Switch, Owner: flow.Owner(q.Owner)}
 	rules, next := l.engine.RulesFrom(f, reconcile.Cursor{Switch: q.From.Switch, Owner: flow.Owner(q.From.Owner)}, q.Limit)
 	if next == nil {
-		return flowsReport(rules, effect.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
+		return flowsReport(rules, diagnosis.NameSwitches(i.s.db.Snapshot(), l.engine.Problems(f))), nil
 	}
 	page := flowsReport(rules, nil)
 	page.Continue = rest.FlowsCursor{Switch: next.Switch, Owner: string(next.Owner)}.Token()

@@ -14,7 +14,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/bridges"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -114,7 +114,7 @@ type checker struct {
 	portsByNode map[string][]*model.Port
 }
 
-func (c *checker) controls(d model.DPID) bool { return effect.Uncontrolled(c.DB.Switch(d)) == "" }
+func (c *checker) controls(d model.DPID) bool { return diagnosis.Uncontrolled(c.DB.Switch(d)) == "" }
 
 // on returns the remedy that is a command on a host.
 func on(host, format string, args ...any) string {

@@ -22,7 +22,6 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/diagnosis"
-	"kvnet/northbound/effect"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/openflow/ovstest"
@@ -150,7 +149,7 @@ func TestPortsThatWaitForTheSameThingAreOneFinding(t *testing.T) {
 	}
 	c := checkerOf(t, objects...)
 	stopped := noWorker("02:00:00:00:00:01")
-	c.allWaiting(effect.Waits(append(list, reconcile.OwnerProblem{Owner: "lb/web/member/10.0.0.1", Problem: stopped},
+	c.allWaiting(diagnosis.Waits(append(list, reconcile.OwnerProblem{Owner: "lb/web/member/10.0.0.1", Problem: stopped},
 		reconcile.OwnerProblem{Owner: "snat/r1/port/02:00:00:00:00:01", Problem: stopped}))) // no fault of the router
 	expect(t, c.rootCauses(), "warning waiting: bound to a worker | VM vm0, VM vm1, VM vm2, VM vm3 and 4 more",
 		"warning waiting: it does not exist | VM vm7, VM vm8")

@@ -8,7 +8,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 )
 
 // wanted returns those of some ports whose findings are wanted. includes tells of one port whether it is among them.
@@ -70,7 +70,7 @@ func (c *checker) physicalNetworks(hostname, network string) []string {
 	return handlers.UplinksOf(c.DB.View, hostname, network).Names
 }
 
-func vmName(p *model.Port) string { return model.Workload(effect.VMName(p)) }
+func vmName(p *model.Port) string { return model.Workload(diagnosis.VMName(p)) }
 
 func linkToVM(p *model.Port) api.Link { return api.LinkTo(model.RefOf(p), vmName(p)) }
 

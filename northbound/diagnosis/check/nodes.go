@@ -8,7 +8,7 @@ import (
 	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 )
 
 // nodes checks the control connections, bridges and uplinks of all nodes.
@@ -104,7 +104,7 @@ func (c *checker) takenOver(node string, uncontrolled []model.DPID) {
 	if sw.Foreign {
 		reclaim = "kvnet adopt --yes for all switches, or kvnet adopt --yes --switch " + sw.DPID.String()
 	}
-	c.outage(node, c.add(problem, "switch", some(names)+" of "+node, "another controller has taken it: "+effect.Uncontrolled(sw),
+	c.outage(node, c.add(problem, "switch", some(names)+" of "+node, "another controller has taken it: "+diagnosis.Uncontrolled(sw),
 		c.onSwitch(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))
 }
 

@@ -10,7 +10,6 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/diagnosis"
-	"kvnet/northbound/effect"
 	"kvnet/southbound/reconcile"
 )
 
@@ -123,7 +122,7 @@ func (c *checker) members(lb *model.LoadBalancer) {
 		c.addFor(skipped, "member", ref, "it has no healthCheck, so a dead member goes unnoticed and still gets connections",
 			"give it a healthCheck, or try each member with kvnet trace --live")
 	}
-	for _, p := range effect.DownMembers(c.DB, lb) {
+	for _, p := range diagnosis.DownMembers(c.DB, lb) {
 		f := c.addFor(problem, "member", ref, p.Message, "check that the VM runs, has this address and listens on it, or remove it from members: "+c.edit(ref)).
 			affectsObjects(api.LinkTo(ref, partOf(p)))
 		if port, ok := c.DB.Get(model.KindPort, p.Cause.Key).(*model.Port); ok {

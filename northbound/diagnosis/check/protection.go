@@ -10,7 +10,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 )
 
 // policy reports that port security or security groups don't apply to all ports.
@@ -92,7 +92,7 @@ func (c *checker) hasInterface(a handlers.Attachment) bool {
 	if !handlers.InterfacesKnown(c.DB.View, a.Worker) {
 		return !c.isUnread(a.Worker)
 	}
-	return slices.ContainsFunc(handlers.UnboundInterfacesOf(c.DB.View, a.Switch), func(i model.UnboundInterface) bool { return effect.Fits(a, i) })
+	return slices.ContainsFunc(handlers.UnboundInterfacesOf(c.DB.View, a.Switch), func(i model.UnboundInterface) bool { return diagnosis.Fits(a, i) })
 }
 
 // isUnread reports whether kvnet manages the bridges, and has yet to read a node's interfaces. With --manage-bridges=false there are no hosts.

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"kvnet/model"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
@@ -73,7 +73,7 @@ func (c *checker) strays() {
 	}
 }
 
-func (c *checker) name(d model.DPID) string { return effect.SwitchName(c.DB, c.bridges, d) }
+func (c *checker) name(d model.DPID) string { return diagnosis.SwitchName(c.DB, c.bridges, d) }
 
 // foreignRules checks whether a switch has rules of somebody else. Kvnet never removes them.
 func (c *checker) foreignRules(ctx context.Context, d model.DPID) {
@@ -86,7 +86,7 @@ func (c *checker) foreignRules(ctx context.Context, d model.DPID) {
 	count, first := 0, openflow.FlowQuery{Mask: ^uint64(0)}
 	err := s.EachFlow(ctx, openflow.FlowQuery{Table: 0xff}, func(rules iter.Seq[*openflow.FlowStats]) {
 		for r := range rules {
-			if r.Cookie&flow.CookieMask != flow.CookieMark && !tap.Owns(r.Cookie) && !effect.Learned(r.Table) {
+			if r.Cookie&flow.CookieMask != flow.CookieMark && !tap.Owns(r.Cookie) && !diagnosis.Learned(r.Table) {
 				if count++; count == 1 {
 					first.Table, first.Cookie = r.Table, r.Cookie
 				}

@@ -11,7 +11,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -118,7 +118,7 @@ func (f *fabric) whyNotRouted(l leg) string {
 			return fmt.Sprintf("floating IP %s waits until all gateways have removed the rules of its address's previous holder", fip.ID)
 		}
 		if asked == nil {
-			return cmp.Or(effect.Unused(f.DB, fip), fmt.Sprintf("floating IP %s is not associated with a VM or a load balancer", fip.ID))
+			return cmp.Or(diagnosis.Unused(f.DB, fip), fmt.Sprintf("floating IP %s is not associated with a VM or a load balancer", fip.ID))
 		}
 	}
 	if r := routerOutside(f.DB, p.Dst); r != nil && r.SNATIP() == p.Dst {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/tap"
@@ -62,7 +62,7 @@ func (f *fabric) read(b *trace.Bridge) error {
 	}
 	b.Rules, b.Groups = nil, map[uint32]flow.Group{}
 	for _, e := range rules {
-		if effect.Learned(e.Table) {
+		if diagnosis.Learned(e.Table) {
 			e = e.WithoutTimeouts()
 		}
 		r := trace.Rule{Rule: withLimit(e.Rule, meters), Owner: foreign}
@@ -74,7 +74,7 @@ func (f *fabric) read(b *trace.Bridge) error {
 			continue
 		case ok && withLimit(w.Rule, meters).SameEffect(r.Rule):
 			r.Owner, r.SharedWith = w.Owner, w.SharedWith
-		case effect.Learned(e.Table):
+		case diagnosis.Learned(e.Table):
 			r.Owner = learned
 		}
 		b.Rules = append(b.Rules, r)

@@ -12,8 +12,8 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/diagnosis/guest"
-	"kvnet/northbound/effect"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/tap"
 	"kvnet/southbound/trace"
@@ -189,7 +189,7 @@ func (f *fabric) watch(e exchange, x *tap.Experiment) (watch, error) {
 				}
 				p.hop = hop.Text
 			}
-			if why := effect.Uncontrolled(f.DB.Switch(s.Bridge.DPID)); why != "" {
+			if why := diagnosis.Uncontrolled(f.DB.Switch(s.Bridge.DPID)); why != "" {
 				return w, fmt.Errorf("%s: %s", bridgeName(s.Bridge), why)
 			}
 			taps := []flow.Rule{tapOf(s)}

@@ -10,8 +10,8 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/diagnosis/vmname"
-	"kvnet/northbound/effect"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/trace"
 )
@@ -87,7 +87,7 @@ func (f *fabric) noteSwitches(bridges []*trace.Bridge) {
 		blocked[v.DPID] = v.Blocked
 	}
 	for _, b := range bridges {
-		for _, why := range []string{effect.Uncontrolled(f.DB.Switch(b.DPID)), blocked[b.DPID], f.waitsAfterRestore(b)} {
+		for _, why := range []string{diagnosis.Uncontrolled(f.DB.Switch(b.DPID)), blocked[b.DPID], f.waitsAfterRestore(b)} {
 			if why != "" {
 				f.note("The rules on %s may be out of date: %s.", bridgeName(b), why)
 			}

@@ -7,7 +7,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/trace"
 )
@@ -148,7 +148,7 @@ func (f *fabric) blind(attachments []handlers.Attachment) (handlers.Attachment, 
 // unboundFor returns the names of the interfaces that an unbound port may be on.
 func (f *fabric) unboundFor(a handlers.Attachment) (names []string) {
 	for _, i := range handlers.UnboundInterfacesOf(f.DB.View, a.Switch) {
-		if effect.Fits(a, i) {
+		if diagnosis.Fits(a, i) {
 			names = append(names, i.Name)
 		}
 	}

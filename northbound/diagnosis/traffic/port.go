@@ -5,7 +5,7 @@ import (
 	"kvnet/handlers/counted"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/flow"
 )
 
@@ -17,7 +17,7 @@ var reasons = map[uint32]api.Drops{
 }
 
 func (p *plan) port(port *model.Port) {
-	p.out.Name = effect.VMName(port)
+	p.out.Name = diagnosis.VMName(port)
 	p.out.Drops = []api.Drops{portSecurity, groupEgress, groupIngress, noRoute, bandwidthEgress, bandwidthIngress, otherProtocol}
 	if p.db.Network(port.NetworkID).IsPlain() {
 		p.out.Drops = []api.Drops{bandwidthEgress, bandwidthIngress}

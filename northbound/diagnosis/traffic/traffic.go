@@ -15,7 +15,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 )
@@ -73,7 +73,7 @@ func (s Sources) readSwitches(ctx context.Context, readings map[model.DPID]readi
 	var g errgroup.Group
 	g.SetLimit(parallelSwitches)
 	for i, sw := range switches {
-		if session := s.Session(sw); session != nil && effect.Uncontrolled(s.DB.Switch(sw)) == "" {
+		if session := s.Session(sw); session != nil && diagnosis.Uncontrolled(s.DB.Switch(sw)) == "" {
 			g.Go(func() error {
 				ctx, cancel := context.WithTimeout(ctx, switchTimeout)
 				defer cancel()

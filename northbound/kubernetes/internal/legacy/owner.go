@@ -8,7 +8,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/northbound/api/lint"
-	"kvnet/northbound/effect"
+	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 
@@ -187,7 +187,7 @@ func NetworkConflicts(in source.Input, id string) error {
 	if n == nil {
 		return nil
 	}
-	if conflicts := effect.SegmentConflicts(db, n); len(conflicts) > 0 {
+	if conflicts := diagnosis.SegmentConflicts(db, n); len(conflicts) > 0 {
 		return errors.New(source.JoinFirst(conflicts))
 	}
 	return nil
