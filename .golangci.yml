@@ -59,7 +59,7 @@ linters:
             - pkg: kvnet/cluster
               desc: handlers read model/state, not the store
         client:
-          files: ["**/northbound/api/**", "**/northbound/client/**", "**/northbound/cli/**", "**/northbound/onos/**", "!$test"]
+          files: ["**/northbound/api/**", "**/northbound/client/**", "**/cli/**", "**/northbound/onos/**", "!$test"]
           deny:
             - pkg: kvnet/northbound/rest
               desc: the client does not import the server; shared types are in northbound/api

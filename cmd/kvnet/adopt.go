@@ -5,10 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/cli"
 	"kvnet/northbound/client"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/operands"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 )
 
 const filesHelp = "YAML or JSON file, directory of such files, or - for standard input; may be repeated"

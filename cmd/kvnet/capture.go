@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/northbound/api"
-	"kvnet/northbound/cli"
 )
 
 // captureFlags are those of `kvnet capture`.

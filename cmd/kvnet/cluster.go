@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/recovery"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 )
 
 func clusterCommand() *cobra.Command {

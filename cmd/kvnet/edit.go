@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 )
 
 func editCommand() *cobra.Command {

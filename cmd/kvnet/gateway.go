@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 )
 
 func gatewayCommand() *cobra.Command {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/operands"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 )
 
 const kindsHelp = `Kinds: nodes, networks, security-groups (sg), firewall-policies (fwp), routers, ports,

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 	"kvnet/northbound/client"
 )
 

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/contexts"
 	"kvnet/cmd/internal/operands"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/jsonpath"
-	"kvnet/northbound/cli"
 )
 
 // sessionCommand is a command that package cli carries out.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
-	"kvnet/northbound/cli"
 )
 
 func versionCommand() *cobra.Command {

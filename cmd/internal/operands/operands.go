@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/jsonpath"
-	"kvnet/northbound/cli"
 )
 
 // KindAndNames reads the arguments KIND [NAME...], or KIND/NAME... as -o name prints them.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvnet/cli"
 	"kvnet/cmd/internal/usage"
 	"kvnet/internal/spelling"
-	"kvnet/northbound/cli"
 	"kvnet/openapi"
 )
 

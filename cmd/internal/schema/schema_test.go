@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/northbound/cli"
+	"kvnet/cli"
 )
 
 func TestEveryKindThatAServerDescribesIsExplained(t *testing.T) {

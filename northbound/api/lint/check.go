@@ -44,7 +44,7 @@ type Check struct {
 	// Field is the REST path of the example's finding, and of any finding that names no field itself.
 	Field string
 	// Example has writes of the form KIND/NAME {FIELDS}, separated by "; ". The last one gets the finding.
-	// They change the site of northbound/cli/checks_test.go, and a new name copies the first object of its kind.
+	// They change the site of cli/checks_test.go, and a new name copies the first object of its kind.
 	Example string
 	// NotInKubernetes says why the check has no example in northbound/kubernetes/testdata/checks. It is not run for VMs then.
 	NotInKubernetes string

@@ -73,7 +73,7 @@ func sessionWithSelections(t *testing.T, h http.HandlerFunc) (Session, *strings.
 }
 
 func TestClientDoesNotDependOnTheServer(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "../client").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "../northbound/client").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
