@@ -38,10 +38,10 @@ linters:
             - pkg: github.com/osrg/gobgp
               desc: only cmd/internal/bgp speaks BGP
         client-go:
-          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/cmd/internal/agentapi/kube/**", "!**/integration/**"]
+          files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/agentapi/kube/**", "!**/integration/**"]
           deny:
             - pkg: k8s.io/client-go
-              desc: only northbound/kubernetes and cmd/internal/agentapi/kube talk to Kubernetes
+              desc: only northbound/kubernetes and agentapi/kube talk to Kubernetes
         southbound:
           files: ["**/southbound/**", "!$test"]
           deny:
@@ -85,12 +85,12 @@ linters:
             - pkg: kvnet/cmd/internal/agent/
               desc: the agent uses cmd/internal/host, not the reverse
         node:
-          files: ["**/cmd/internal/server/**", "**/cmd/internal/agentapi/**"]
+          files: ["**/cmd/internal/server/**", "**/agentapi/**"]
           deny:
             - pkg: kvnet/cmd/internal/agent$
-              desc: servers and agents share only cmd/internal/agentapi
+              desc: servers and agents share only agentapi
             - pkg: kvnet/cmd/internal/agent/
-              desc: servers and agents share only cmd/internal/agentapi
+              desc: servers and agents share only agentapi
             - pkg: kvnet/cmd/internal/host
               desc: a server does not change its host
             - pkg: kvnet/internal/agent

@@ -15,14 +15,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cluster/gossip"
 	"kvnet/cmd/internal/agent"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/datadir"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/cmd/internal/settings"
 	"kvnet/cmd/internal/usage"
-	"kvnet/internal/pki"
 	"kvnet/model"
 )
 

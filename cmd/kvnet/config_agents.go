@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/agentapi"
+	"kvnet/agentapi/kube"
 )
 
 const (

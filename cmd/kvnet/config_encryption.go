@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 func (c *serverFlags) encryptionFlags(f *pflag.FlagSet) {

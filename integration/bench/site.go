@@ -15,12 +15,12 @@ import (
 	"slices"
 	"sync"
 
+	"kvnet/agentapi/pki"
 	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/server"
-	"kvnet/internal/pki"
 )
 
 // site is real servers with switches that this process simulates.

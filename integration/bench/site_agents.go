@@ -11,9 +11,9 @@ import (
 	"os"
 	"time"
 
+	"kvnet/agentapi/pki"
 	"kvnet/integration/bench/internal/sim"
 	"kvnet/integration/server"
-	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/southbound/externalids"
 )

@@ -5,9 +5,9 @@ import (
 	"os"
 	"slices"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/feed"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/firewall"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/preflight"

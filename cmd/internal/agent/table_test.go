@@ -16,11 +16,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/feed"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/pki"
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testns"
 	"kvnet/southbound/externalids"

@@ -10,12 +10,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/kube"
+	"kvnet/agentapi/pki"
 	"kvnet/cluster/gossip"
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/cmd/internal/agentapi/kube"
 	"kvnet/cmd/internal/server/agents"
 	"kvnet/internal/pause"
-	"kvnet/internal/pki"
 	"kvnet/southbound/ovsdb"
 )
 

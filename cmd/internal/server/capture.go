@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/server/agents"
 	"kvnet/internal/jsonl"
 	"kvnet/model"

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"kvnet/agentapi/pki"
 	"kvnet/internal/pause"
-	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/handlers/dns/localdns"
 	"kvnet/southbound/ovsdb"

@@ -10,9 +10,9 @@ import (
 	"fmt"
 	"net/http"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/pki"
 )
 
 // enrol gets a certificate for a new key: with the present certificate if that renews itself,

@@ -18,9 +18,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/pki"
 )
 
 const (

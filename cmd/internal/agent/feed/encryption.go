@@ -5,7 +5,7 @@ import (
 	"maps"
 	"net/netip"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/model"
 )
 

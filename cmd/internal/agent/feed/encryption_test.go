@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/model"
 )
 

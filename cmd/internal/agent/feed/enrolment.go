@@ -12,11 +12,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
-	"kvnet/internal/pki"
 	"kvnet/southbound/externalids"
 )
 

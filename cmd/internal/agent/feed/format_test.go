@@ -6,11 +6,11 @@ import (
 	"reflect"
 	"testing"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/handlers/dns/localdns"
-	"kvnet/internal/pki"
 	"kvnet/internal/test/testsample"
 	"kvnet/model"
 	"kvnet/model/connlog"

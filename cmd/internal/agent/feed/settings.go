@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 )
 
 const settingsFile = "settings.json"

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/cmd/internal/agentapi/kube"
-	"kvnet/internal/pki"
+	"kvnet/agentapi/kube"
+	"kvnet/agentapi/pki"
 	"kvnet/internal/textfile"
 )
 

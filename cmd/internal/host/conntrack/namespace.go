@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 // The percentages of a table from which namespaces are blocked. The largest goes first, so that it costs the others nothing.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/internal/agent/filter"
 )
 

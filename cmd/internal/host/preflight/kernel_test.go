@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 func TestKernelVersion(t *testing.T) {

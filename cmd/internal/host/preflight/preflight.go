@@ -11,7 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/host/firewall"
 	"kvnet/cmd/internal/host/uplink"
 	"kvnet/southbound/ovsdb"

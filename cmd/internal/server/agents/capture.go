@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/internal/jsonl"
 	"kvnet/northbound/api"
 )

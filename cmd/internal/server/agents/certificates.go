@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/agentapi"
+	"kvnet/agentapi/kube"
+	"kvnet/agentapi/pki"
 	"kvnet/internal/hostport"
-	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/model/state"
 )

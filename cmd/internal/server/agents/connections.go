@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/model"
 	"kvnet/model/connlog"
 	"kvnet/model/state"

@@ -3,7 +3,7 @@ package agents
 import (
 	"net/netip"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/model"
 	"kvnet/model/state"

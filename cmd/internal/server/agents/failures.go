@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/cluster/leader"
 	"kvnet/cluster/store"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
-	"kvnet/internal/pki"
 	"kvnet/model"
 	"kvnet/model/connlog"
 	"kvnet/model/state"

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
-	"kvnet/internal/pki"
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"

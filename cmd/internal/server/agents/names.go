@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/internal/jsonl"
 )
 

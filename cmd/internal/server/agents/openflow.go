@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/internal/pki"
+	"kvnet/agentapi/pki"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/openflow"

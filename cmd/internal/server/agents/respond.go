@@ -1,7 +1,7 @@
 package agents
 
 import (
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/cmd/internal/agentapi/kube"
+	"kvnet/agentapi/kube"
 	"kvnet/model"
 	"kvnet/model/state"
 )

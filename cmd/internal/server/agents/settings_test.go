@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/model"
 )
 

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvnet/agentapi/pki"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/statedir"
 	"kvnet/cmd/internal/host/firewall"
 	"kvnet/internal/pause"
-	"kvnet/internal/pki"
 	"kvnet/southbound/externalids"
 )
 

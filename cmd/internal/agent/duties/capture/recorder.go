@@ -10,7 +10,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"github.com/gopacket/gopacket/pcapgo"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/northbound/api"
 	"kvnet/southbound/ovsdb"
 )

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
+	"kvnet/agentapi/pki"
 	"kvnet/internal/jsonl"
-	"kvnet/internal/pki"
 	"kvnet/internal/tcptimeout"
 	"kvnet/northbound/api"
 	"kvnet/southbound/ovsdb"

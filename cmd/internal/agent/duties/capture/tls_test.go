@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"kvnet/internal/pki"
+	"kvnet/agentapi/pki"
 )
 
 func TestEvenAServerNeedsTLS13(t *testing.T) {

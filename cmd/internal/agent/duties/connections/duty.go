@@ -15,9 +15,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/feed"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/handlers/dns/localdns"

@@ -10,7 +10,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/handlers"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/cmd/internal/host/firewall"
 	"kvnet/cmd/internal/host/uplink"

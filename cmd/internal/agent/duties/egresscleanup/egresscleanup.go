@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/pause"

@@ -11,7 +11,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 const (

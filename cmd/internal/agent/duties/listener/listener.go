@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/feed"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/preflight"
 	"kvnet/internal/pause"

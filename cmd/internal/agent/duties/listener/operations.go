@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/statedir"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/ovs"
 	"kvnet/cmd/internal/host/preflight"
 	"kvnet/southbound/externalids"

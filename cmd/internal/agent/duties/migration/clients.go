@@ -5,7 +5,7 @@ import (
 
 	"go4.org/netipx"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 )
 

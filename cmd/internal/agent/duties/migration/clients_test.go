@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 // memberMove is that of a member that may use any address of its network. The VMs with 2 and 3 are settled, and 9 is the VIP.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testns"

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
 	"kvnet/cmd/internal/agent/feed"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/internal/pause"
 	"kvnet/southbound/externalids"

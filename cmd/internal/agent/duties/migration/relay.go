@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/feed"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/internal/pause"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/preflight"
 	"kvnet/internal/agent/filter"
 	"kvnet/internal/agent/ruleset"

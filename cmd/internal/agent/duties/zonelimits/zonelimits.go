@@ -11,8 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/agent/duty"
-	"kvnet/cmd/internal/agentapi"
 	"kvnet/cmd/internal/host/conntrack"
 	"kvnet/southbound/externalids"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/handlers"
 	"kvnet/model"

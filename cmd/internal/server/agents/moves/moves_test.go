@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/model"
 	"kvnet/model/state"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/handlers/securitygroup"

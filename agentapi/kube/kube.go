@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"kvnet/cmd/internal/agentapi"
+	"kvnet/agentapi"
 )
 
 const (
