@@ -73,25 +73,25 @@ linters:
             - pkg: kvnet/cmd/internal/server
               desc: cmd/internal/server wires the other packages, and only main imports it
         duties:
-          files: ["**/cmd/internal/agent/*/**"]
+          files: ["**/agent/*/**"]
           deny:
-            - pkg: kvnet/cmd/internal/agent/duties
+            - pkg: kvnet/agent/duties
               desc: only the table imports a duty; what duties share is an argument
         host:
-          files: ["**/cmd/internal/host/**"]
+          files: ["**/agent/host/**"]
           deny:
-            - pkg: kvnet/cmd/internal/agent$
-              desc: the agent uses cmd/internal/host, not the reverse
-            - pkg: kvnet/cmd/internal/agent/
-              desc: the agent uses cmd/internal/host, not the reverse
+            - pkg: kvnet/agent$
+              desc: the agent uses agent/host, not the reverse
+            - pkg: kvnet/agent/
+              desc: the agent uses agent/host, not the reverse
         node:
           files: ["**/cmd/internal/server/**", "**/agentapi/**"]
           deny:
-            - pkg: kvnet/cmd/internal/agent$
+            - pkg: kvnet/agent$
               desc: servers and agents share only agentapi
-            - pkg: kvnet/cmd/internal/agent/
+            - pkg: kvnet/agent/
               desc: servers and agents share only agentapi
-            - pkg: kvnet/cmd/internal/host
+            - pkg: kvnet/agent/host
               desc: a server does not change its host
             - pkg: kvnet/internal/agent
               desc: a server does not change its host

@@ -144,7 +144,7 @@ test: root deps ## Run those and the quick tests with real switches (PACKAGES=./
 
 # The longest package comes first.
 SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation changes lan) ./handlers/securitygroup \
-	./cmd/internal/agent/duties/encryption ./cmd/internal/host/uplink
+	./agent/duties/encryption ./agent/host/uplink
 # Debian's own releases mishandle fragments in userspace, so these run on the image's userspace datapath too.
 FRAGMENT_TESTS := FragmentsStayWithTheirTenant ClientsThatStopReading
 

@@ -93,7 +93,7 @@ QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeE
 
 .PHONY: test-shipped-quick
 test-shipped-quick: shipped
-	@$(TEST) shipped ./cmd/internal/agent/duties/encryption -short $(TESTFLAGS)
+	@$(TEST) shipped ./agent/duties/encryption -short $(TESTFLAGS)
 	@$(TEST) shipped '$(addprefix ./integration/,agent tenants isolation)' -short $(call select,$(QUICK_SHIPPED)) $(TESTFLAGS)
 	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_SHIPPED)))
 
@@ -220,7 +220,7 @@ release-qemu: qemu-nodes
 release-modules: export MACHINE := qemu
 release-modules: qemu firewalls
 	@.ci/deps ipvsadm
-	@KERNEL_SETUP='modprobe -a br_netfilter bonding 8021q macvlan tun' $(TEST) shipped ./cmd/internal/host/uplink $(LONG)
+	@KERNEL_SETUP='modprobe -a br_netfilter bonding 8021q macvlan tun' $(TEST) shipped ./agent/host/uplink $(LONG)
 	@set -e; for suite in '' bullseye; do KERNEL_SUITE=$$suite KERNEL_SETUP='modprobe -a br_netfilter ip_vs ip_vs_rr' \
 		$(TEST) shipped ./integration/agent $(call select,Filter) $(LONG); done
 	@$(TEST) shipped ./integration/agent -firewalls $(call select,BesideAFirewall/ufw) $(LONG)

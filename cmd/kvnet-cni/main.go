@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"kvnet/cmd/internal/cni"
+	"kvnet/agent/cni"
 )
 
 func main() {

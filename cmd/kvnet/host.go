@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"kvnet/cmd/internal/rollback"
+	"kvnet/agent/rollback"
 	"kvnet/cmd/internal/usage"
 )
 

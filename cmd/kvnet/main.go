@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvnet/cmd/internal/cni"
+	"kvnet/agent/cni"
 	"kvnet/cmd/internal/contexts"
 	"kvnet/cmd/internal/schema"
 	"kvnet/cmd/internal/settings"

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"kvnet/cmd/internal/agent"
-	"kvnet/cmd/internal/localswitch"
+	"kvnet/agent"
+	"kvnet/agent/localswitch"
 	"kvnet/cmd/internal/usage"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"kvnet/agent/host/filter"
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/internal/agent/filter"
 	"kvnet/internal/test/testenv"
 )
 

@@ -62,7 +62,7 @@ func (s sample) settle(want []bridges.Bridge) {
 }
 
 func TestTheLeaderReadsADatabaseOfFormat1(t *testing.T) {
-	s := openSample(t, "../../cmd/internal/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
+	s := openSample(t, "../../agent/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
 	want := []Interface{{
 		Name: "kvdf61f2f8d2f0b", Bridge: "br-int", Switch: 0x0a614955, Number: 3, Plugin: true,
 		ID:             "3d2e24c2-8563-47c6-a874-075702d63a77/poda08a0fcbdea",

@@ -43,7 +43,7 @@ func TestTheLeaderReadsTheAddressesOfPodsInFormat1(t *testing.T) {
 		if response != "" {
 			ids["kvnet-ip"] = response
 		}
-		s, err := ovsdb.DialUnix(t.Context(), testsample.ServeDatabase(t, "../../cmd/internal/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup"))
+		s, err := ovsdb.DialUnix(t.Context(), testsample.ServeDatabase(t, "../../agent/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup"))
 		check(err)
 		_, err = s.Transact(t.Context(), ovsdb.Mutate(tableInterface, []ovsdb.Mutation{insertIDs(ids)}))
 		check(err)
@@ -64,7 +64,7 @@ func TestARefusalOfFormat1ComesInsteadOfTheMAC(t *testing.T) {
 		t.Fatal(err)
 	}
 	const intf = "kvdf61f2f8d2f0b"
-	s := openSample(t, "../../cmd/internal/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
+	s := openSample(t, "../../agent/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
 	s.transact(ovsdb.Mutate(tableInterface, []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of("kvnet-mac")}}))
 	for _, step := range []struct {
 		name, reason   string
