@@ -33,10 +33,10 @@ linters:
             - pkg: github.com/gin-gonic/gin
               desc: only northbound/rest knows the web framework
         gobgp:
-          files: ["!**/cmd/internal/bgp/**"]
+          files: ["!**/server/bgp/**"]
           deny:
             - pkg: github.com/osrg/gobgp
-              desc: only cmd/internal/bgp speaks BGP
+              desc: only server/bgp speaks BGP
         client-go:
           files: ["!**/northbound/kubernetes/**", "!**/internal/jsonpath/**", "!**/agentapi/kube/**", "!**/integration/**"]
           deny:
@@ -68,10 +68,10 @@ linters:
             - pkg: kvnet/cluster
               desc: the client does not import the server
         server:
-          files: ["!**/cmd/kvnet/**", "!**/cmd/internal/server/**", "!$test"]
+          files: ["!**/cmd/kvnet/**", "!**/server/**", "!$test"]
           deny:
-            - pkg: kvnet/cmd/internal/server
-              desc: cmd/internal/server wires the other packages, and only main imports it
+            - pkg: kvnet/server
+              desc: server wires the other packages, and only main imports it
         duties:
           files: ["**/agent/*/**"]
           deny:
@@ -85,7 +85,7 @@ linters:
             - pkg: kvnet/agent/
               desc: the agent uses agent/host, not the reverse
         node:
-          files: ["**/cmd/internal/server/**", "**/agentapi/**"]
+          files: ["**/server/**", "**/agentapi/**"]
           deny:
             - pkg: kvnet/agent$
               desc: servers and agents share only agentapi

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"kvnet/cmd/internal/bgp"
 	"kvnet/cmd/internal/settings"
+	"kvnet/server/bgp"
 )
 
 func (c *serverFlags) bgpFlags(f *pflag.FlagSet) {

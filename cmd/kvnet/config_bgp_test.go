@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/cmd/internal/bgp"
+	"kvnet/server/bgp"
 )
 
 func TestBGPMeansTheSameInAFileAsInTheFlag(t *testing.T) {

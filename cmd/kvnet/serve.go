@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvnet/cluster/leader"
-	"kvnet/cmd/internal/server"
 	"kvnet/cmd/internal/usage"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/server"
 )
 
 func serverCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvnet/cmd/internal/server/servertest"
+	"kvnet/server/servertest"
 	"kvnet/southbound/openflow/oftest"
 )
 

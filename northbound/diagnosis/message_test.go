@@ -14,9 +14,9 @@ import (
 
 // readsForeignMessages are the files that have only a text to go by.
 var readsForeignMessages = map[string]string{
-	"cluster/etcd/enginelog.go":      "etcd's log entries have no codes",
-	"northbound/client/objects.go":   "ONOS's response to the deletion of a missing network is a plain 400",
-	"cmd/internal/bgp/failurelog.go": "GoBGP says only in its log why a connection fails",
+	"cluster/etcd/enginelog.go":    "etcd's log entries have no codes",
+	"northbound/client/objects.go": "ONOS's response to the deletion of a missing network is a plain 400",
+	"server/bgp/failurelog.go":     "GoBGP says only in its log why a connection fails",
 }
 
 var searchesText = regexp.MustCompile(`^strings\.(Contains|Has|Cut|Index|EqualFold)|\.(Match|Find)\w*String`)

@@ -24,7 +24,7 @@ func TestEveryTestThatCanStartAServerIsConfined(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers := []string{"kvnet/integration/server", "kvnet/cmd/internal/server", "kvnet/northbound/kubernetes"}
+	servers := []string{"kvnet/integration/server", "kvnet/server", "kvnet/northbound/kubernetes"}
 	found := 0
 	for line := range strings.Lines(string(out)) {
 		program, imports, _ := strings.Cut(line, "|")

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/cluster/node"
-	"kvnet/cmd/internal/server/servertest"
+	"kvnet/server/servertest"
 )
 
 // start runs a server with its metrics in registry until the test ends.

@@ -14,8 +14,8 @@ import (
 	"kvnet/agentapi/kube"
 	"kvnet/agentapi/pki"
 	"kvnet/cluster/gossip"
-	"kvnet/cmd/internal/server/agents"
 	"kvnet/internal/pause"
+	"kvnet/server/agents"
 	"kvnet/southbound/ovsdb"
 )
 

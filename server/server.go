@@ -20,8 +20,6 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/node"
-	"kvnet/cmd/internal/bgp"
-	"kvnet/cmd/internal/overload"
 	"kvnet/handlers/all"
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
@@ -29,6 +27,8 @@ import (
 	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/rest"
 	"kvnet/northbound/rest/gate"
+	"kvnet/server/bgp"
+	"kvnet/server/overload"
 	"kvnet/southbound/openflow"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/stats"

@@ -22,12 +22,12 @@ import (
 	"kvnet/agentapi"
 	"kvnet/agentapi/kube"
 	"kvnet/agentapi/pki"
-	"kvnet/cmd/internal/server/agents/moves"
-	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/handlers/dns"
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
 	"kvnet/model/state"
+	"kvnet/server/agents/moves"
+	"kvnet/server/agents/tracker"
 	"kvnet/southbound/bridges"
 )
 

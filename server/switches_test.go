@@ -13,8 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvnet/cmd/internal/server/servertest"
 	"kvnet/internal/test/tlstest"
+	"kvnet/server/servertest"
 	"kvnet/southbound/openflow/oftest"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"kvnet/agentapi"
-	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/server/agents/tracker"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"kvnet/agentapi"
-	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/server/agents/tracker"
 )
 
 func TestANodeGetsItsZonesInAdvanceAndIsWokenForNoOthers(t *testing.T) {

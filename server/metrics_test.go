@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"kvnet/cmd/internal/server/servertest"
+	"kvnet/server/servertest"
 	"kvnet/southbound/stats"
 )
 
@@ -38,7 +38,7 @@ func TestThePageOfMetricsNamesThemAll(t *testing.T) {
 			published[m[1]] = true
 		}
 	}
-	text, err := os.ReadFile("../../../docs/reference/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

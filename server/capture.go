@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"kvnet/agentapi"
-	"kvnet/cmd/internal/server/agents"
 	"kvnet/internal/jsonl"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/rest"
+	"kvnet/server/agents"
 )
 
 // hostReportTimeout leaves time to dial the agent before the client gives up.

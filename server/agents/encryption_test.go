@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"kvnet/agentapi"
-	"kvnet/cmd/internal/server/agents/tracker"
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/server/agents/tracker"
 )
 
 func TestAgentsGetAKeyOnlyWhileItsNodeIsConfirmed(t *testing.T) {

@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvnet/cmd/internal/overload"
+	"kvnet/server/overload"
 )
 
 // loadCounters needs an open store.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"kvnet/cluster/gossip"
-	"kvnet/cmd/internal/bgp"
 	"kvnet/model/state"
+	"kvnet/server/bgp"
 )
 
 const catchUpTimeout = 5 * time.Second
