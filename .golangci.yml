@@ -33,7 +33,7 @@ linters:
             - pkg: github.com/gin-gonic/gin
               desc: only northbound/rest knows the web framework
         gobgp:
-          files: ["!**/server/bgp/**"]
+          files: ["!${base-path}/server/bgp/**"]
           deny:
             - pkg: github.com/osrg/gobgp
               desc: only server/bgp speaks BGP
@@ -42,24 +42,89 @@ linters:
           deny:
             - pkg: k8s.io/client-go
               desc: only northbound/kubernetes and agentapi/kube talk to Kubernetes
-        southbound:
-          files: ["**/southbound/**", "!$test"]
+        # A folder imports only itself and the folders in lower rows. Paths are prefixes, so kvnet/agent includes kvnet/agentapi.
+        cmd:
+          files: ["${base-path}/cmd/**", "!$test"]
           deny:
-            - pkg: kvnet/handlers
-              desc: the contract between handlers and the southbound is in southbound/desired
-            - pkg: kvnet/northbound
-              desc: data flows from the northbound to the southbound
-            - pkg: kvnet/cluster
-              desc: the southbound reads model/state, not the store
+            - pkg: kvnet/integration
+              desc: no program imports the labs
+            - pkg: kvnet/deploy
+              desc: no program imports the tools that package it
+        server:
+          files: ["${base-path}/server/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/server, kvnet/agentapi, kvnet/northbound, kvnet/handlers, kvnet/cluster, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: &other-folders
+            - pkg: kvnet/
+              desc: a folder imports only the folders below it in docs/develop/architecture.md
+        agent:
+          files: ["${base-path}/agent/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/agent, kvnet/northbound, kvnet/handlers, kvnet/cluster, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        cli:
+          files: ["${base-path}/cli/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/cli, kvnet/agentapi, kvnet/northbound, kvnet/handlers, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        agentapi:
+          files: ["${base-path}/agentapi/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/agentapi, kvnet/northbound, kvnet/handlers, kvnet/cluster, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        northbound:
+          files: ["${base-path}/northbound/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/northbound, kvnet/handlers, kvnet/cluster, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
         handlers:
-          files: ["**/handlers/**", "!$test"]
+          files: ["${base-path}/handlers/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/handlers, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        cluster:
+          files: ["${base-path}/cluster/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/cluster, kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        southbound:
+          files: ["${base-path}/southbound/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/southbound, kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        model:
+          files: ["${base-path}/model/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/model, kvnet/openapi, kvnet/internal]
+          deny: *other-folders
+        openapi:
+          files: ["${base-path}/openapi/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/openapi]
+          deny: *other-folders
+        internal:
+          files: ["${base-path}/internal/**", "!$test"]
+          list-mode: lax
+          allow: [kvnet/internal]
+          deny: *other-folders
+        # Boundaries that the rows do not draw.
+        command-line:
+          files: ["${base-path}/cmd/internal/**", "!$test"]
           deny:
-            - pkg: kvnet/northbound
-              desc: data flows from the northbound to the handlers
-            - pkg: kvnet/cluster
-              desc: handlers read model/state, not the store
+            - pkg: kvnet/server
+              desc: cmd/internal has only what command lines need
+            - pkg: kvnet/agent$
+              desc: cmd/internal has only what command lines need
+            - pkg: kvnet/agent/
+              desc: cmd/internal has only what command lines need
+            - pkg: kvnet/handlers
+              desc: cmd/internal has only what command lines need
+            - pkg: kvnet/southbound
+              desc: cmd/internal has only what command lines need
+            - pkg: kvnet/northbound/rest
+              desc: cmd/internal has only what command lines need
         client:
-          files: ["**/northbound/api/**", "**/northbound/client/**", "**/cli/**", "**/northbound/onos/**", "!$test"]
+          files: ["${base-path}/cli/**", "${base-path}/northbound/{api,client,onos}/**", "!$test"]
           deny:
             - pkg: kvnet/northbound/rest
               desc: the client does not import the server; shared types are in northbound/api
@@ -67,60 +132,25 @@ linters:
               desc: the client does not import the server
             - pkg: kvnet/cluster
               desc: the client does not import the server
-        server:
-          files: ["!**/cmd/kvnet/**", "!**/server/**", "!$test"]
-          deny:
-            - pkg: kvnet/server
-              desc: server wires the other packages, and only main imports it
         duties:
-          files: ["**/agent/*/**"]
+          files: ["${base-path}/agent/*/**"]
           deny:
             - pkg: kvnet/agent/duties
               desc: only the table imports a duty; what duties share is an argument
         host:
-          files: ["**/agent/host/**"]
+          files: ["${base-path}/agent/host/**"]
+          list-mode: lax
+          allow: [kvnet/agent/host]
           deny:
             - pkg: kvnet/agent$
               desc: the agent uses agent/host, not the reverse
             - pkg: kvnet/agent/
               desc: the agent uses agent/host, not the reverse
-        node:
-          files: ["**/server/**", "**/agentapi/**"]
+        nftables:
+          files: ["!${base-path}/agent/**", "!${base-path}/integration/**"]
           deny:
-            - pkg: kvnet/agent$
-              desc: servers and agents share only agentapi
-            - pkg: kvnet/agent/
-              desc: servers and agents share only agentapi
-            - pkg: kvnet/agent/host
-              desc: a server does not change its host
-            - pkg: kvnet/internal/agent
-              desc: a server does not change its host
             - pkg: github.com/google/nftables
-              desc: a server does not change its host
-        utilities:
-          files: ["${base-path}/internal/**", "!$test"]
-          deny:
-            - pkg: kvnet/cluster
-              desc: internal is the bottom layer
-            - pkg: kvnet/handlers
-              desc: internal is the bottom layer
-            - pkg: kvnet/model
-              desc: internal is the bottom layer
-            - pkg: kvnet/northbound
-              desc: internal is the bottom layer
-            - pkg: kvnet/southbound
-              desc: internal is the bottom layer
-        model:
-          files: ["**/model/**", "!$test"]
-          deny:
-            - pkg: kvnet/cluster
-              desc: model imports none of the others
-            - pkg: kvnet/handlers
-              desc: model imports none of the others
-            - pkg: kvnet/northbound
-              desc: model imports none of the others
-            - pkg: kvnet/southbound
-              desc: model imports none of the others
+              desc: only agent changes a host
     revive:
       rules:
         - name: context-as-argument
