@@ -54,7 +54,7 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 				t.Errorf("%s names %s, which is nowhere", file, m[0])
 			}
 		}
-		paths := regexp.MustCompile("`((?:cmd|cluster|handlers|model|northbound|southbound|integration)/[\\w/.]+)`")
+		paths := regexp.MustCompile("`((?:agent|cli|cmd|cluster|handlers|model|northbound|server|southbound|integration)/[\\w/.]+)`")
 		for _, m := range paths.FindAllStringSubmatch(string(text), -1) {
 			if _, err := os.Stat(filepath.Join(root, m[1])); err != nil {
 				t.Errorf("%s names a path that is not there: %v", file, err)

@@ -17,7 +17,7 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	punctuation = regexp.MustCompile(`[^\w -]`)
 	localLink   = regexp.MustCompile(`\]\(([^):]+)\)`)
-	sourcePath  = regexp.MustCompile("`((?:cluster|cmd|deploy|docs|handlers|integration|internal|model|northbound|openapi|southbound)/[\\w/.-]+)`")
+	sourcePath  = regexp.MustCompile("`((?:agent|agentapi|cli|cluster|cmd|deploy|docs|handlers|integration|internal|model|northbound|openapi|server|southbound)/[\\w/.-]+)`")
 	makeTarget  = regexp.MustCompile("`make ([a-z][a-z-]*)[ `]")
 )
 
