@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite fields.txt")
 // ruleFunctions returns the constructors of handlers, and the functions that give the upstream router its routes.
 func (s *source) ruleFunctions(t *testing.T) []types.Object {
 	roots := []types.Object{s.lookup(t, "kvnet/handlers", "FloatingIPRoute"), s.lookup(t, "kvnet/model/decide", "UpstreamRoutes")}
-	handler := s.lookup(t, "kvnet/handlers", "Handler").Type()
+	handler := s.lookup(t, "kvnet/southbound/desired", "Handler").Type()
 	for o := range s.declarations {
 		f, ok := o.Type().(*types.Signature)
 		isConstructor := ok && f.Results().Len() == 1 && types.Identical(f.Results().At(0).Type(), handler)
