@@ -42,7 +42,7 @@ linters:
           deny:
             - pkg: k8s.io/client-go
               desc: only northbound/kubernetes and agentapi/kube talk to Kubernetes
-        # A folder imports only itself and the folders in lower rows. Paths are prefixes, so kvnet/agent includes kvnet/agentapi.
+        # A folder imports only itself and the folders in lower layers. Paths are prefixes, so kvnet/agent includes kvnet/agentapi.
         cmd:
           files: ["${base-path}/cmd/**", "!$test"]
           deny:
@@ -107,7 +107,7 @@ linters:
           list-mode: lax
           allow: [kvnet/internal]
           deny: *other-folders
-        # Boundaries that the rows do not draw.
+        # Boundaries that the layers do not draw.
         command-line:
           files: ["${base-path}/cmd/internal/**", "!$test"]
           deny:
