@@ -73,7 +73,7 @@ func samples(t testing.TB) []sample {
 		if netip.MustParseAddr(address).Is4() {
 			frame[20] = 0 // it may be fragmented
 		}
-		return packetIn(frame, record("internal/icmp/testdata/format-1.hex"))
+		return packetIn(frame, record("icmp/testdata/format-1.hex"))
 	}
 	discover := udp(packet.Broadcast, "0.0.0.0", 68, 67, must(dhcpv4.NewDiscovery(sender[:])).ToBytes())
 	inform := udp(packet.Broadcast, "fe80::1", 546, 547, []byte{11, 1, 2, 3})
