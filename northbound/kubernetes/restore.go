@@ -114,7 +114,7 @@ func (r restorer) restore(ctx context.Context, f store.Freshness) error {
 		}
 	}
 	phases := r.grantPhases()
-	if len(slices.Concat(phases...)) > 0 {
+	if len(phases) > 0 {
 		r.log.Info("taking back the MACs and addresses that Kubernetes shows")
 		phases = slices.Insert(phases, 0, r.preparingSteps())
 	}
@@ -167,14 +167,16 @@ func (r restorer) correct(ctx context.Context) error {
 	return group.Wait()
 }
 
-// grantPhases store the objects with the values of their records.
+// grantPhases store the objects with the values of their records. There are none if the store lacks nothing.
 func (r restorer) grantPhases() [][]restoreStep {
 	all := func(team.Shown) bool { return true }
-	services := r.objectSteps(team.KindService, all)
-	return [][]restoreStep{
-		r.objectSteps(team.KindProviderNetwork, all),
+	providers := [][]restoreStep{r.objectSteps(team.KindProviderNetwork, all)}
+	networks := [][]restoreStep{
 		r.objectSteps(team.KindNetwork, func(s team.Shown) bool { return s.HasIPv6 }),
 		r.objectSteps(team.KindNetwork, func(s team.Shown) bool { return !s.HasIPv6 }), // whose cidr6 may have been refused
+	}
+	services := r.objectSteps(team.KindService, all)
+	holders := [][]restoreStep{
 		r.portSteps(true),
 		r.portSteps(false),
 		r.objectSteps(team.KindRouter, all),
@@ -183,6 +185,24 @@ func (r restorer) grantPhases() [][]restoreStep {
 		r.objectSteps(team.KindFloatingIP, func(s team.Shown) bool { return s.Attached }),
 		r.objectSteps(team.KindFloatingIP, func(s team.Shown) bool { return !s.Attached }),
 	}
+	if len(slices.Concat(slices.Concat(providers, networks, holders)...)) == 0 {
+		return nil
+	}
+	providers = append(providers, r.stepsWithoutStatus(team.KindProviderNetwork))
+	networks = append(networks, r.stepsWithoutStatus(team.KindNetwork))
+	return slices.Concat(providers, networks, holders)
+}
+
+// stepsWithoutStatus store the networks of a kind that have no status yet. Other objects may already show addresses of
+// such a network, and can take those back only once it is stored.
+func (r restorer) stepsWithoutStatus(k team.Kind) []restoreStep {
+	var subjects []subject
+	for _, o := range r.inputs.Latest().All(source.TeamKinds[k]) {
+		if o.Spec != nil && r.records.Objects[o.Spec.Ref].IsZero() {
+			subjects = append(subjects, teamSubject(o.Spec.Ref))
+		}
+	}
+	return r.stepsFor(subjects)
 }
 
 // routeSteps give the routers their prefixes. Meanwhile Watcher.RouteReserved keeps the decider from granting any.

@@ -61,6 +61,60 @@ func TestALostStoreGrantsNoRefusedMAC(t *testing.T) {
 }
 
 // runWithoutError runs a function until the test ends.
+// Statuses are written apart from Ports, so a store can be lost while Ports show a network that has no status yet.
+func TestPortsOutliveTheStoreBeforeTheirNetworkHasAStatus(t *testing.T) {
+	for name, network := range map[string]struct{ namespace, manifest string }{
+		"ProviderNetwork": {"", strings.Replace(officeYAML(""), "100.102", "100.107", 1)},
+		"Network":         {"blue", teamYAML(team.KindNetwork, "office", "{cidr: 10.10.0.0/24, pool: {start: 10.10.0.11, end: 10.10.0.18}}")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newTeamLab(t)
+			l.apply(network.namespace, network.manifest)
+			vms := []string{"h", "g", "f", "e", "d", "c", "b", "a"}
+			want := map[string]string{}
+			for _, vm := range vms {
+				l.apply("blue", stoppedYAML(vm, "office"))
+				want[vm] = l.identity("blue", vm)
+			}
+
+			l.writeStatuses()
+			emptyStore(t)
+			l.set(manifestIn(t, network.namespace, network.manifest)[0])
+			for _, vm := range vms { // without their annotations, only the Ports have the addresses
+				l.set(manifestIn(t, "blue", stoppedYAML(vm, "office"))[0])
+			}
+			l.replaceSession(l.writer.store)
+			l.must(l.restorer().restore(t.Context(), store.Freshness{}))
+			l.restart()
+			for _, vm := range vms {
+				l.wantIdentity("after the loss", "blue", vm, want[vm])
+			}
+		})
+	}
+}
+
+func TestExternalAddressesOutliveTheStoreBeforeTheirNetworkHasAStatus(t *testing.T) {
+	l := newTeamLab(t)
+	for i, namespace := range []string{"red", "green", "blue"} {
+		l.populate(namespace, i+1)
+	}
+	want := l.holdings()
+
+	l.writeStatuses()
+	for _, o := range l.latest().All(source.TeamKinds[team.KindProviderNetwork]) {
+		o.RawStatus = nil
+	}
+	for _, k := range source.TeamKinds {
+		for _, o := range l.latest().All(k) {
+			o.Spec.Allocated = team.Allocated{}
+		}
+	}
+	emptyStore(t)
+	l.replaceSession(l.writer.store)
+	l.must(l.restorer().restore(t.Context(), store.Freshness{}))
+	l.wantHoldings(want)
+}
+
 func runWithoutError(t *testing.T, run func(context.Context) error) {
 	inBackground(t, func(ctx context.Context) {
 		if err := run(ctx); err != nil {
