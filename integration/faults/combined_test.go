@@ -102,6 +102,9 @@ func (s combinedSite) expectRejoin(expectAlive, repair func()) {
 			repair()
 			s.waitRepaired()
 			expectAlive()
+			for _, node := range s.Nodes() { // as an agent would; otherwise a stale flow can send SYNs to the former gateway
+				s.NoError(s.Node(node).PurgeIfMegaflowsGoStale(s.Ctx))
+			}
 			s.hold("")()
 		})
 	})
