@@ -326,7 +326,7 @@ func drawBalancerStatus(t *rapid.T, name string) *model.LoadBalancerStatus {
 	for _, a := range addresses[1:] {
 		st.Health = append(st.Health, model.MemberHealth{
 			IP: a, State: usually(t, "health", model.MemberUp, model.MemberDown, model.MemberUnknown),
-			Instance: usually(t, "instance", "", "1"), Passed: rapid.Bool().Draw(t, "has passed"),
+			Instance: usually(t, "instance", "", "1"), Passed: rapid.Bool().Draw(t, "has passed"), Draining: rapid.Bool().Draw(t, "draining"),
 		})
 	}
 	st.Members = rapid.SliceOfNDistinct(rapid.SampledFrom(addresses[1:]), 0, 3, rapid.ID[netip.Addr]).Draw(t, "members")

@@ -58,6 +58,8 @@ type MemberHealth struct {
 	// instance has passed a check.
 	Instance string `json:"instance,omitempty"`
 	Passed   bool   `json:"passed,omitempty"`
+	// Draining says that a DOWN member keeps its connections. It got them while no member was healthy, and has failed no check since.
+	Draining bool `json:"draining,omitempty" since:"24"`
 }
 
 // AwaitsFirstSuccess reports whether the member must pass a check before it gets connections.

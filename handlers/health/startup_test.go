@@ -27,7 +27,8 @@ func TestANewInstanceIsCheckedAtOnceAndEverySecond(t *testing.T) {
 		start("b")
 		w.expect("restarted with the same address", time.Second/2, model.MemberHealth{IP: first}.For("b"))
 		w.expect("it boots", 9*time.Second, model.MemberHealth{IP: first}.For("b"))
-		w.expect("three failures at the interval", time.Second, model.MemberHealth{IP: first, State: model.MemberDown, Reason: errRefused.Error(), Instance: "b"})
+		w.expect("three failures at the interval", time.Second,
+			model.MemberHealth{IP: first, State: model.MemberDown, Reason: errRefused.Error(), Instance: "b", Draining: true})
 		w.find(first, nil)
 		w.expect("one success is enough", time.Second, model.MemberHealth{IP: first, State: model.MemberUp, Instance: "b", Passed: true})
 	})

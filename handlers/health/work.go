@@ -70,6 +70,7 @@ type member struct {
 	number   uint64    // parts those with equal times
 	busy     bool      // it is being checked, or waits for a slot
 	gone     bool
+	failOpen bool   // see loadbalancer.FailsOpen
 	port     uint16 // with which it was checked last
 	// regular is when its last check at the configured interval began. extra says that its last check came between two
 	// of those. Such a check can only bring it up, so that a booting member has all its time before it is DOWN.
@@ -102,6 +103,7 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 		var how *model.HealthCheck
 		var instance string
 		var ip netip.Addr
+		var failOpen bool
 		in := share{balancer: u.Key}
 		if !u.Gone() {
 			w.units.Run(u, func(db state.View) {
@@ -109,7 +111,7 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 				ip = handlers.MemberAddress(db.In(part.Family), u.Key, part.Listed)
 				if l := db.LoadBalancer(u.Key); l != nil && l.HealthCheck != nil && ip.IsValid() {
 					all := l.Checks()
-					how, instance = &all, l.Instances[part.Listed]
+					how, instance, failOpen = &all, l.Instances[part.Listed], loadbalancer.FailsOpen(db, u.Key, ip)
 					if l.Origin.Namespace != "" {
 						in = share{namespace: l.Origin.Namespace}
 					}
@@ -138,6 +140,20 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 				w.plan(m, soon)
 			}
 		}
+		if m != nil {
+			w.setFailOpen(m, failOpen)
+		}
+	}
+	w.store()
+}
+
+// setFailOpen marks a DOWN member as soon as it gets connections. The first member that recovers then does not end
+// them, because this one may have recovered too.
+func (w *work) setFailOpen(m *member, failOpen bool) {
+	m.failOpen = failOpen
+	if h := w.healthOf(m); failOpen && h.State == model.MemberDown && !h.Draining {
+		h.Draining = true
+		w.record(m, h)
 	}
 }
 
@@ -200,6 +216,8 @@ type result struct {
 	// cutOff says that the check timed out, and the gateway's tunnels failed at its start or end.
 	cutOff bool
 	missed string // why the member could not be checked; empty: it was
+	// beganFailOpen says that the member may have accepted connections after the check began, even if it is DOWN.
+	beganFailOpen bool
 }
 
 // begin checks a member.
@@ -220,12 +238,12 @@ func (w *work) begin(m *member, now time.Time) {
 	m.port = nextPort(m.port)
 	w.total++
 	w.running[m.share]++
-	how, port := m.how, m.port
+	how, port, failOpen := m.how, m.port, m.failOpen
 	w.group.Go(func() {
 		ctx, cancel := context.WithTimeout(w.ctx, time.Duration(*how.Timeout)*time.Second)
 		defer cancel()
 		cutOff := tunnelsFail(w.config.DB.Snapshot().View, from)
-		r := result{member: m, from: from, err: w.try(ctx, from, port, m.ip, how)}
+		r := result{member: m, from: from, beganFailOpen: failOpen, err: w.try(ctx, from, port, m.ip, how)}
 		if errors.Is(r.err, context.DeadlineExceeded) {
 			r.cutOff = cutOff || tunnelsFail(w.config.DB.Snapshot().View, from)
 			r.err = fmt.Errorf("no answer within %d s", *how.Timeout)
@@ -302,20 +320,26 @@ func (w *work) conclude(r result) {
 		if before.State != model.MemberDown && m.failed >= *m.how.UnhealthyAfter {
 			now.State, now.Reason = model.MemberDown, model.Shown(r.err.Error())
 		}
+		now.Draining = now.State == model.MemberDown && (r.beganFailOpen || m.failOpen)
 	default:
 		w.count(passed)
 		m.passed, m.failed, m.unsent, m.startup = m.passed+1, 0, 0, 0
 		if before.State == model.MemberUnknown || before.AwaitsFirstSuccess() || m.passed >= *m.how.HealthyAfter {
-			now.State, now.Reason, now.Passed = model.MemberUp, "", m.instance != ""
+			now.State, now.Reason, now.Passed, now.Draining = model.MemberUp, "", m.instance != "", false
 		}
 	}
 	if now != before {
-		if w.changed[m.balancer] == nil {
-			w.changed[m.balancer] = map[netip.Addr]model.MemberHealth{}
-		}
-		w.changed[m.balancer][m.ip] = now
+		w.record(m, now)
 		w.store()
 	}
+}
+
+// record queues a member's state for the next write.
+func (w *work) record(m *member, h model.MemberHealth) {
+	if w.changed[m.balancer] == nil {
+		w.changed[m.balancer] = map[netip.Addr]model.MemberHealth{}
+	}
+	w.changed[m.balancer][m.ip] = h
 }
 
 func (w *work) count(result string) { w.config.Metrics.WithLabelValues(result).Inc() }

@@ -164,6 +164,38 @@ func TestAMemberIsDownAfterSomeFailedChecksAndUpAfterSomeGoodOnes(t *testing.T) 
 	})
 }
 
+func TestOnlyAFailedCheckEndsTheConnectionsFromWhenAllWereDown(t *testing.T) {
+	refused := errors.New("connection was refused")
+	draining := func(ip netip.Addr) model.MemberHealth {
+		h := down(ip, refused.Error())
+		h.Draining = true
+		return h
+	}
+	during(t, everySecond, func(w *world) {
+		w.find(second, refused)
+		w.expect("one is down", 3*time.Second, up(first), down(second, refused.Error()))
+		w.find(first, refused)
+		w.expect("both are", 3*time.Second, draining(first), draining(second))
+		writes := w.writes
+		w.expect("a minute later", time.Minute, draining(first), draining(second))
+		if w.writes != writes {
+			t.Errorf("%d writes say nothing new", w.writes-writes)
+		}
+
+		w.find(first, nil)
+		w.expect("one has passed a check", time.Second, draining(first), draining(second))
+		w.find(second, nil)
+		w.expect("the other recovers later", time.Second, up(first), draining(second))
+		w.find(second, refused)
+		w.expect("and fails again", time.Second, up(first), down(second, refused.Error()))
+		w.find(first, refused)
+		w.expect("both are down again", 3*time.Second, draining(first), draining(second))
+		w.find(first, nil)
+		w.find(second, nil)
+		w.expect("both recover", 2*time.Second, up(first), up(second))
+	})
+}
+
 func TestWhatCannotBeCheckedIsNotDown(t *testing.T) {
 	during(t, everySecond, func(w *world) {
 		w.expect("all is well", 2*time.Second, up(first), up(second))

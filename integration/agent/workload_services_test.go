@@ -65,8 +65,8 @@ func (s *workloadSite) addBalancer(name string, n testbed.Network, vip netip.Add
 	s.Create(s.Ctx, "loadbalancer", body)
 }
 
-// waitMembersUp waits for the members that failed their checks before anything listened. While all are DOWN, all get
-// connections, and the first that comes up ends those of the others.
+// waitMembersUp waits for the members that failed their checks before anything listened, so that the flows start
+// with the load balancers' final rules.
 func (s *workloadSite) waitMembersUp() {
 	s.T.Helper()
 	s.Eventually("all members are UP", func() error {

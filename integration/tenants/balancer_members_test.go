@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
+	"syscall"
 	"testing"
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
+	"kvnet/integration/server"
 )
 
 func TestBalancerMembers(t *testing.T) {
@@ -22,6 +26,7 @@ func TestBalancerMembers(t *testing.T) {
 		}
 		s.run(family, !s.IPv6, func(s *site) {
 			s.run("a new one waits for its first check", true, func(s *site) { newMemberWaits(s, s.newBalancer("red", l)) })
+			s.run("one that recovers second keeps its connections", true, func(s *site) { membersRecover(s, s.newBalancer("red", l)) })
 			s.run("trace and check name a stopped one", true, func(s *site) { stoppedMemberIsReported(s, s.newBalancer("red", l)) })
 			s.run("a migration resets nothing", true, func(s *site) { formerMemberMigrates(s, s.newBalancer("red", l)) })
 			s.run("a restart of a switch resets nothing", true, func(s *site) { membersSwitchRestarts(s, s.newBalancer("red", l)) })
@@ -46,6 +51,58 @@ func newMemberWaits(s *site, b *balancer) {
 	s.awaitMemberState(b, "DOWN")
 	s.Settle()
 	s.memberOf(s.hold(client, 0, b.at(testsite.TCPPort)), booting)
+}
+
+// membersRecover opens connections while all members are DOWN. Then one is UP, and another only passes its checks.
+func membersRecover(s *site, b *balancer) {
+	const checkedPort, maxTries = 8080, 64
+	clients := s.clientsOnEachPath(b)
+	recovering, failing, healthy := s.addMember(b, w2, 21), s.addMember(b, w1, 22), s.addMember(b, w2, 23)
+	check := refusalCheck(checkedPort)
+	check["unhealthyAfter"], check["healthyAfter"] = 1, 100
+	b.body["healthCheck"] = check
+	s.setMembers(b, recovering, failing)
+	s.Eventually("both members are DOWN", func() error {
+		if body := s.Request(http.MethodGet, server.ObjectPath("loadbalancer", fmt.Sprint(b.body["name"])), nil).Body; strings.Count(body, `"DOWN"`) != 2 {
+			return errors.New(body)
+		}
+		return nil
+	})
+	s.Settle()
+	held := map[*host][]*probe.Connection{}
+	for _, client := range clients {
+		byMember := map[*host]*probe.Connection{}
+		for try := 0; len(byMember) < 2; try++ {
+			if try == maxTries {
+				s.T.Fatalf("one member gets all connections of %s", client.Name)
+			}
+			c := s.hold(client, 0, b.at(testsite.TCPPort))
+			byMember[s.memberOf(c, recovering, failing)] = c
+		}
+		for m, c := range byMember {
+			held[m] = append(held[m], c)
+		}
+	}
+
+	for _, m := range (hosts{recovering, healthy}) {
+		harness.ServeTCP(s.T, m.NS, netip.AddrPortFrom(m.Addr, checkedPort))
+	}
+	s.setMembers(b, recovering, failing, healthy)
+	for _, c := range held[failing] {
+		s.Eventually("the failing member's connection is reset", func() error {
+			if err := c.Echo("ping", timeout); !errors.Is(err, syscall.ECONNRESET) {
+				return fmt.Errorf("got %w", err)
+			}
+			return nil
+		})
+	}
+	s.Settle()
+	for _, c := range held[recovering] {
+		s.NoError(c.Echo("still there", timeout))
+	}
+	for _, client := range clients {
+		s.memberOf(s.hold(client, 0, b.at(testsite.TCPPort)), healthy)
+	}
 }
 
 func stoppedMemberIsReported(s *site, b *balancer) {
