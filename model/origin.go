@@ -35,3 +35,17 @@ type Written struct {
 // WrittenBy returns the origin of the object. Callers may change it before the object
 // is shared.
 func (w *Written) WrittenBy() *Origin { return &w.Origin }
+
+// written is an object that clients write.
+type written interface{ WrittenBy() *Origin }
+
+// OriginOf returns the origin of an object. It is zero for nil, and for a kind that no client writes.
+func OriginOf(o Object) Origin {
+	if w, ok := o.(written); ok {
+		return *w.WrittenBy()
+	}
+	return Origin{}
+}
+
+// SetOrigin changes the origin of an object that is not shared yet. Its kind must be one that clients write.
+func SetOrigin(o Object, origin Origin) { *o.(written).WrittenBy() = origin }

@@ -22,12 +22,7 @@ var nouns = map[Kind]string{
 func (r Ref) String() string { return cmp.Or(nouns[r.Kind], string(r.Kind)) + " " + Shown(r.Key) }
 
 // NamespaceOf returns the Kubernetes namespace that an object comes from, or "".
-func NamespaceOf(o Object) string {
-	if w, ok := o.(interface{ WrittenBy() *Origin }); ok {
-		return w.WrittenBy().Namespace
-	}
-	return ""
-}
+func NamespaceOf(o Object) string { return OriginOf(o).Namespace }
 
 // NameFor names other in a message about subject. Such a message becomes a condition or an event in the
 // namespace of subject, so an object of another namespace stays anonymous.

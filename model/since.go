@@ -65,7 +65,7 @@ type versionedField struct {
 // versionedFields returns the fields with the tag since that are set in the policy, or in an object which clients write.
 func versionedFields(o Object) (set []versionedField) {
 	_, isPolicy := o.(*Policy)
-	if _, fromClients := o.(interface{ WrittenBy() *Origin }); !fromClients && !isPolicy {
+	if _, fromClients := o.(written); !fromClients && !isPolicy {
 		return nil
 	}
 	var walk func(v reflect.Value, prefix string)

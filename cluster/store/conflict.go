@@ -79,7 +79,7 @@ func (p *plan) requireNoConflicts(writes []Write) error {
 			}
 		}
 		// The controller cannot choose the order of its objects' changes, and a refusal would leave an outdated rule in effect.
-		if *OriginOf(w.New) != (model.Origin{}) {
+		if model.OriginOf(w.New) != (model.Origin{}) {
 			continue
 		}
 		if err := p.requireFreeValues(w); err != nil {
@@ -96,21 +96,13 @@ func stopsSharing(w Write) bool {
 	return old != nil && next != nil && old.ShareAddress && !next.SharesWith(old) && next.Origin == model.Origin{}
 }
 
-// OriginOf points to the origin of an object. For nil, and for a kind that no client writes, it points to a zero Origin.
-func OriginOf(o model.Object) *model.Origin {
-	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
-		return w.WrittenBy()
-	}
-	return &model.Origin{}
-}
-
 // addressesOf returns the addresses that a write of o, which may be nil, asks for. As in ONOS, those of networks and nodes are not checked.
 func (p *plan) addressesOf(o model.Object) []ipam.Holder {
 	if o == nil || o.Kind() == model.KindNetwork || o.Kind() == model.KindNode {
 		return nil
 	}
 	held := p.db.AddressesOf(o)
-	if *OriginOf(o) != (model.Origin{}) {
+	if model.OriginOf(o) != (model.Origin{}) {
 		return slices.DeleteFunc(held, func(h ipam.Holder) bool { return h.Role.IsRouting() })
 	}
 	if derived, ok := decide.IPv6Address(p.db.View, o); ok && !slices.Contains(held, derived) {
@@ -146,7 +138,7 @@ func (p *plan) requireFreeAddress(o model.Object, h ipam.Holder) error {
 }
 
 func (p *plan) addressConflict(o model.Object, h ipam.Holder) (other ipam.Holder, ok bool) {
-	if kind := OriginOf(o).Kind; kind != "" && !strings.Contains(kind, ".") { // a VM, or one of ONOS's kinds
+	if kind := model.OriginOf(o).Kind; kind != "" && !strings.Contains(kind, ".") { // a VM, or one of ONOS's kinds
 		return decide.AddressRival(p.db.View, h, p.writes)
 	}
 	holders := slices.Collect(p.db.AddressConflicts(h))

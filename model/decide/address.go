@@ -66,7 +66,7 @@ func Usable(n *model.Network, ip netip.Addr) bool {
 // one network, as in ONOS: there the rules prefer the older one, and two of them can swap their addresses.
 func AddressRival(db state.View, h ipam.Holder, own func(ipam.Holder) bool) (rival ipam.Holder, ok bool) {
 	for other := range db.AddressConflicts(h) {
-		origin := db.HolderObject(other).(interface{ WrittenBy() *model.Origin }).WrittenBy()
+		origin := model.OriginOf(db.HolderObject(other))
 		ofTeams := strings.Contains(origin.Kind, ".")
 		asInONOS := other.Network == h.Network && h.Role != ipam.Port && other.Role != ipam.Port && !ofTeams
 		if !asInONOS && !own(other) {

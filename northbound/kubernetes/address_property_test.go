@@ -329,7 +329,7 @@ func (l *addressLab) uses(db state.Snapshot) (out []addressUse) {
 func (l *addressLab) check(db state.Snapshot, settled bool) {
 	uses := l.uses(db)
 	for i, u := range uses {
-		origin := source.OriginOf(u.object).Kind
+		origin := model.OriginOf(u.object).Kind
 		if origin == "" {
 			origin = "REST"
 		}
@@ -366,6 +366,6 @@ func outlivedNetwork(db state.Snapshot, u addressUse) bool {
 // something else than a port in the same network.
 func collideAsInONOS(u, v addressUse) bool {
 	byAdministrator := func(x addressUse) bool { return x.object.Kind() != model.KindPort && !source.IsTeams(x.object) }
-	written := source.OriginOf(u.object).Kind != "" || source.OriginOf(v.object).Kind != ""
+	written := model.OriginOf(u.object).Kind != "" || model.OriginOf(v.object).Kind != ""
 	return u.network == v.network && written && byAdministrator(u) && byAdministrator(v)
 }

@@ -37,7 +37,7 @@ func (l *teamLab) holdings() (out []holding) {
 	db := l.db.Snapshot()
 	for _, kind := range model.WantedKinds {
 		for o := range db.Objects(kind) {
-			add := func(value ...any) { out = append(out, holding{source.OriginOf(o), fmt.Sprint(value...)}) }
+			add := func(value ...any) { out = append(out, holding{model.OriginOf(o), fmt.Sprint(value...)}) }
 			if c := team.ClaimOf(o); c.HasValue() {
 				add(c)
 			}

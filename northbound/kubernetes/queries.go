@@ -67,7 +67,7 @@ func (w *Watcher) FieldName(stored model.Object, path string) string {
 }
 
 func (s *session) fieldName(stored model.Object, path string) string {
-	o := objectOf(s.inputs.Cache.Snapshot(), source.OriginOf(stored))
+	o := objectOf(s.inputs.Cache.Snapshot(), model.OriginOf(stored))
 	if o == nil {
 		return path
 	}

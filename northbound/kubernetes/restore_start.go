@@ -193,7 +193,7 @@ func (w *Watcher) usesKubernetes() bool {
 func hasKubernetesObjects(db state.View) bool {
 	for _, kind := range model.WantedKinds {
 		for o := range db.Objects(kind) {
-			if kind != model.KindAPIConfig && source.OriginOf(o).UID != "" {
+			if kind != model.KindAPIConfig && model.OriginOf(o).UID != "" {
 				return true
 			}
 		}

@@ -49,7 +49,7 @@ func storedWarnings(o *source.Object, in statusInput) (out warning.List) {
 }
 
 func isStoredFor(o *source.Object, stored model.Object) bool {
-	return stored != nil && source.OriginOf(stored).UID == string(o.UID)
+	return stored != nil && model.OriginOf(stored).UID == string(o.UID)
 }
 
 // groupOfOne returns the group of a SecurityGroupRule without its other rules.

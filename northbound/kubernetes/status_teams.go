@@ -120,7 +120,7 @@ func teamCondition(ref team.Ref, in statusInput, warnings []*model.Problem) (rea
 		if o == nil && (key.Kind == model.KindSecurityGroup && mayLackGroups || key.Kind == model.KindFloatingIP && !last.exposure.HasFloatingIP()) {
 			continue
 		}
-		if o == nil || source.OriginOf(o).UID != string(last.uid) {
+		if o == nil || model.OriginOf(o).UID != string(last.uid) {
 			return "", ""
 		}
 		in.DB.ReadInput(model.RefOf(o))

@@ -118,7 +118,7 @@ func subjectsOfObject(objects source.Snapshot, o *source.Object) []subject {
 // subjectsOfStored returns the subject that deletes a stored object when its origin is gone. A security group of REST has
 // one too, because SecurityGroupRules may be in it.
 func subjectsOfStored(o model.Object) []subject {
-	if o.Kind() == model.KindAPIConfig || source.OriginOf(o) == (model.Origin{}) && o.Kind() != model.KindSecurityGroup {
+	if o.Kind() == model.KindAPIConfig || model.OriginOf(o) == (model.Origin{}) && o.Kind() != model.KindSecurityGroup {
 		return nil
 	}
 	if p, ok := o.(*model.Port); ok {

@@ -154,7 +154,7 @@ func (l *teamLab) rulesOfBlue(t rapid.TB) map[string]bool {
 		for _, rule := range set.Rules {
 			text := fmt.Sprint(rule.Switch, rule)
 			match, does, _ := strings.Cut(text, "actions=")
-			if o != nil && source.OriginOf(o).Namespace == "blue" {
+			if o != nil && model.OriginOf(o).Namespace == "blue" {
 				ofBlue[text], actions[match] = true, does
 			} else if !strings.HasPrefix(does, "conjunction") { // which are merged
 				others[match] = append(others[match], does)

@@ -223,7 +223,7 @@ func (l *teamLab) dump(namespace string) map[string]string {
 	out := map[string]string{}
 	for _, kind := range model.WantedKinds {
 		for o := range l.db.Snapshot().Objects(kind) {
-			if source.OriginOf(o).Namespace == namespace {
+			if model.OriginOf(o).Namespace == namespace {
 				raw, _ := json.Marshal(o)
 				out[fmt.Sprint(kind, " ", o.Key())] = fmt.Sprint(*o.Revisions(), string(raw))
 			}

@@ -98,7 +98,7 @@ func (w *writer) allocationFor(o model.Object) store.Allocation {
 				return false
 			}
 			in := w.inputs.Latest()
-			origin := source.OriginOf(o)
+			origin := model.OriginOf(o)
 			return w.ledger.Reservations.Blocks(origin.UID, in.DB.Network(network), value) ||
 				value.IsSingleIP() && w.ledger.At(in).IsKeptForPod(origin.Namespace, team.Claim{Network: network, Address: value.Addr()})
 		},

@@ -34,16 +34,16 @@ func conflict(e *store.TakenError) *apiError {
 // leaveToTeam returns what to store when a PUT turns old into next. It refuses to take an object from its team, whose later
 // edits would have no effect. ONOS's kinds may be taken, as kvnet import does.
 func leaveToTeam(db state.Snapshot, old, next model.Object) (model.Object, error) {
-	origin := *store.OriginOf(old)
+	origin := model.OriginOf(old)
 	kind, isTeams := strings.CutSuffix(origin.Kind, "."+model.ProviderScope)
 	if p, ok := old.(*model.Port); ok && origin.Kind != "" {
 		n := db.Network(p.NetworkID)
 		isTeams = n != nil && n.IsTeams()
 	}
-	if !isTeams || *store.OriginOf(next) == origin {
+	if !isTeams || model.OriginOf(next) == origin {
 		return next, nil
 	}
-	*store.OriginOf(next) = origin // a port shows its namespace
+	model.SetOrigin(next, origin) // a port shows its namespace
 	if reflect.DeepEqual(view.Object(db, old), view.Object(db, next)) {
 		return old, nil
 	}

@@ -296,7 +296,7 @@ func TestAPUTDoesNotTakeAnObjectFromItsTeam(t *testing.T) {
 	l := newTwoTenants(t)
 	give := func(kind model.Kind, key, originKind string) {
 		revision, err := l.store.Update(t.Context(), kind, key, func(o model.Object) (model.Object, error) {
-			*store.OriginOf(o) = model.Origin{Kind: originKind, Namespace: "team", Name: "x"}
+			model.SetOrigin(o, model.Origin{Kind: originKind, Namespace: "team", Name: "x"})
 			return o, nil
 		})
 		if err != nil || l.db.WaitRevision(t.Context(), revision) != nil {

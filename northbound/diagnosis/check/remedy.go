@@ -12,10 +12,7 @@ import (
 
 // originOf returns the Kubernetes object that a stored one comes from. Its Name is empty if none is known.
 func (c *checker) originOf(ref model.Ref) model.Origin {
-	if o, ok := c.DB.Get(ref.Kind, ref.Key).(interface{ WrittenBy() *model.Origin }); ok {
-		return *o.WrittenBy()
-	}
-	return model.Origin{}
+	return model.OriginOf(c.DB.Get(ref.Kind, ref.Key))
 }
 
 // edit says how to change an object.

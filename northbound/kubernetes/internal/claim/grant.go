@@ -25,10 +25,10 @@ func valuesOf(db state.View, o model.Object) (values []reservation.Value) {
 	if port != nil {
 		c = team.Claim{Network: port.NetworkID, Address: port.IP}
 	}
-	if !team.IsProvider(c.Network) || source.OriginOf(o).UID == "" {
+	if !team.IsProvider(c.Network) || model.OriginOf(o).UID == "" {
 		return nil
 	}
-	origin := source.OriginOf(o)
+	origin := model.OriginOf(o)
 	add := func(v reservation.Value) {
 		v.Network = c.Network
 		v.Holder = origin.UID

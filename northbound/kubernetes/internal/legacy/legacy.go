@@ -58,9 +58,9 @@ func wantedOf(in source.Input, mayDelete MayDelete, k *source.Kind, key string, 
 	if !in.Listed(k) {
 		return old, nil
 	}
-	if old != nil && source.OriginOf(old).Kind != k.Name {
+	if old != nil && model.OriginOf(old).Kind != k.Name {
 		why := source.ErrByREST
-		if origin := source.OriginOf(old); origin != (model.Origin{}) {
+		if origin := model.OriginOf(old); origin != (model.Origin{}) {
 			why = fmt.Errorf("%s %q is in use by %s %s", k.Makes, key, origin.Kind, origin.Path())
 		}
 		var errs []error

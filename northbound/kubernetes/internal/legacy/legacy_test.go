@@ -20,7 +20,7 @@ func TestTheOldestObjectGetsANameAndItsHolderKeepsIt(t *testing.T) {
 	c := sourcetest.New(t, router("a", 2022), router("b", 2021))
 	for losers := 1; losers <= 2; losers++ {
 		w, findings := Plan(c.Latest(), ref, nil)
-		if source.OriginOf(w.New).Name != "b" || len(source.Findings(findings)) != losers {
+		if model.OriginOf(w.New).Name != "b" || len(source.Findings(findings)) != losers {
 			t.Fatalf("%+v, with %v", w.New, findings)
 		}
 		c.Store(w.New)

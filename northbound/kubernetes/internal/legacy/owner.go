@@ -18,7 +18,7 @@ func Holder(in source.Input, k *source.Kind, stored model.Object) *source.Object
 	if stored == nil {
 		return nil
 	}
-	origin := source.OriginOf(stored)
+	origin := model.OriginOf(stored)
 	if origin.Kind != k.OriginKind() {
 		return nil
 	}
@@ -198,8 +198,8 @@ func NetworkConflicts(in source.Input, id string) error {
 func teamReference(in source.Input, o model.Object) error {
 	var errs []error
 	for _, r := range lint.References(o) {
-		if target := in.DB.Get(r.Kind, r.Key); target != nil && source.IsTeams(target) && source.OriginOf(target).Namespace != "" {
-			errs = append(errs, fmt.Errorf("spec: %s: %s %s belongs to namespace %s, and only objects of kvnet.io can refer to it", r.Field, r.Kind, r.Key, source.OriginOf(target).Namespace))
+		if target := in.DB.Get(r.Kind, r.Key); target != nil && source.IsTeams(target) && model.OriginOf(target).Namespace != "" {
+			errs = append(errs, fmt.Errorf("spec: %s: %s %s belongs to namespace %s, and only objects of kvnet.io can refer to it", r.Field, r.Kind, r.Key, model.OriginOf(target).Namespace))
 		}
 	}
 	return errors.Join(errs...)

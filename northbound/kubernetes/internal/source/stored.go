@@ -18,14 +18,8 @@ func Same(a, b model.Object) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-// written is implemented by all objects that clients write.
-type written interface{ WrittenBy() *model.Origin }
-
-// OriginOf returns the origin of an object that clients write.
-func OriginOf(o model.Object) model.Origin { return *o.(written).WrittenBy() }
-
 // Adopt makes o the origin of an object that is to be stored.
-func (o *Object) Adopt(next model.Object) { *next.(written).WrittenBy() = o.Origin() }
+func (o *Object) Adopt(next model.Object) { model.SetOrigin(next, o.Origin()) }
 
 // IsTeams reports whether a stored object came from a kind of teams.
-func IsTeams(o model.Object) bool { return strings.Contains(OriginOf(o).Kind, ".") }
+func IsTeams(o model.Object) bool { return strings.Contains(model.OriginOf(o).Kind, ".") }

@@ -94,11 +94,7 @@ func RefOf(key Key) (r Ref, ok bool) {
 
 // Owns reports whether a stored object with one of r's keys was written for r, and not through REST or for
 // an object of ONOS's kinds.
-func (r Ref) Owns(o model.Object) bool { return o != nil && origin(o).Kind == r.Kind.Origin() }
-
-func origin(o model.Object) *model.Origin {
-	return o.(interface{ WrittenBy() *model.Origin }).WrittenBy()
-}
+func (r Ref) Owns(o model.Object) bool { return model.OriginOf(o).Kind == r.Kind.Origin() }
 
 // IsProvider reports whether the id of a network is that of a ProviderNetwork.
 func IsProvider(network string) bool {

@@ -121,8 +121,7 @@ func bridgesNear(db state.Snapshot, o model.Object) map[model.DPID]handlers.Brid
 }
 
 func originOf(o model.Object) string {
-	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok && w.WrittenBy().Kind != "" {
-		origin := w.WrittenBy()
+	if origin := model.OriginOf(o); origin.Kind != "" {
 		return "Kubernetes, " + origin.Kind + " " + cmp.Or(origin.Path(), origin.UID) // earlier releases stored no name
 	}
 	return "REST"

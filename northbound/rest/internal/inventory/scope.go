@@ -37,8 +37,8 @@ func Count(db state.Snapshot) api.Inventory {
 // namespaceOf returns the namespace that an object came from, or else the one in its id. A port or a
 // load balancer that has neither is in the namespace of its network.
 func namespaceOf(db state.Snapshot, o model.Object) string {
-	if w, ok := o.(interface{ WrittenBy() *model.Origin }); ok && w.WrittenBy().Namespace != "" {
-		return w.WrittenBy().Namespace
+	if namespace := model.NamespaceOf(o); namespace != "" {
+		return namespace
 	}
 	if namespace := defaults.Namespace(o.Key()); namespace != "" {
 		return namespace

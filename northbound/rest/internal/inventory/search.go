@@ -114,10 +114,8 @@ func match(db state.Snapshot, o model.Object, text string, ip netip.Addr) int {
 
 // termsOf returns the texts by which an object is found.
 func termsOf(db state.Snapshot, o model.Object) []string {
-	terms := append(addressesOf(db, o), o.Key())
-	if written, ok := o.(interface{ WrittenBy() *model.Origin }); ok {
-		terms = append(terms, path.Join(written.WrittenBy().Namespace, written.WrittenBy().Name))
-	}
+	origin := model.OriginOf(o)
+	terms := append(addressesOf(db, o), o.Key(), path.Join(origin.Namespace, origin.Name))
 	switch x := o.(type) {
 	case *model.Network:
 		return append(terms, x.Name)
