@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvnet/model"
+	"kvnet/southbound/flow"
 )
 
 // peeringCIDRs are lists for two entries that do not overlap: around both networks, equal to one, and narrower.
@@ -58,10 +59,14 @@ func (w *world) peerRouters() {
 		r.Peerings = []model.Peering{listing(routers[1-i], "4f9c27d1", peeringCIDRs[0][0])}
 		w.write(r)
 	}
-	if rapid.Bool().Draw(w.t, "load balancer for the peer") {
+	third := drawRouter(w.t, routers[2]) // its name comes first, so it would take their networks
+	third.Internal = usually(w.t, "the third router's networks", nil, third.Internal)
+	w.write(third)
+	if usually(w.t, "load balancer for the peer", true, false) {
 		lb := drawBalancer(w.t, balancers[0])
 		lb.NetworkID, lb.VIP, lb.Members = networks[1], vips[0], addresses[1:2]
 		lb.Rules = append(lb.Rules, model.LoadBalancerRule{Protocol: "TCP", PortRangeMin: new(int32(80)), PortRangeMax: new(int32(80))})
 		w.write(lb)
+		w.write(&model.LoadBalancerStatus{Name: lb.Name, GroupID: flow.GroupIDMin + 1})
 	}
 }
