@@ -58,7 +58,7 @@ type MemberHealth struct {
 	// instance has passed a check.
 	Instance string `json:"instance,omitempty"`
 	Passed   bool   `json:"passed,omitempty"`
-	// Draining says that a DOWN member keeps its connections. It got them while no member was healthy, and has failed no check since.
+	// Draining says that a DOWN member keeps its connections. It has failed its checks only while no other member passed.
 	Draining bool `json:"draining,omitempty" since:"24"`
 }
 

@@ -47,6 +47,7 @@ type work struct {
 	turns   []share             // the keys of ready, the next to be served first
 	running map[share]int       // checks
 	total   int
+	passing map[pool]int // members whose last check has passed
 	results chan result
 	// changed are states that are not stored yet.
 	changed States
@@ -57,6 +58,12 @@ type work struct {
 
 // share names the balancers that have one limit of checks at once: those of a namespace, or else a single one.
 type share struct{ namespace, balancer string }
+
+// pool names the members that can replace each other.
+type pool struct {
+	balancer string
+	family   model.Family
+}
 
 // member is a member of a balancer that is checked.
 type member struct {
@@ -86,7 +93,7 @@ func newWork(ctx context.Context, c *Checker) *work {
 		due: btree.NewBTreeG(func(a, b *member) bool {
 			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
 		}),
-		timer: time.NewTimer(time.Hour), ready: map[share][]*member{}, running: map[share]int{},
+		timer: time.NewTimer(time.Hour), ready: map[share][]*member{}, running: map[share]int{}, passing: map[pool]int{},
 		results: make(chan result), changed: States{}, stored: make(chan error),
 	}
 }
@@ -121,6 +128,7 @@ func (w *work) refresh(units []*state.Unit[*member]) {
 		m := u.Data
 		if m != nil && (how == nil || m.instance != instance || m.ip != ip) {
 			m.gone = true
+			w.setPassed(m, 0)
 			w.due.Delete(m)
 			m, u.Data = nil, nil
 		}
@@ -162,6 +170,21 @@ func (m *member) interval() time.Duration {
 		return startupInterval
 	}
 	return time.Duration(*m.how.Interval) * time.Second
+}
+
+func (m *member) pool() pool { return pool{m.balancer, model.FamilyOf(m.ip)} }
+
+// setPassed sets how many checks of a member have passed in a row.
+func (w *work) setPassed(m *member, n int32) {
+	if m.passed > 0 {
+		w.passing[m.pool()]--
+	}
+	if m.passed = n; n > 0 {
+		w.passing[m.pool()]++
+	}
+	if w.passing[m.pool()] == 0 {
+		delete(w.passing, m.pool())
+	}
 }
 
 // healthOf returns the stored state of a member.
@@ -307,7 +330,8 @@ func (w *work) conclude(r result) {
 	switch {
 	case r.missed != "":
 		w.count(unsent)
-		m.passed, m.failed, m.unsent = 0, 0, m.unsent+1
+		w.setPassed(m, 0)
+		m.failed, m.unsent = 0, m.unsent+1
 		// What is DOWN stays so until checks succeed. A switch may be away for a moment only.
 		if before.State == model.MemberUnknown || before.State == model.MemberUp && (r.from.Switch == 0 || m.unsent >= *m.how.UnhealthyAfter) {
 			now.State, now.Reason = model.MemberUnknown, r.missed
@@ -316,14 +340,19 @@ func (w *work) conclude(r result) {
 		w.count(failed)
 	case r.err != nil:
 		w.count(failed)
-		m.passed, m.failed, m.unsent = 0, m.failed+1, 0
+		w.setPassed(m, 0)
+		m.failed, m.unsent = m.failed+1, 0
 		if before.State != model.MemberDown && m.failed >= *m.how.UnhealthyAfter {
 			now.State, now.Reason = model.MemberDown, model.Shown(r.err.Error())
 		}
-		now.Draining = now.State == model.MemberDown && (r.beganFailOpen || m.failOpen)
+		// Members that fail together become DOWN one after the other, and a reset would only move their clients around.
+		hasConnections := before.State != model.MemberDown || before.Draining
+		allFail := hasConnections && w.passing[m.pool()] == 0
+		now.Draining = now.State == model.MemberDown && (allFail || r.beganFailOpen || m.failOpen)
 	default:
 		w.count(passed)
-		m.passed, m.failed, m.unsent, m.startup = m.passed+1, 0, 0, 0
+		w.setPassed(m, m.passed+1)
+		m.failed, m.unsent, m.startup = 0, 0, 0
 		if before.State == model.MemberUnknown || before.AwaitsFirstSuccess() || m.passed >= *m.how.HealthyAfter {
 			now.State, now.Reason, now.Passed, now.Draining = model.MemberUp, "", m.instance != "", false
 		}

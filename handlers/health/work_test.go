@@ -196,6 +196,21 @@ func TestOnlyAFailedCheckEndsTheConnectionsFromWhenAllWereDown(t *testing.T) {
 	})
 }
 
+func TestMembersThatFailTogetherKeepTheirConnections(t *testing.T) {
+	refused := errors.New("connection was refused")
+	draining := down(first, refused.Error())
+	draining.Draining = true
+	during(t, everySecond, func(w *world) {
+		w.expect("all is well", time.Second, up(first), up(second))
+		w.find(first, refused)
+		w.expect("one has failed a check", time.Second, up(first), up(second))
+		w.find(second, refused)
+		w.expect("it is DOWN before the other", 2*time.Second, draining, up(second))
+		w.find(second, nil)
+		w.expect("the other was well after all", 2*time.Second, down(first, refused.Error()), up(second))
+	})
+}
+
 func TestWhatCannotBeCheckedIsNotDown(t *testing.T) {
 	during(t, everySecond, func(w *world) {
 		w.expect("all is well", 2*time.Second, up(first), up(second))
