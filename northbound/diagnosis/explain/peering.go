@@ -84,6 +84,9 @@ func (f *fabric) lastRoute(path trace.Path) (*model.Router, handlers.Route) {
 func (f *fabric) whyNotOffered(r *model.Router, peer string, dst netip.Addr) string {
 	db := viewOf(f.DB, dst)
 	stored := f.DB.Router(r.Name)
+	if own, ok := handlers.RoutingTableOf(db, r.Name).SubnetWith(dst); ok {
+		return fmt.Sprintf("no peering can lead to %s behind router %s, because network %s of router %s overlaps it", dst, peer, own.ID, r.Name)
+	}
 	if stored.PeeringWith(peer) == nil {
 		return fmt.Sprintf("router %s has %s, but router %s has no entry for it in its peerings", peer, dst, r.Name)
 	}

@@ -110,7 +110,11 @@ func TestTraceFollowsAPeeringAndSaysWhyItRefuses(t *testing.T) {
 			want: "The packet does not go to a peer: the peering of router r with hub does not list 10.0.2.12"},
 		{name: "overlap beside the address", change: func(s *peeredSite) { s.attach(s.router, "10.0.2.128/25") }, to: "b",
 			want: "the peering of router r with hub does not lead to 10.0.2.12: 10.0.2.0/24 overlaps a network or a static route of router r"},
-		{name: "overlap at the address", change: func(s *peeredSite) { s.attach(s.router, "10.0.2.0/25") }, to: "b", want: "10.0.2.0/24 overlaps a network or a static route of router r"},
+		{name: "overlap at the address", change: func(s *peeredSite) { s.attach(s.router, "10.0.2.0/25") }, to: "b", want: "no peering can lead to 10.0.2.12 behind router hub"},
+		{name: "overlap at an unlisted address", change: func(s *peeredSite) {
+			s.attach(s.router, "10.0.2.0/25")
+			s.router.Peerings[0].CIDRs = prefixes("10.0.3.0/24")
+		}, to: "b", want: "no peering can lead to 10.0.2.12 behind router hub"},
 		{name: "overlap in the peer", change: func(s *peeredSite) { s.attach(s.hub, "10.0.2.128/25") }, to: "b", want: "network m overlaps another network of router hub"},
 		{name: "to a VLAN network", change: func(s *peeredSite) { s.m.Type = model.NetworkVLAN }, to: "b", ipv6: true, want: "network m of router hub is not a tunnel network"},
 		{name: "from a VLAN network", change: func(s *peeredSite) { s.network.Type = model.NetworkVLAN }, to: "b", ipv6: true, gateway: true,
