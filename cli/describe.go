@@ -78,7 +78,7 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool, known
 	}
 	p.rules(known.flowRows(story.Flows), s.Format)
 	if len(story.Events) > 0 {
-		p.section("Events", events.lines(Table, eventRows(story.Events)))
+		p.section("Events", events.lines(Table, eventRows(withoutRepeatedChanges(story.Events))))
 	}
 	return s.print(p.String())
 }

@@ -4,11 +4,24 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"kvnet/northbound/api"
 )
+
+func TestDescribePrintsTheChangesOfAWriteOnce(t *testing.T) {
+	changes := []api.FieldChange{{Field: "members", Old: "a", New: "b"}}
+	events := []api.PastEvent{{Revision: 7, Changes: changes}, {Revision: 7, Changes: changes}, {Revision: 7, Changes: changes}, {Revision: 8, Changes: changes}}
+	var got []string
+	for _, e := range withoutRepeatedChanges(events) {
+		got = append(got, changeText(e))
+	}
+	if want := []string{"members: a -> b", "", "", "members: a -> b"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
 
 func TestDescribePrintsEachWaitOnce(t *testing.T) {
 	var story api.Story

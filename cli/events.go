@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,17 @@ func eventRows(list []api.PastEvent) (rows []row) {
 			cells: []string{e.Time.UTC().Format(time.RFC3339), e.Event, object, changeText(e), fmt.Sprint(e.Revision), e.Account}})
 	}
 	return rows
+}
+
+// withoutRepeatedChanges leaves the changes of a write with only the first of its events.
+func withoutRepeatedChanges(list []api.PastEvent) []api.PastEvent {
+	list = slices.Clone(list)
+	for i := len(list) - 1; i > 0; i-- {
+		if list[i].Revision == list[i-1].Revision && slices.Equal(list[i].Changes, list[i-1].Changes) {
+			list[i].Changes = nil
+		}
+	}
+	return list
 }
 
 // changeText names the fields that an event has changed, with their values.
