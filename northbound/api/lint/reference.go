@@ -2,6 +2,7 @@ package lint
 
 import (
 	"kvnet/model"
+	"kvnet/model/defaults"
 	"kvnet/model/state"
 )
 
@@ -56,6 +57,21 @@ func missingForPort(db state.Snapshot, p *model.Port) (out Findings) {
 		out = append(out, missing(db, Reference{"securityGroups", model.KindSecurityGroup, id})...)
 	}
 	return append(out, missing(db, Reference{"networkId", model.KindNetwork, p.NetworkID})...)
+}
+
+// groupsOfOtherNamespaces finds a name that was missed in the copy of another tenant's file.
+func groupsOfOtherNamespaces(p *model.Port) (out Findings) {
+	own := defaults.Namespace(p.NetworkID)
+	if own == "" || p.Origin != (model.Origin{}) {
+		return nil
+	}
+	for _, id := range p.SecurityGroups {
+		if other := defaults.Namespace(id); other != "" && other != own {
+			out.Add("{securityGroups}: %s belongs to namespace %s, which then decides who reaches this port of namespace %s; "+
+				"use a group of its own, or one without a namespace", model.Shown(id), model.Shown(other), model.Shown(own))
+		}
+	}
+	return out
 }
 
 func missingRemoteGroups(db state.Snapshot, g *model.SecurityGroup) (out Findings) {

@@ -81,6 +81,12 @@ var Checks = Table{
 		Example:         "port/web {securityGroups: [ssh]}",
 		NotInKubernetes: "the VM waits for the object, with an event of its own",
 	},
+	{
+		Name: "GroupOfOtherNamespace", Severity: Advisory, Field: "securityGroups", Run: single(groupsOfOtherNamespaces),
+		Summary:         "A port has a security group of another namespace, whose changes then open or close it.",
+		Example:         "network/blue/app {cidr: 10.7.0.0/24, segmentId: 707}; security-group/red/web {}; port/web {networkId: blue/app, ipAddress: 10.7.0.5, securityGroups: [red/web]}",
+		NotInKubernetes: "a team's VM gets only the groups of its own namespace",
+	},
 
 	// Routers
 	{
