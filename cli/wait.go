@@ -177,13 +177,14 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 		}
 		return fmt.Sprintf("the JSONPath value is %q", model.Shown(got.String())), nil
 	case Ready:
-		if n, ok := r.value.(api.Node); ok && text(n.State) != string(model.NodeComplete) {
-			return strings.TrimSuffix("it is "+text(n.State)+": "+text(n.Reason), ": "), nil
-		}
 		if lb, ok := r.value.(api.LoadBalancer); ok && len(lb.Members) == 0 {
 			return "it has no members", nil
 		}
 		story, err := s.story(ctx, k, r)
+		// A server that programs no switch, such as a restored copy, is the cause of its nodes' states.
+		if n, ok := r.value.(api.Node); ok && text(n.State) != string(model.NodeComplete) && story.RulesError == "" {
+			return strings.TrimSuffix("it is "+text(n.State)+": "+text(n.Reason), ": "), err
+		}
 		return notReady(k, story), err
 	}
 	return "", nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvnet/cluster/store"
 	"kvnet/handlers/all"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -32,7 +33,8 @@ func (d diagnoser) leader() (*leading, error) {
 	switch l := d.s.leading.Load(); {
 	case l == nil:
 		return nil, d.s.node.NotLeading()
-	case !l.engine.Planned():
+	// A copy has computed its rules if it could not reach the nodes at first, but no switch gets them.
+	case !l.engine.Planned(), d.s.original() == store.OriginalRunning:
 		if problem := l.original.problem(); problem != nil {
 			return nil, fmt.Errorf("%s; %s", problem.Found, problem.Cure)
 		}

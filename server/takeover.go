@@ -51,10 +51,16 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		out.Switches = []api.AdoptView{{ID: r.Switch.String(), Error: "the switch is not connected, or belongs to this kvnet already"}}
 		return out, nil
 	}
+	counted := !restored || l.engine.Planned()
+	if !counted && len(found) > 0 {
+		out.Warnings = append(out.Warnings, "the changes to the switches cannot be counted, because a restored store computes its rules after the adoption")
+	}
 	views := make([]reconcile.AdoptView, len(found))
 	var wg sync.WaitGroup
 	for i, x := range found {
-		wg.Go(func() { views[i] = l.engine.Preview(ctx, x) })
+		if views[i].DPID = x.DPID(); counted {
+			wg.Go(func() { views[i] = l.engine.Preview(ctx, x) })
+		}
 	}
 	wg.Wait()
 	if !r.DryRun && (restored || len(found)+len(hosts) > 0) {
@@ -63,7 +69,9 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 		}
 	}
 	for _, v := range views {
-		out.Switches = append(out.Switches, adoptView(v))
+		if counted || v.Err != nil {
+			out.Switches = append(out.Switches, adoptView(v))
+		}
 	}
 	return out, nil
 }
