@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"net/http"
 	"net/netip"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
@@ -86,7 +88,8 @@ func (s *site) readdressNodes(f model.Family, gap time.Duration) {
 	s.T.Helper()
 	before, err := s.Router(s.Ctx, "router")
 	s.NoError(err)
-	s.NoError(testbed.Readdress(s.Ctx, s.Bare.Bare, s.Server, f, s.Nodes()...))
+	s.Tunnels = f
+	s.NoError(s.Server.Write(s.Ctx, http.MethodPut, server.NodePath, s.NodeBody()))
 	time.Sleep(gap + 2*time.Second)
 	s.expectTunnelFamily(f)
 	after, err := s.Router(s.Ctx, "router")

@@ -12,7 +12,7 @@ import (
 
 func (s *site) moveTunnelsTogether(*tenant) string {
 	family := s.prepareTunnelMove()
-	s.must(testbed.Readdress(s.ctx, s.Bare.Bare, s.Server, family, s.Nodes()...))
+	s.writeNodes(s.Nodes()...)
 	s.awaitTunnels()
 	return fmt.Sprintf("all nodes get an %s dataIp", family)
 }
@@ -21,18 +21,20 @@ func (s *site) moveTunnelsInTurn(*tenant) string {
 	family, nodes := s.prepareTunnelMove(), s.Nodes()
 	s.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, node := range nodes {
-		s.must(testbed.Readdress(s.ctx, s.Bare.Bare, s.Server, family, node))
+		s.writeNodes(node)
 		s.awaitTunnelsOf(node)
 	}
 	s.awaitTunnels()
 	return fmt.Sprintf("%v get an %s dataIp", nodes, family)
 }
 
-// prepareTunnelMove restarts the server with the flag for the other family, and returns that.
+// prepareTunnelMove restarts the server with the flag for the other family, and returns that. Nodes get a dataIp
+// of it when they are next written.
 func (s *site) prepareTunnelMove() model.Family {
 	family := 1 - s.Tunnels
 	s.must(testbed.SetTunnelFamily(s.ctx, s.Servers, family))
 	s.WaitHealthy(s.ctx)
+	s.Tunnels = family
 	for _, t := range s.tenants {
 		s.touched[t] = true
 	}

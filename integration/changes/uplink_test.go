@@ -53,6 +53,26 @@ func (s *site) moveWorkerUplink(*tenant) string {
 
 func (s *site) vlanNetwork() *network { return s.tenants[1].front }
 
+// writeNodes writes some nodes in one request, with the NICs that their uplinks use now.
+func (s *site) writeNodes(names ...string) (body lab.NodeBody) {
+	for _, node := range s.NodeBody().Nodes {
+		if !slices.Contains(names, node.Hostname) {
+			continue
+		}
+		for i := range node.PhysIntfs {
+			p := &node.PhysIntfs[i]
+			for u, nic := range s.spareNICs {
+				if u.node == node.Hostname && u.physical == p.Network && nic.inUse {
+					p.Intf = nic.name
+				}
+			}
+		}
+		body.Nodes = append(body.Nodes, node)
+	}
+	s.must(s.Server.Write(s.ctx, http.MethodPut, server.NodePath, body))
+	return body
+}
+
 // moveUplink silences all flows until awaitInboundFlows, because each frame that left by the new NIC would tell the
 // physical switch what kvnet must tell it. inbound selects the paths whose requests enter the node by the uplink.
 func (s *site) moveUplink(u uplink, inbound func(*path) bool) string {
@@ -63,22 +83,10 @@ func (s *site) moveUplink(u uplink, inbound func(*path) bool) string {
 	spare := s.spareNIC(u)
 	spare.inUse = !spare.inUse
 	var intf string
-	for _, node := range s.NodeBody().Nodes {
-		if node.Hostname != u.node {
-			continue
+	for _, p := range s.writeNodes(u.node).Nodes[0].PhysIntfs {
+		if p.Network == u.physical {
+			intf = p.Intf
 		}
-		for i := range node.PhysIntfs {
-			p := &node.PhysIntfs[i]
-			for other, nic := range s.spareNICs {
-				if other.node == u.node && other.physical == p.Network && nic.inUse {
-					p.Intf = nic.name
-				}
-			}
-			if p.Network == u.physical {
-				intf = p.Intf
-			}
-		}
-		s.Must(s.ctx, http.MethodPut, server.NodePath, object{"nodes": []any{node}})
 	}
 	s.Eventually(u.node+" uses "+intf, func() error {
 		ports, err := s.Node(u.node).Shell(s.ctx, "ovs-ofctl -O OpenFlow13 dump-ports-desc "+model.PhysicalBridge(u.physical))

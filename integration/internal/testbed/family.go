@@ -2,10 +2,8 @@ package testbed
 
 import (
 	"context"
-	"net/http"
 	"slices"
 
-	"kvnet/integration/lab"
 	"kvnet/integration/server"
 	"kvnet/model"
 )
@@ -25,16 +23,4 @@ func SetTunnelFamily(ctx context.Context, servers []*server.Server, f model.Fami
 		}
 	}
 	return nil
-}
-
-// Readdress gives some nodes their dataIp of a family, in one request. Later bodies of the lab have that family for all nodes.
-func Readdress(ctx context.Context, l *lab.Bare, s *server.Server, f model.Family, nodes ...string) error {
-	l.Tunnels = f
-	var body lab.NodeBody
-	for _, n := range l.NodeBody().Nodes {
-		if slices.Contains(nodes, n.Hostname) {
-			body.Nodes = append(body.Nodes, n)
-		}
-	}
-	return s.Write(ctx, http.MethodPut, server.NodePath, body)
 }
