@@ -13,6 +13,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/unchecked"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
@@ -251,9 +252,11 @@ func TestTheRouterThatRemainsIsAnnounced(t *testing.T) {
 	t.Parallel()
 	w := newGatewaysWorld(t, lab.FlatConfig{}, []vm{vmB}, network{id: "flat2", subnet: "192.168.20"})
 
-	w.Must(w.ctx, http.MethodPost, server.NetworkingPath+"/router", map[string]any{
-		"name": "r2", "mac": secondRouterMAC, "gateway": gw2, "internal": []string{"flat2"},
-	})
+	// REST refuses a second router, but earlier releases have stored some.
+	second := map[string]any{"name": "r2", "mac": secondRouterMAC, "gateway": gw2, "internal": []string{"flat2"}}
+	if err := unchecked.Create(w.ctx, w.Server, unchecked.Object{Kind: "router", Body: second}); err != nil {
+		t.Fatal(err)
+	}
 	w.waitRulesOn(gw2, "the second router answers", func(rules []ovs.Flow) error {
 		if noRule(ofRouter)(rules) == nil {
 			return errors.New("no rule of a router")

@@ -146,7 +146,7 @@ func (s *site) checkPrivatePaths(red, hub neighbour) {
 			s.inBothFamilies(hub, redVIP, path.check)
 		})
 	}
-	s.run("a silent holder", true, func(s *site) { s.fromEitherEnd(red, hub, silentNeighbour) })
+	s.run("a silent holder", true, func(s *site) { s.fromEitherEnd(red, hub, silentNeighbour(silentHost)) })
 }
 
 func (s *site) fromEitherEnd(a, b neighbour, check pathCheck) {
@@ -232,10 +232,13 @@ func expiryBetween(s *site, f family, from, to neighbour) {
 	s.expectICMPError("TTL 1", d, ttlExceededAt(f.address(gatewayAddress(from.routedVM))), to.host)
 }
 
-func silentNeighbour(s *site, f family, from, to neighbour) {
-	address := f.address(to.network.Address4(silentHost))
-	s.AddAddress(to.host, address)
-	s.ExpectConnection(f.host(from.host), address, f.host(to.host), f.host(from.host).Addr)
+// silentNeighbour connects to a new address near silentHost.
+func silentNeighbour(number int) pathCheck {
+	return func(s *site, f family, from, to neighbour) {
+		address := f.address(to.network.Address4(number))
+		s.AddAddress(to.host, address)
+		s.ExpectConnection(f.host(from.host), address, f.host(to.host), f.host(from.host).Addr)
+	}
 }
 
 // A worker's agent does what a gateway's does, so different MTUs need neither a gateway nor a server.
@@ -247,8 +250,10 @@ func TestPeersNeedNoGatewayForTheirMTUs(t *testing.T) {
 	s.isolate(red.tenant, hub.tenant)
 	s.isolate(hub.tenant, red.tenant)
 	s.Settle()
+	unused := silentHost
 	check := func() {
-		s.fromEitherEnd(red, hub, silentNeighbour)
+		s.fromEitherEnd(red, hub, silentNeighbour(unused))
+		unused--
 		s.whileLeaderPauses(func() {
 			s.fromEitherEnd(red, hub, largeResponses)
 			for _, client := range []neighbour{red, near} {
