@@ -128,7 +128,7 @@ func TestEncryptionOfV080IsUpgradedUnderTheWorkload(t *testing.T) {
 		s.waitManaged()
 	}
 	steps := []step{{"the upgrade", upgrade, noLoss}, {"marking all packets", mark, noLoss}, {"turning it off", turnOff, noLoss}}
-	s := newWorkloadSite(t, disturbance{nodes: oneGateway, released: true, prepare: turnOn, steps: steps})
+	s := newWorkloadSite(t, disturbance{nodes: oneGateway, released: true, beforePeering: true, prepare: turnOn, steps: steps})
 	s.runSteps(steps)
 	for node, want := range before {
 		if got := s.Shell(node, hostState); got != want {

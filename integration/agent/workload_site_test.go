@@ -113,8 +113,10 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addGroup()
 	s.addVMs()
 	s.addServices()
-	s.addPlainNetwork()
-	s.addPeer(d)
+	if !d.beforePeering {
+		s.addPlainNetwork()
+		s.addPeer(d)
+	}
 	s.addDistributedFloatingIP(d)
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Listening: s.waitMembersUp, Revoke: s.revoke}, s.paths()...)
