@@ -45,6 +45,8 @@ var refusals = []struct {
 	Status    int
 	Why       string
 }{
+	{`^39-`, 18, 400, "L-3: SCTP"},
+	{`^39-`, 19, 400, "L-3: an empty protocol"},
 	{`^39-`, 20, 400, "L-3: port 0"},
 	{`^39-`, 22, 400, "L-3: port 70000"},
 	{`^49-`, 15, 400, "P4: a tunnel network without segmentId"},

@@ -87,6 +87,11 @@ var balancerDeviations = []deviation{
 		Why:  "ONOS balances every packet for a protocol that it doesn't know",
 	},
 	{
+		Quirk: "L-3", Scenarios: `^39-`, From: 18, To: 20,
+		Come: `tp_(src|dst)=80 `, Like: 17,
+		Why: "kvnet refuses these updates and keeps the balancer",
+	},
+	{
 		Quirk: "L-3", Scenarios: `^39-`, From: 20, To: 20,
 		Gone: `tp_(src|dst)=0 `,
 		Why:  "ONOS takes port 0",
