@@ -56,9 +56,11 @@ type modelledBalancer struct {
 	*balancer
 	checkPort uint16
 	checked   bool
-	listed    hosts
-	healthy   map[*host]*probe.Service // what passes the check
-	paths     []*balancedPath
+	// failedOpen says that no member was healthy before the last change.
+	failedOpen bool
+	listed     hosts
+	healthy    map[*host]*probe.Service // what passes the check
+	paths      []*balancedPath
 }
 
 // balancedPath is a client with an address of a load balancer, and its connection to each member.
@@ -245,6 +247,7 @@ func (o *balancerOracle) verify(when string) {
 				}
 			}
 		}
+		b.failedOpen = !slices.ContainsFunc(o.inUse(b), func(vm *host) bool { return b.healthy[vm] != nil })
 	}
 }
 
@@ -276,8 +279,16 @@ func (o *balancerOracle) checkHeld(b *modelledBalancer, p *balancedPath) error {
 			want = syscall.ECONNRESET
 			delete(p.held, vm)
 		}
-		if err := c.Echo("ping", timeout); !errors.Is(err, want) {
-			return fmt.Errorf("the connection to %s: got %w, want %v", vm.Name, err, want) //nolint:errorlint // want is no cause
+		check := func() error {
+			if err := c.Echo("ping", timeout); !errors.Is(err, want) {
+				return fmt.Errorf("the connection to %s: got %w, want %v", vm.Name, err, want) //nolint:errorlint // want is no cause
+			}
+			return nil
+		}
+		if want != nil && b.failedOpen && slices.Contains(o.running, vm) {
+			o.Eventually("a member that was in use while DOWN fails another check", check)
+		} else if err := check(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -98,6 +98,8 @@ func (s *site) expectRecovery(b *balancer, ports []uint16, floatingIPs int, othe
 	s.moveRouter(b.Router)
 	each("the client sends first", func(c *probe.Connection) error { return c.Echo("ping", timeout) })
 
+	// A member of a VLAN without a known worker could still run elsewhere in the physical network.
+	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)})
 	s.Unplug(member)
 	s.Settle()
 	for name, c := range held {
