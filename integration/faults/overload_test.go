@@ -151,8 +151,13 @@ func (f *field) waitOverloadReported() error {
 	})
 }
 
+// loseLeader does not wait until the leader has all switches, because those of a lost gateway time out.
 func (f *field) loseLeader() error {
-	leader, err := f.WaitLeader(f.ctx, slowly)
+	var leader *cluster.Member
+	err := cluster.Await(f.ctx, slowly, "a leader", func() (err error) {
+		leader, err = f.Leader(f.ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
