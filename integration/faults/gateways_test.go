@@ -191,6 +191,7 @@ func (f *field) cablesOut(withLeader bool) (outage, gap time.Duration, err error
 		}
 	}
 	if outage, err = calls.Outage(f.ctx, out, 2*time.Second); err != nil {
+		f.noteMegaflows()
 		return 0, 0, err
 	}
 	if withLeader {
@@ -218,6 +219,14 @@ func (f *field) cablesOut(withLeader bool) (outage, gap time.Duration, err error
 		err = rest(f, 5*time.Second)
 	}
 	return outage, calls.Gap(back), err
+}
+
+// noteMegaflows records what the gateways have cached. The saved rules do not show a stale flow.
+func (f *field) noteMegaflows() {
+	for _, gateway := range f.Gateways {
+		flows, err := f.Node(gateway).Megaflows(f.ctx)
+		f.note("megaflows of %s (error: %v):\n%s\n", gateway, err, flows)
+	}
 }
 
 // forgetNeighbours has the VM and the upstream router ask for MACs again.
