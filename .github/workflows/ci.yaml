@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 90
     # The tests run as root on Debian, and create network namespaces, mounts and switches.
     container:
-      image: golang:1.26-trixie
+      image: golang:1.27-trixie
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -45,7 +45,7 @@ jobs:
   vulnerabilities:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    container: golang:1.26-trixie
+    container: golang:1.27-trixie
     steps:
       - uses: actions/checkout@v5
         with:

@@ -12,7 +12,7 @@ jobs:
   outdated:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    container: golang:1.26-trixie
+    container: golang:1.27-trixie
     steps:
       - uses: actions/checkout@v5
         with:

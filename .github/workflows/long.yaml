@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 300
     container:
       # Some tests need the faults of Debian 12's Open vSwitch.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
       volumes: [/tmp]
     steps:
@@ -45,7 +45,7 @@ jobs:
     needs: part
     runs-on: ubuntu-24.04
     timeout-minutes: 10
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     container:
-      image: golang:1.26-trixie
+      image: golang:1.27-trixie
       # The kubelets create cgroups, and their nodes mount overlays in /tmp, which must not be an overlay itself.
       options: --privileged --init --cgroupns host
       volumes: [/tmp]
@@ -44,7 +44,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           check-latest: true
           cache: false
       - name: Log in to the registry

@@ -8,7 +8,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,7 +23,7 @@ type memoryKV struct {
 
 	base     rangeReader
 	loaded   map[[2]string]bool // ranges, by key and end
-	keys     *btree.BTreeG[*mvccpb.KeyValue]
+	keys     *btree.Table[*mvccpb.KeyValue]
 	revision int64
 	// committed takes the place of a watch.
 	committed func(revision int64, events []*clientv3.Event) error
@@ -33,8 +33,10 @@ type memoryKV struct {
 type rangeReader func(ctx context.Context, key, end []byte) ([]*mvccpb.KeyValue, error)
 
 func newMemoryKV(revision int64, base rangeReader, committed func(int64, []*clientv3.Event) error) *memoryKV {
-	byKey := func(a, b *mvccpb.KeyValue) bool { return bytes.Compare(a.Key, b.Key) < 0 }
-	return &memoryKV{base: base, loaded: map[[2]string]bool{}, keys: btree.NewBTreeGOptions(byKey, btree.Options{NoLocks: true}), revision: revision, committed: committed}
+	keys := btree.NewTableOptions(btree.TableOptions[*mvccpb.KeyValue]{
+		Compare: func(a, b *mvccpb.KeyValue) int { return bytes.Compare(a.Key, b.Key) },
+	})
+	return &memoryKV{base: base, loaded: map[[2]string]bool{}, keys: keys, revision: revision, committed: committed}
 }
 
 // load reads a range from the base. A key that was loaded before may have been written or deleted since, and stays as it is.
@@ -74,7 +76,11 @@ func (m *memoryKV) each(key, end []byte) iter.Seq[*mvccpb.KeyValue] {
 		end = append(bytes.Clone(key), 0)
 	}
 	return func(yield func(*mvccpb.KeyValue) bool) {
-		m.keys.Ascend(&mvccpb.KeyValue{Key: key}, func(kv *mvccpb.KeyValue) bool { return bytes.Compare(kv.Key, end) < 0 && yield(kv) })
+		for kv := range m.keys.Ascend(&mvccpb.KeyValue{Key: key}) {
+			if bytes.Compare(kv.Key, end) >= 0 || !yield(kv) {
+				return
+			}
+		}
 	}
 }
 

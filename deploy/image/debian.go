@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 )
 
 const (
@@ -93,12 +93,13 @@ func (p debianPackage) fetch(ctx context.Context, o options) ([]byte, error) {
 
 // downloadWithRetries doubles the pause after each failure that may be temporary.
 func downloadWithRetries(ctx context.Context, url string, pause time.Duration) ([]byte, error) {
-	return backoff.Retry(ctx, func() ([]byte, error) { return download(ctx, url) },
+	data, err := backoff.Retry(ctx, func() ([]byte, error) { return download(ctx, url) },
 		backoff.WithBackOff(&backoff.ExponentialBackOff{InitialInterval: pause, Multiplier: 2, MaxInterval: time.Minute}),
 		backoff.WithMaxTries(maxAttempts),
 		backoff.WithNotify(func(err error, next time.Duration) {
 			fmt.Fprintf(os.Stderr, "image: %s: %v; retrying in %s\n", url, err, next)
 		}))
+	return data, backoff.LastError(err)
 }
 
 func download(ctx context.Context, url string) ([]byte, error) {

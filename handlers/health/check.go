@@ -166,7 +166,7 @@ func newMachine(w *wire) (*machine, error) {
 	})}
 	m.link.AddNotify(m)
 	window := tcpip.TCPReceiveBufferSizeRangeOption{Min: tcp.MinBufferSize, Default: tcp.MinBufferSize, Max: tcp.MinBufferSize}
-	address := tcpip.ProtocolAddress{Protocol: protocol, AddressWithPrefix: tcpip.AddrFromSlice(w.from.IP.AsSlice()).WithPrefix()}
+	address := tcpip.ProtocolAddress{Protocol: protocol, AddressWithPrefix: netip.PrefixFrom(w.from.IP, w.from.IP.BitLen())}
 	for _, err := range []tcpip.Error{
 		m.stack.SetTransportProtocolOption(tcp.ProtocolNumber, &window),
 		m.stack.CreateNIC(nic, m.link),
@@ -184,7 +184,7 @@ func newMachine(w *wire) (*machine, error) {
 // dial opens a connection to a member.
 func (m *machine) dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
 	conn, err := gonet.DialTCPWithBind(ctx, m.stack, tcpip.FullAddress{NIC: nic, Port: port},
-		tcpip.FullAddress{NIC: nic, Addr: tcpip.AddrFromSlice(to.Addr().AsSlice()), Port: to.Port()}, m.protocol)
+		tcpip.FullAddress{NIC: nic, Addr: to.Addr(), Port: to.Port()}, m.protocol)
 	var refused *net.OpError
 	if errors.As(err, &refused) {
 		return nil, refused.Err

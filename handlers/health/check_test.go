@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func newVM(t testing.TB) *vm {
 	if err := v.stack.CreateNIC(nic, v.Endpoint); err != nil {
 		t.Fatal(err)
 	}
-	address := tcpip.ProtocolAddress{Protocol: ipv4.ProtocolNumber, AddressWithPrefix: tcpip.AddrFrom4(first.As4()).WithPrefix()}
+	address := tcpip.ProtocolAddress{Protocol: ipv4.ProtocolNumber, AddressWithPrefix: netip.PrefixFrom(first, first.BitLen())}
 	if err := v.stack.AddProtocolAddress(nic, address, stack.AddressProperties{}); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 
 	"kvnet/handlers"
 	"kvnet/handlers/loadbalancer"
@@ -41,7 +42,7 @@ type work struct {
 	// view is the last state that Run has taken. It caches facts, which the members of a balancer share.
 	view    state.View
 	units   *state.Follower[*member]
-	due     *btree.BTreeG[*member] // those whose time has not come, the next one first
+	due     *btree.Table[*member] // those whose time has not come, the next one first
 	timer   *time.Timer
 	ready   map[share][]*member // those that wait for a slot, in order
 	turns   []share             // the keys of ready, the next to be served first
@@ -90,9 +91,9 @@ type member struct {
 func newWork(ctx context.Context, c *Checker) *work {
 	return &work{
 		ctx: ctx, Checker: c, view: c.config.DB.Snapshot().CacheFacts(), units: state.NewFollower[*member](state.Parts((*model.LoadBalancer).MembersByFamily)),
-		due: btree.NewBTreeG(func(a, b *member) bool {
-			return a.next.Before(b.next) || a.next.Equal(b.next) && a.number < b.number
-		}),
+		due: btree.NewTableOptions(btree.TableOptions[*member]{Compare: func(a, b *member) int {
+			return cmp.Or(a.next.Compare(b.next), cmp.Compare(a.number, b.number))
+		}}),
 		timer: time.NewTimer(time.Hour), ready: map[share][]*member{}, running: map[share]int{}, passing: map[pool]int{},
 		results: make(chan result), changed: States{}, stored: make(chan error),
 	}
@@ -200,7 +201,7 @@ func (w *work) plan(m *member, at time.Time) {
 // start begins the checks whose time has come, one of each share in turn, and sets the timer for the next one.
 func (w *work) start() {
 	now := time.Now()
-	for m, ok := w.due.Min(); ok && !m.next.After(now); m, ok = w.due.Min() {
+	for m, ok := w.due.Front(); ok && !m.next.After(now); m, ok = w.due.Front() {
 		w.due.Delete(m)
 		if len(w.ready[m.share]) == 0 {
 			w.turns = append(w.turns, m.share)
@@ -224,7 +225,7 @@ func (w *work) start() {
 			w.begin(m, now)
 		}
 	}
-	if m, ok := w.due.Min(); ok {
+	if m, ok := w.due.Front(); ok {
 		w.timer.Reset(time.Until(m.next))
 	} else {
 		w.timer.Stop()

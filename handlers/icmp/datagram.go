@@ -32,8 +32,6 @@ func datagramIn(frame []byte) (ip header.IPv4, ok bool) {
 
 func address(b []byte) netip.Addr { return netip.AddrFrom4([4]byte(b)) }
 
-func stackAddress(ip netip.Addr) tcpip.Address { return tcpip.AddrFrom4(ip.As4()) }
-
 func setChecksum(ip header.IPv4) {
 	ip.SetChecksum(0)
 	ip.SetChecksum(^ip.CalculateChecksum())
@@ -75,7 +73,7 @@ func errorAbout(about header.IPv4, from netip.Addr, kind header.ICMPv4Type, code
 	}
 	ip := header.IPv4(append(make([]byte, headers), about[:min(len(about), longest-headers)]...))
 	ip.Encode(&header.IPv4Fields{
-		TotalLength: uint16(len(ip)), TTL: ttl, Protocol: flow.ProtoICMP, SrcAddr: stackAddress(from), DstAddr: stackAddress(to),
+		TotalLength: uint16(len(ip)), TTL: ttl, Protocol: flow.ProtoICMP, SrcAddr: from, DstAddr: to,
 	})
 	setChecksum(ip)
 	message := header.ICMPv4(ip.Payload())
@@ -109,7 +107,7 @@ func translate(ip header.IPv4, to netip.Addr, outer, inner func(header.IPv4) []b
 		return nil
 	}
 	if quoted.FragmentOffset() == 0 {
-		adjustTransport(quoted.TransportProtocol(), quoted[quoted.HeaderLength():], stackAddress(address(outer(ip))), stackAddress(to))
+		adjustTransport(quoted.TransportProtocol(), quoted[quoted.HeaderLength():], address(outer(ip)), to)
 	}
 	copy(inner(quoted), to.AsSlice())
 	copy(outer(ip), to.AsSlice())
@@ -120,7 +118,7 @@ func translate(ip header.IPv4, to netip.Addr, outer, inner func(header.IPv4) []b
 }
 
 // adjustTransport corrects the checksum of a TCP or UDP header for another address, if enough of it is there.
-func adjustTransport(protocol tcpip.TransportProtocolNumber, transport []byte, old, new tcpip.Address) {
+func adjustTransport(protocol tcpip.TransportProtocolNumber, transport []byte, old, new netip.Addr) {
 	switch {
 	case protocol == header.TCPProtocolNumber && len(transport) >= header.TCPMinimumSize:
 		header.TCP(transport).UpdateChecksumPseudoHeaderAddress(old, new, true)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers"
@@ -49,9 +48,9 @@ func (d ipPacket) family() model.Family {
 
 func (d ipPacket) ends() (src, dst netip.Addr) {
 	if d.family() == model.IPv6 {
-		return netip.AddrFrom16(header.IPv6(d).SourceAddress().As16()), netip.AddrFrom16(header.IPv6(d).DestinationAddress().As16())
+		return header.IPv6(d).SourceAddress(), header.IPv6(d).DestinationAddress()
 	}
-	return address(header.IPv4(d).SourceAddressSlice()), address(header.IPv4(d).DestinationAddressSlice())
+	return header.IPv4(d).SourceAddress(), header.IPv4(d).DestinationAddress()
 }
 
 // mayFragment reports whether a router may fragment d.
@@ -91,14 +90,13 @@ func errorAbout6(about ipPacket, from netip.Addr, kind header.ICMPv6Type, mtu ui
 		return nil
 	}
 	ip := header.IPv6(append(make([]byte, headers), about[:min(len(about), model.MinMTU6-headers)]...))
-	sender, receiver := tcpip.AddrFrom16(from.As16()), tcpip.AddrFrom16(src.As16())
 	ip.Encode(&header.IPv6Fields{
-		PayloadLength: uint16(len(ip) - header.IPv6MinimumSize), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: hopLimit, SrcAddr: sender, DstAddr: receiver,
+		PayloadLength: uint16(len(ip) - header.IPv6MinimumSize), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: hopLimit, SrcAddr: from, DstAddr: src,
 	})
 	message := header.ICMPv6(ip.Payload())
 	message.SetType(kind)
 	message.SetMTU(uint32(mtu))
-	message.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: message, Src: sender, Dst: receiver}))
+	message.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: message, Src: from, Dst: src}))
 	return ip
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/model"
@@ -38,18 +37,17 @@ func parseQuery(frame []byte) (tag uint16, group netip.Addr, v version, ok bool)
 
 // reportFrame says that the host with a MAC listens to a group.
 func reportFrame(mac model.MAC, tag uint16, group netip.Addr, v version) ([]byte, error) {
-	address := tcpip.AddrFrom16(group.As16())
-	kind, to, body := header.ICMPv6MulticastListenerReport, address, make(header.MLD, header.MLDMinimumSize)
+	kind, to, body := header.ICMPv6MulticastListenerReport, group, make(header.MLD, header.MLDMinimumSize)
 	if v == version1 {
-		body.SetMulticastAddress(address)
+		body.SetMulticastAddress(group)
 	} else {
 		records := header.MLDv2ReportSerializer{Records: []header.MLDv2ReportMulticastAddressRecordSerializer{
-			{RecordType: header.MLDv2ReportRecordModeIsExclude, MulticastAddress: address},
+			{RecordType: header.MLDv2ReportRecordModeIsExclude, MulticastAddress: group},
 		}}
 		kind, to, body = header.ICMPv6MulticastListenerV2Report, header.MLDv2RoutersAddress, make(header.MLD, records.Length())
 		records.SerializeInto(body)
 	}
-	from := tcpip.AddrFrom16(model.WithMAC(model.LinkLocal, mac).As16())
+	from := model.WithMAC(model.LinkLocal, mac)
 	icmp := append(header.ICMPv6{byte(kind), 0, 0, 0}, body...)
 	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: from, Dst: to}))
 
@@ -59,5 +57,5 @@ func reportFrame(mac model.MAC, tag uint16, group netip.Addr, v version) ([]byte
 		PayloadLength: uint16(alert.Length() + len(icmp)), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: header.MLDHopLimit,
 		SrcAddr: from, DstAddr: to, ExtensionHeaders: alert,
 	})
-	return packet.Ethernet{Src: mac, Dst: packet.MulticastMAC(netip.AddrFrom16(to.As16())), VLAN: tag}.WrapIP(append(ip, icmp...))
+	return packet.Ethernet{Src: mac, Dst: packet.MulticastMAC(to), VLAN: tag}.WrapIP(append(ip, icmp...))
 }

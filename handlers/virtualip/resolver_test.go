@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"kvnet/handlers/internal/handlertest"
@@ -75,7 +74,7 @@ func TestAScanCausesABoundedNumberOfRequests(t *testing.T) {
 	asked := requestsDuring(t, false, func(r *virtualip.Resolver) {
 		for i := range 6000 {
 			ip := make(header.IPv4, header.IPv4MinimumSize)
-			ip.Encode(&header.IPv4Fields{TotalLength: header.IPv4MinimumSize, DstAddr: tcpip.AddrFrom4([4]byte{192, 168, 10, byte(i)})})
+			ip.Encode(&header.IPv4Fields{TotalLength: header.IPv4MinimumSize, DstAddr: netip.AddrFrom4([4]byte{192, 168, 10, byte(i)})})
 			frame, err := packet.Ethernet{Src: handlertest.RouterMAC}.WrapIP(ip)
 			if err != nil {
 				t.Error(err)

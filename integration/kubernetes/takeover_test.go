@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 

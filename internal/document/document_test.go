@@ -46,6 +46,7 @@ var accepted = map[string]string{
 	"%YAML 1.2\n---\na: 1\n...\n---\n# nothing\n":           `{a="1"}`,
 	"- &p {a: 1, b: 2}\n- {b: 3, <<: *p}\n- {<<: [*p]}":     `[{a="1" b="2"} {b="3" a="1"} {a="1" b="2"}]`,
 	"a: !!str null\nb: !!binary aGk=":                       `{a="null" b="hi"}`,
+	"a: [::/0, ::1]\nb: {c: ::/0}":                          `{a=["::/0" "::1"] b={c="::/0"}}`,
 	"# only a comment":                                      ``,
 }
 
@@ -74,12 +75,13 @@ var refused = map[string]string{
 	"a: 1\nb: [1, 2\nc: 3":         "line 2: invalid YAML: did not find expected ',' or ']'",
 	"{\"a\":1,\n\"b\":2\n\"c\":3}": "line 3: invalid JSON",
 	"{\"a\":[1,\n2":                "line 2: invalid JSON: it ends too early",
-	`{"a":"\ud800"}`:               "line 1: a string has half of a surrogate pair",
+	`{"a":"\ud800"}`:               "line 1: invalid JSON: invalid surrogate pair",
 	"```yaml\na: 1\n```":           "line 1: the line is a Markdown code fence",
 	"a:\u00a01\nb: 2":              "line 1: the line has a no-break space",
 	"{\n // why\n \"a\": 1\n}":     "line 2: JSON has no comments",
 	"// exported\n{\n \"nodes\": [\n  {\"hostname\": \"w\"}]}": "line 1: JSON has no comments",
-	"<<: 1": "line 1: << needs an object",
+	"a: 1\nb: && true": "line 2: a string that starts with & needs quotes",
+	"<<: 1":            "line 1: << needs an object",
 }
 
 func TestAnErrorNamesLineAndCause(t *testing.T) {
@@ -142,6 +144,15 @@ func TestYAMLQuotesWhatYAML11WouldRetype(t *testing.T) {
 		if got, err := document.EncodeYAML(text); err != nil || string(got) != text+"\n" {
 			t.Errorf("%s, %v", got, err)
 		}
+	}
+}
+
+func TestYAMLKeepsALongTextOnOneLine(t *testing.T) {
+	t.Parallel()
+	text := strings.Repeat("many words ", 30) + "end"
+	want := "notes:\n  - " + text + "\n"
+	if got, err := document.EncodeYAML(map[string][]string{"notes": {text}}); err != nil || string(got) != want {
+		t.Errorf("%s, %v; want %s", got, err, want)
 	}
 }
 

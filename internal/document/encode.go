@@ -3,13 +3,12 @@ package document
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"kvnet/internal/quote"
 )
@@ -55,13 +54,12 @@ func EncodeYAML(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	if err := errors.Join(e.Encode(tree), e.Close()); err != nil {
+	// A long text stays on one line, where grep and diff find it whole.
+	out, err := yaml.Dump(tree, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	if err != nil {
 		return nil, err
 	}
-	return escapeRemaining(b.Bytes()), nil
+	return escapeRemaining(out), nil
 }
 
 // retyped matches the plain scalars that YAML 1.1 does not read as text: booleans, null, special keys,

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"kvnet/internal/quote"
 )
@@ -15,13 +15,12 @@ import (
 // indicator matches the start of a value that YAML takes for syntax, though it was probably meant as text.
 // The group that matches starts with the character.
 var indicator = regexp.MustCompile(`(?:^|[-:][ \t]|[\[{,])[ \t]*(` +
-	`[*&](?:[\s,\]}]|$|[\w-]*[^\w\s,\]}-])` + // not an alias or anchor
+	`[*&](?:[\s,\]}]|$)` + // an alias or anchor without a name
 	`|[|>][-+1-9]*[ \t]*[^-+1-9\s#]` + // not the header of a block
 	"|[@`%!])" +
 	`|(?:^[ \t]*-|:)[ \t]+([,\]}]` +
 	`|(?:\[[^\]]*\]+|\{[^}]*\}+|"[^"]*"|'[^']*')[ \t]*[^\s#,\]}])` + // text follows, as in [::1]:80
-	`|:[ \t]+([-?:](?:\s|$))` +
-	`|(?:[\[,]|:[ \t])[ \t]*(::)`) // an IPv6 address, which is a mistake only in brackets or braces
+	`|:[ \t]+([-?:](?:\s|$))`)
 
 // maxSuspects bounds how many lines unquoted tries, because each costs two runs of the parser.
 const maxSuspects = 4
@@ -29,7 +28,7 @@ const maxSuspects = 4
 // unquoted returns an error if the parser failed with cause because a text, at line from or later, starts with an indicator.
 // The parser's own message names neither the character nor, often, its line. So a suspect is confirmed by experiment:
 // the file fails in the same way if it ends with that line, but not with a letter in place of the character.
-func unquoted(text []byte, from int, cause error) error {
+func unquoted(text []byte, from int, cause failure) error {
 	at, end, suspects := 0, 0, 0
 	for line := range bytes.Lines(text) {
 		at, end = at+1, end+len(line)
@@ -40,17 +39,14 @@ func unquoted(text []byte, from int, cause error) error {
 		if m == nil {
 			continue
 		}
-		start := end - len(line) + max(m[2], m[4], m[6], m[8])
+		start := end - len(line) + max(m[2], m[4], m[6])
 		character := text[start : start+1]
 		letters := slices.Concat(text[:start], bytes.ReplaceAll(text[start:end], character, []byte("x")))
 		if failsWith(text[:end], cause) && !failsWith(letters, cause) {
 			if character[0] == '"' || character[0] == '\'' {
 				return Errorf(at, "text follows the closing %s: put quotes around the whole value", character)
 			}
-			if m[8] >= 0 {
-				return Errorf(at, `a string that starts with : needs quotes inside [] and {}, as in "::/0"`)
-			}
-			return Errorf(at, "a string that starts with %s needs quotes, because YAML takes that character for syntax", character)
+			return needsQuotes(at, character[0])
 		}
 		if suspects++; suspects == maxSuspects {
 			break
@@ -59,11 +55,18 @@ func unquoted(text []byte, from int, cause error) error {
 	return nil
 }
 
+func needsQuotes(line int, first byte) error {
+	return Errorf(line, "a string that starts with %c needs quotes, because YAML takes that character for syntax", first)
+}
+
+// anchorName matches the names that anchors commonly have. YAML allows nearly any, so a text such as "&& true" would lose its first word.
+var anchorName = regexp.MustCompile(`^[\w-]+$`)
+
 // tightKey matches a line whose key has no space after its colon. The group ends with the colon.
 var tightKey = regexp.MustCompile(`^[ -]*([A-Za-z][\w.-]*:)\S`)
 
 // missingSpace returns an error if the parser failed with cause because of such a key, in a line or in the one before it.
-func missingSpace(text []byte, line int, cause error) error {
+func missingSpace(text []byte, line int, cause failure) error {
 	at, start := 0, 0
 	for l := range bytes.Lines(text) {
 		if at++; at == line || at == line-1 {
@@ -77,10 +80,10 @@ func missingSpace(text []byte, line int, cause error) error {
 	return nil
 }
 
-func failsWith(text []byte, cause error) bool {
+func failsWith(text []byte, cause failure) bool {
 	for d := newDecoder(text); ; {
 		if err := d.Decode(&yaml.Node{}); err != nil {
-			return !errors.Is(err, io.EOF) && err.Error() == cause.Error()
+			return !errors.Is(err, io.EOF) && failureOf(err) == cause
 		}
 	}
 }

@@ -17,9 +17,9 @@ func TestATextThatStartsWithAnIndicatorIsToldToUseQuotes(t *testing.T) {
 		"k: %s":                append(anywhere, "-", "- a", "?", ":", ",", ",a", "]", "}", "[::1]:8181", "[a] b", "{a}b"),
 		"k:\n  - %s # why":     append(anywhere, ",", "]", "[::1]:8181"),
 		"k:\n  - l: %s":        append(anywhere, "-", "[::1]:8181"),
-		"k: [%s]":              append(anywhere, "::/0", "::1"),
-		"k: [a, %[1]s, %[1]s]": append(anywhere, "::/0"),
-		"k: {l: %s}":           append(anywhere, "::/0"),
+		"k: [%s]":              anywhere,
+		"k: [a, %[1]s, %[1]s]": anywhere,
+		"k: {l: %s}":           anywhere,
 	} {
 		for _, text := range texts {
 			mistake := fmt.Sprintf(form, text)

@@ -2,12 +2,10 @@ package document
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
-	"fmt"
 	"io"
-	"strings"
-	"unicode/utf8"
+	"slices"
 )
 
 // separators may stand between JSON values: white space, and YAML's "---".
@@ -15,7 +13,7 @@ const separators = " \t\r\n-"
 
 type jsonParser struct {
 	text    []byte
-	decoder *json.Decoder
+	decoder *jsontext.Decoder
 	start   int // the offset in text at which decoder began
 	offset  int // the end of the last token
 	line    int // of offset
@@ -42,8 +40,8 @@ func parseJSON(text []byte) (documents []*Node, err error) {
 		if c := text[p.offset]; c != '{' && c != '[' {
 			return nil, &syntaxError{error: Errorf(p.line, "invalid JSON: an object or a list must start here")}
 		}
-		p.start, p.decoder = p.offset, json.NewDecoder(bytes.NewReader(text[p.offset:]))
-		p.decoder.UseNumber()
+		// fieldLines refuses a duplicate, and names the lines of both.
+		p.start, p.decoder = p.offset, jsontext.NewDecoder(bytes.NewReader(text[p.offset:]), jsontext.AllowDuplicateNames(true))
 		n, err := p.value(0)
 		if err != nil {
 			return nil, err
@@ -57,30 +55,30 @@ func (p *jsonParser) advance(offset int) {
 	p.offset = offset
 }
 
-func (p *jsonParser) token() (json.Token, error) {
-	t, err := p.decoder.Token()
-	from := p.offset
-	p.advance(p.start + int(p.decoder.InputOffset()))
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("it ends too early")
-	}
+// token returns the next token, which is valid until the decoder is used again.
+func (p *jsonParser) token() (jsontext.Token, error) {
+	t, err := p.decoder.ReadToken()
 	if err != nil {
-		err = Errorf(p.line, "invalid JSON: %v", err)
-		if p.afterLiteral && bytes.HasPrefix(bytes.TrimSpace(p.text[p.offset:]), []byte(`"`)) {
-			return nil, err // a missing comma: YAML would read the next field as part of this value
-		}
-		return nil, &syntaxError{err, p.keys}
+		return t, p.explain(err)
 	}
-	s, isText := t.(string)
-	_, isBracket := t.(json.Delim)
-	p.afterLiteral = !isText && !isBracket
-	if strings.ContainsRune(s, utf8.RuneError) {
-		raw := bytes.ToLower(p.text[from:p.offset])
-		if strings.Count(s, "\uFFFD") > bytes.Count(raw, []byte("\uFFFD"))+bytes.Count(raw, []byte(`\ufffd`)) {
-			return nil, Errorf(p.line, "a string has half of a surrogate pair, which is not a character")
-		}
-	}
+	p.advance(p.start + int(p.decoder.InputOffset()))
+	p.afterLiteral = slices.Contains([]jsontext.Kind{jsontext.KindNumber, jsontext.KindTrue, jsontext.KindFalse, jsontext.KindNull}, t.Kind())
 	return t, nil
+}
+
+// explain gives an error of the decoder its line.
+func (p *jsonParser) explain(err error) error {
+	line := p.line
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New("it ends too early")
+	} else if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		line, err = lineAt(p.text, p.start+int(syntax.ByteOffset)), syntax.Err
+	}
+	err = Errorf(line, "invalid JSON: %v", err)
+	if p.afterLiteral && bytes.HasPrefix(bytes.TrimSpace(p.text[p.offset:]), []byte(`"`)) {
+		return err // a missing comma: YAML would read the next field as part of this value
+	}
+	return &syntaxError{err, p.keys}
 }
 
 func (p *jsonParser) value(depth int) (*Node, error) {
@@ -92,16 +90,14 @@ func (p *jsonParser) value(depth int) (*Node, error) {
 		return nil, tooManyValues(p.line)
 	}
 	n := &Node{Kind: Scalar, Line: p.line}
-	switch t := t.(type) {
-	case nil:
+	switch kind := t.Kind(); kind {
+	case jsontext.KindNull:
 		n.Kind = Null
-	case string:
-		n.Text = t
-	case json.Delim:
+	case jsontext.KindBeginArray, jsontext.KindBeginObject:
 		if depth == MaxDepth {
 			return nil, tooDeep(p.line)
 		}
-		if t == '[' {
+		if kind == jsontext.KindBeginArray {
 			err = p.list(n, depth+1)
 		} else {
 			err = p.object(n, depth+1)
@@ -110,14 +106,14 @@ func (p *jsonParser) value(depth int) (*Node, error) {
 			_, err = p.token() // the closing bracket
 		}
 	default:
-		n.Text = fmt.Sprint(t)
+		n.Text = t.String()
 	}
 	return n, err
 }
 
 func (p *jsonParser) list(n *Node, depth int) error {
 	n.Kind = List
-	for p.decoder.More() {
+	for p.decoder.PeekKind() != jsontext.KindEndArray {
 		item, err := p.value(depth)
 		if err != nil {
 			return err
@@ -130,13 +126,13 @@ func (p *jsonParser) list(n *Node, depth int) error {
 func (p *jsonParser) object(n *Node, depth int) error {
 	n.Kind = Object
 	seen := fieldLines{}
-	for p.decoder.More() {
+	for p.decoder.PeekKind() != jsontext.KindEndObject {
 		key, err := p.token()
 		if err != nil {
 			return err
 		}
 		p.keys = true
-		f := Field{Name: fmt.Sprint(key), Line: p.line}
+		f := Field{Name: key.String(), Line: p.line}
 		if err := seen.add(f.Name, f.Line); err != nil {
 			return err
 		}

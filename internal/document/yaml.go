@@ -7,12 +7,11 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"kvnet/internal/quote"
 )
@@ -41,7 +40,7 @@ func parseYAML(text []byte) (documents []*Node, err error) {
 		if err := d.Decode(&tree); errors.Is(err, io.EOF) {
 			return documents, nil
 		} else if err != nil {
-			return nil, &syntaxError{error: explain(text, err)}
+			return nil, &syntaxError{error: explain(text, failureOf(err))}
 		}
 		n, err := c.convert(tree.Content[0], 0)
 		if err != nil {
@@ -83,30 +82,41 @@ func scan(text []byte) error {
 }
 
 var (
-	parserMessage = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
-	// structural matches the messages whose line counts from zero, and is that of the enclosing value.
+	// structural matches the messages whose line is that of the enclosing value.
 	structural = regexp.MustCompile(`^did not find expected (key|node content|'-' indicator|',' or|<document start>)`)
 	undefined  = regexp.MustCompile(`^unknown anchor '(.*)' referenced`)
 )
 
+// failure is an error of the parser. Its line is where the token or value starts that could not be read.
+type failure struct {
+	line    int
+	message string
+}
+
+func failureOf(err error) failure {
+	if e, ok := errors.AsType[*yaml.LoadError](err); ok {
+		return failure{cmp.Or(e.ContextMark.Line, e.Mark.Line), e.Message}
+	}
+	return failure{message: err.Error()}
+}
+
 // explain adds the likely cause to an error of the parser.
-func explain(text []byte, err error) error {
-	m := parserMessage.FindStringSubmatch(err.Error())
-	line, _ := strconv.Atoi(m[1]) // absent for the first line
-	message := quote.Short(m[2])
-	if name := undefined.FindStringSubmatch(m[2]); name != nil {
-		line = lineAt(text, max(bytes.Index(text, []byte("*"+name[1])), 0))
+func explain(text []byte, cause failure) error {
+	line, message := cause.line, quote.Short(cause.message)
+	if name := undefined.FindStringSubmatch(cause.message); name != nil {
+		if !anchorName.MatchString(name[1]) {
+			return needsQuotes(line, '*')
+		}
 		return Errorf(line, "*%s is an alias without an anchor: quote a string that starts with *", quote.Short(name[1]))
 	}
 	if structural.MatchString(message) {
-		line++
 		message += " in the value that starts here: check its indentation, brackets and quotes"
 	}
 	line = min(max(line, 1), lineAt(text, len(bytes.TrimRight(text, "\n"))))
 	at := 0
 	for l := range bytes.Lines(text) {
 		// The parser may notice a mistake one line later, and a comment before the first value later still.
-		if at++; at < line-1 && (at > 1 || !bytes.HasPrefix(l, []byte("//")) && !bytes.HasPrefix(l, []byte("/*"))) {
+		if at++; at < line-1 && (at > 1 || !isComment(l)) {
 			continue
 		}
 		indent := l[:len(l)-len(bytes.TrimLeft(l, " \t\u00a0-"))]
@@ -115,16 +125,16 @@ func explain(text []byte, err error) error {
 			return Errorf(at, "the line has a no-break space: use plain spaces")
 		case at == line && bytes.HasPrefix(l, []byte("```")):
 			return Errorf(at, "the line is a Markdown code fence: remove it")
-		case at <= line && (bytes.HasPrefix(l[len(indent):], []byte("//")) || bytes.HasPrefix(l[len(indent):], []byte("/*"))):
-			return Errorf(at, "JSON has no comments, and those of YAML start with #")
+		case at <= line && isComment(l[len(indent):]):
+			return noComments(at)
 		case bytes.ContainsRune(indent, '\t') && (at == line && strings.Contains(message, "any token") || at >= line && strings.Contains(message, "a tab")):
 			return Errorf(at, "the indentation has a tab: YAML needs spaces")
 		}
 	}
-	if err := unquoted(text, line-1, err); err != nil {
+	if err := unquoted(text, line-1, cause); err != nil {
 		return err
 	}
-	if err := missingSpace(text, line, err); err != nil {
+	if err := missingSpace(text, line, cause); err != nil {
 		return err
 	}
 	switch {
@@ -134,6 +144,15 @@ func explain(text []byte, err error) error {
 		message += ": a quote is not closed"
 	}
 	return Errorf(line, "invalid YAML: %s", message)
+}
+
+// isComment reports whether a text starts like a comment of JavaScript.
+func isComment(text []byte) bool {
+	return bytes.HasPrefix(text, []byte("//")) || bytes.HasPrefix(text, []byte("/*"))
+}
+
+func noComments(line int) error {
+	return Errorf(line, "JSON has no comments, and those of YAML start with #")
 }
 
 // size is the extent of a value with its aliases expanded.
@@ -181,6 +200,9 @@ func (c *converter) convert(y *yaml.Node, depth int) (*Node, error) {
 	}
 	if y.Anchor == "" {
 		return c.value(y, depth)
+	}
+	if !anchorName.MatchString(y.Anchor) {
+		return nil, needsQuotes(y.Line, '&')
 	}
 	before := c.total
 	c.anchors[y] = anchor{}
@@ -263,6 +285,9 @@ func (c *converter) fields(n *Node, y *yaml.Node, depth int) error {
 		}
 		if key.Kind != yaml.ScalarNode {
 			return &Error{Line: line, Message: "a field's name must be a string", Question: "; is a {{ template }} left unfilled?"}
+		}
+		if y.Style == yaml.FlowStyle && key.Style == 0 && isComment([]byte(key.Value)) {
+			return noComments(line)
 		}
 		if err := cmp.Or(checkEdges(key), seen.add(key.Value, line), c.count(line, size{text: len(key.Value)})); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"math/bits"
@@ -18,11 +19,11 @@ type block struct {
 	used    uint64
 }
 
-func (b block) less(other block) bool {
-	if b.network != other.network {
-		return b.network < other.network
+func (b block) compare(other block) int {
+	if order := cmp.Compare(b.network, other.network); order != 0 {
+		return order
 	}
-	return b.base.Less(other.base)
+	return b.base.Compare(other.base)
 }
 
 // split returns the base of an address's block, and its bit there.

@@ -81,13 +81,13 @@ func (h Holder) Conflicts(other Holder) bool {
 	return true
 }
 
-func (h Holder) less(other Holder) bool {
-	if h.Network != other.Network {
-		return h.Network < other.Network
+func (h Holder) compare(other Holder) int {
+	if order := cmp.Compare(h.Network, other.Network); order != 0 {
+		return order
 	}
-	return cmp.Or(h.Addr.Compare(other.Addr), cmp.Compare(h.Role, other.Role), cmp.Compare(h.Key, other.Key)) < 0
+	return cmp.Or(h.Addr.Compare(other.Addr), cmp.Compare(h.Role, other.Role), cmp.Compare(h.Key, other.Key))
 }
 
-func (h Holder) lessByAddress(other Holder) bool {
-	return cmp.Or(h.Addr.Compare(other.Addr), cmp.Compare(h.Role, other.Role), cmp.Compare(h.Network, other.Network), cmp.Compare(h.Key, other.Key)) < 0
+func (h Holder) compareByAddress(other Holder) int {
+	return cmp.Or(h.Addr.Compare(other.Addr), cmp.Compare(h.Role, other.Role), cmp.Compare(h.Network, other.Network), cmp.Compare(h.Key, other.Key))
 }

@@ -6,12 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 	"go4.org/netipx"
 )
-
-// degree is low because each update copies the nodes on its path.
-const degree = 6
 
 // Index maps a network and an address to their holders. It never changes, and any number of goroutines
 // may read it. An address space is a list of networks, so that nothing is reindexed when a network moves.
@@ -26,21 +23,21 @@ type Index struct {
 func treesOf(x *Index) *trees { return x.trees.(*trees) }
 
 type trees struct {
-	holders   *btree.BTreeG[Holder]
-	byAddress *btree.BTreeG[Holder] // the same in another order
-	blocks    *btree.BTreeG[block]
-	cloning   sync.Mutex // Copy writes to its source
+	holders   *btree.Table[Holder]
+	byAddress *btree.Table[Holder] // the same in another order
+	blocks    *btree.Table[block]
+	cloning   sync.Mutex // Clone writes to its source
 }
 
 // NewIndex returns an empty Index.
 //
 //go:noinline
 func NewIndex() *Index {
-	return &Index{&trees{holders: newTree(Holder.less), byAddress: newTree(Holder.lessByAddress), blocks: newTree(block.less)}}
+	return &Index{&trees{holders: newTree(Holder.compare), byAddress: newTree(Holder.compareByAddress), blocks: newTree(block.compare)}}
 }
 
-func newTree[T Holder | block](less func(a, b T) bool) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(less, btree.Options{Degree: degree, NoLocks: true})
+func newTree[T Holder | block](compare func(a, b T) int) *btree.Table[T] {
+	return btree.NewTableOptions(btree.TableOptions[T]{Compare: compare})
 }
 
 // Update returns an Index without the released holders and with the added ones.
@@ -50,7 +47,7 @@ func (x *Index) Update(released, added []Holder) *Index {
 	}
 	old := treesOf(x)
 	old.cloning.Lock()
-	next := &trees{holders: old.holders.Copy(), byAddress: old.byAddress.Copy(), blocks: old.blocks.Copy()}
+	next := &trees{holders: old.holders.Clone(), byAddress: old.byAddress.Clone(), blocks: old.blocks.Clone()}
 	old.cloning.Unlock()
 	updated := &Index{next}
 	for _, h := range released {
@@ -70,7 +67,7 @@ func (x *Index) Update(released, added []Holder) *Index {
 
 func (t *trees) mark(h Holder, used bool) {
 	base, bit := split(h.Addr)
-	old, _ := t.blocks.Get(block{network: h.Network, base: base})
+	old := t.blocks.Get(block{network: h.Network, base: base})
 	b := block{h.Network, base, old.used &^ bit}
 	if used {
 		b.used |= bit
@@ -92,37 +89,33 @@ func (x *Index) Holders(space []string, ip netip.Addr) iter.Seq[Holder] {
 //go:noinline
 func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Holder] {
 	return func(yield func(Holder) bool) {
-		more := true
-		for i := 0; more && i < len(space); i++ {
-			treesOf(x).holders.Ascend(Holder{Network: space[i], Addr: ip}, func(h Holder) bool {
-				if h.Network != space[i] || h.Addr != ip || h.Role > last {
-					return false
+		for _, network := range space {
+			for h := range treesOf(x).holders.Ascend(Holder{Network: network, Addr: ip}) {
+				if h.Network != network || h.Addr != ip || h.Role > last {
+					break
 				}
-				more = yield(h)
-				return more
-			})
+				if !yield(h) {
+					return
+				}
+			}
 		}
 	}
 }
 
 // NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
 func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
-	treesOf(x).byAddress.Ascend(Holder{Addr: ip}, func(h Holder) bool {
+	for h := range treesOf(x).byAddress.Ascend(Holder{Addr: ip}) {
 		if h.Addr != ip || h.Role > last {
-			return false
+			break
 		}
 		ids = append(ids, h.Network)
-		return true
-	})
+	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }
 
 // Uses reports whether any address of a range has a holder in a network.
-func (x *Index) Uses(network string, r netipx.IPRange) (found bool) {
-	treesOf(x).holders.Ascend(Holder{Network: network, Addr: r.From()}, func(h Holder) bool {
-		found = h.Network == network && r.Contains(h.Addr)
-		return false
-	})
-	return found
+func (x *Index) Uses(network string, r netipx.IPRange) bool {
+	h, ok := treesOf(x).holders.Seek(Holder{Network: network, Addr: r.From()})
+	return ok && h.Network == network && r.Contains(h.Addr)
 }

@@ -91,13 +91,12 @@ func (p Pool) Free() uint64 {
 	used := maps.Clone(p.excluded)
 	first, _ := split(p.hosts.From())
 	for _, network := range p.space {
-		treesOf(p.index).blocks.Ascend(block{network: network, base: first}, func(b block) bool {
+		for b := range treesOf(p.index).blocks.Ascend(block{network: network, base: first}) {
 			if b.network != network || p.hosts.To().Less(b.base) {
-				return false
+				break
 			}
 			used[b.base] |= b.used & mask(b.base, p.hosts)
-			return true
-		})
+		}
 	}
 	free := count(p.hosts.From(), p.hosts.To())
 	for _, bitmap := range used {
@@ -127,8 +126,7 @@ func (p Pool) firstFree(r netipx.IPRange) (netip.Addr, bool) {
 	for base, _ := split(r.From()); ; base = add(base, blockSize) {
 		free := mask(base, r) &^ p.excluded[base]
 		for _, network := range p.space {
-			b, _ := treesOf(p.index).blocks.Get(block{network: network, base: base})
-			free &^= b.used
+			free &^= treesOf(p.index).blocks.Get(block{network: network, base: base}).used
 		}
 		if free != 0 {
 			return add(base, uint64(bits.TrailingZeros64(free))), true

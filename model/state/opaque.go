@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/cilium/statedb"
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 )
 
 // opaqueTables holds a *tables. The compiler instantiates every generic type that an imported type
@@ -39,4 +39,4 @@ func treeOf(s edgeSet) *btree.Set[uint64] { return s.tree.(*btree.Set[uint64]) }
 func (s edgeSet) Insert(edge uint64) { treeOf(s).Insert(edge) }
 func (s edgeSet) Delete(edge uint64) { treeOf(s).Delete(edge) }
 
-func (s edgeSet) Ascend(first uint64, yield func(edge uint64) bool) { treeOf(s).Ascend(first, yield) }
+func (s edgeSet) Ascend(first uint64, yield func(edge uint64) bool) { treeOf(s).Ascend(first)(yield) }

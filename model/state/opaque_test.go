@@ -25,7 +25,7 @@ func TestImportersDoNotCompileTheTreesAgain(t *testing.T) {
 	if len(archive) > maxSize {
 		t.Errorf("that is more than %d: see opaque.go", maxSize)
 	}
-	for _, library := range []string{"tidwall/btree", "statedb/part"} {
+	for _, library := range []string{"tidwall/btree/v2", "statedb/part"} {
 		if bytes.Contains(archive, []byte(library+".(*")) {
 			t.Errorf("it has methods of %s: see opaque.go", library)
 		}

@@ -1,8 +1,6 @@
 package packet
 
 import (
-	"net/netip"
-
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -27,7 +25,7 @@ func ParseIP(frame []byte) (d Datagram, ok bool) {
 	}
 	ip := header.IPv6(rest)
 	d.IP = IP{
-		Link: link, Src: netip.AddrFrom16(ip.SourceAddress().As16()), Dst: netip.AddrFrom16(ip.DestinationAddress().As16()),
+		Link: link, Src: ip.SourceAddress(), Dst: ip.DestinationAddress(),
 		Protocol: ip.NextHeader(), TTL: ip.HopLimit(),
 	}
 	length := header.IPv6MinimumSize + int(ip.PayloadLength())

@@ -51,15 +51,15 @@ func tupleOf(frame []byte) (t tuple, transport []byte, ok bool) {
 	switch etherType := header.Ethernet(frame).Type(); {
 	case etherType == header.IPv4ProtocolNumber && len(rest) >= header.IPv4MinimumSize:
 		ip := header.IPv4(rest)
-		source = netip.AddrFrom4(ip.SourceAddress().As4())
-		destination = netip.AddrFrom4(ip.DestinationAddress().As4())
+		source = ip.SourceAddress()
+		destination = ip.DestinationAddress()
 		t.protocol = layers.IPProtocol(ip.Protocol())
 		rest = after(rest, int(ip.HeaderLength()))
 		ok = ip.FragmentOffset() == 0
 	case etherType == header.IPv6ProtocolNumber && len(rest) >= header.IPv6MinimumSize:
 		ip := header.IPv6(rest)
-		source = netip.AddrFrom16(ip.SourceAddress().As16())
-		destination = netip.AddrFrom16(ip.DestinationAddress().As16())
+		source = ip.SourceAddress()
+		destination = ip.DestinationAddress()
 		t.protocol, rest, ok = skipExtensions(layers.IPProtocol(ip.NextHeader()), rest[header.IPv6MinimumSize:])
 	}
 	var ports [4]byte

@@ -1,13 +1,12 @@
 package crd
 
 import (
-	"bytes"
 	_ "embed" // kinds.yaml
 	"encoding/json"
 	"fmt"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 //go:embed kinds.yaml
@@ -36,14 +35,12 @@ func Build(description []byte) (map[string][]byte, error) {
 	for _, crd := range list {
 		crd.Rest["metadata"] = map[string]any{"name": crd.Metadata.Name}
 		doc.Definitions.resolve(crd.Rest)
-		out := bytes.NewBufferString(header)
-		e := yaml.NewEncoder(out)
-		e.SetIndent(2)
-		if err := e.Encode(crd.Rest); err != nil {
+		out, err := yaml.Dump(crd.Rest, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+		if err != nil {
 			return nil, fmt.Errorf("write the definition %s: %w", crd.Metadata.Name, err)
 		}
 		plural, _, _ := strings.Cut(crd.Metadata.Name, ".")
-		files[plural+".yaml"] = out.Bytes()
+		files[plural+".yaml"] = append([]byte(header), out...)
 	}
 	return files, nil
 }

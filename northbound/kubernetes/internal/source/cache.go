@@ -2,6 +2,7 @@ package source
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +46,7 @@ func (c *Cache) PutList(k *Kind, objects []*Object) {
 			present[o.Path()] = true
 			d.put(o)
 		}
-		for _, path := range d.tables[k].objects.Keys() {
+		for _, path := range slices.Collect(d.tables[k].objects.Keys()) {
 			if !present[path] {
 				d.set(path, nil)
 			}
@@ -149,7 +150,7 @@ func (c *Cache) Subscribe() *Subscription {
 	defer c.mu.Unlock()
 	s := &Subscription{cache: c, signal: make(chan struct{}, 1), taken: NewCache().Snapshot()}
 	for _, k := range Kinds {
-		for _, path := range c.Snapshot().tables[k].objects.Keys() {
+		for path := range c.Snapshot().tables[k].objects.Keys() {
 			s.add(entry{k, path})
 		}
 	}

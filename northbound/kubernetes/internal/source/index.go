@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -91,19 +91,17 @@ type table struct {
 }
 
 func newTable() table {
-	const degree = 8 // each write copies the nodes on its way, so they are small
-	return table{objects: btree.NewMap[string, *Object](degree), index: btree.NewMap[string, string](degree)}
+	return table{objects: btree.NewMap[string, *Object](), index: btree.NewMap[string, string]()}
 }
 
 func (t table) at(path string) *Object {
-	o, _ := t.objects.Get(path)
-	return o
+	return t.objects.Get(path)
 }
 
 // clone returns a copy that may be written to. It shares all that it does not change.
 func (t table) clone() table {
-	t.objects = t.objects.Copy()
-	t.index = t.index.Copy()
+	t.objects = t.objects.Clone()
+	t.index = t.index.Clone()
 	return t
 }
 
@@ -130,6 +128,10 @@ func (t table) setIndexed(path string, o *Object) {
 
 func withPrefix[V any](m *btree.Map[string, V], prefix string) iter.Seq[V] {
 	return func(yield func(V) bool) {
-		m.Ascend(prefix, func(key string, value V) bool { return strings.HasPrefix(key, prefix) && yield(value) })
+		for key, value := range m.Ascend(prefix) {
+			if !strings.HasPrefix(key, prefix) || !yield(value) {
+				return
+			}
+		}
 	}
 }

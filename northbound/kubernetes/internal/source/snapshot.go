@@ -51,7 +51,9 @@ func (s Snapshot) By(k *Kind, i Index, value string) (out []*Object) {
 func (s Snapshot) ByUID(k *Kind, uid string) *Object { return cmp.Or(s.By(k, byUID, uid)...) }
 
 // All returns the objects of a kind.
-func (s Snapshot) All(k *Kind) []*Object { return s.read(k, byNamespace, "").objects.Values() }
+func (s Snapshot) All(k *Kind) []*Object {
+	return slices.Collect(s.read(k, byNamespace, "").objects.Values())
+}
 
 // Len counts the objects of a kind.
 func (s Snapshot) Len(k *Kind) int { return s.read(k, byNamespace, "").objects.Len() }

@@ -47,7 +47,9 @@ func (c teamCluster) NamespaceLife(name string) team.NamespaceLife {
 	return team.NamespaceLife{Deleted: c.Listed(Namespaces)}
 }
 
-func (c teamCluster) Namespaces() []string { return c.read(Namespaces, byNamespace, "").objects.Keys() }
+func (c teamCluster) Namespaces() []string {
+	return slices.Collect(c.read(Namespaces, byNamespace, "").objects.Keys())
+}
 
 func (c teamCluster) VMs(namespace string, selects func(team.Labels) bool) []team.VM {
 	selected := c.selectVMs(namespace, selects, sameForTeams)
