@@ -31,7 +31,7 @@ samba:
 
 # docs/tasks/vlan.md#a-trunk needs a newer CNI plugin than Debian has.
 bin/cni-plugins/bridge:
-	GOBIN=$(CURDIR)/$(@D) $(GO) install github.com/containernetworking/plugins/plugins/main/bridge@v1.9.1
+	GOBIN=$(CURDIR)/$(@D) $(GO) install github.com/containernetworking/plugins/plugins/main/bridge@v1.10.0
 
 .PHONY: firewalls
 firewalls:
