@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/agent/duty"
-	"kvnet/agent/feed"
 	"kvnet/agent/statedir"
 	"kvnet/agentapi"
 	"kvnet/agentapi/pki"
@@ -81,8 +80,8 @@ func enrol(t *testing.T, dir statedir.Dir) {
 func TestADutyInTheTableHasHealthAReportAndCleanup(t *testing.T) {
 	sw := ovstest.Start(t)
 	c := Config{
-		Paths:         Paths{StateDir: t.TempDir(), OVSRunDir: filepath.Dir(sw.Management("any"))},
-		Config:        feed.Config{Servers: []string{"127.0.0.1:8184"}, JoinTokenFile: filepath.Join(t.TempDir(), "none")},
+		StateDir: t.TempDir(), OVSRunDir: filepath.Dir(sw.Management("any")),
+		Servers: []string{"127.0.0.1:8184"}, JoinTokenFile: filepath.Join(t.TempDir(), "none"),
 		MetricsListen: "127.0.0.1:9301",
 	}
 	g := &greeter{dir: statedir.Dir(c.StateDir)}

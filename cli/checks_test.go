@@ -143,7 +143,7 @@ func (l exampleLab) observe(check string) {
 		l.db.SwitchDisconnected(1, "closed")
 	case "PlainNetworkFull":
 		for i := range model.MaxPlainPorts {
-			l.decide(&model.Port{Meta: model.Meta{Created: 1, Modified: 1}, VMName: "old", NetworkID: "lab", MAC: model.MAC{2, 1, 0, 0, byte(i >> 8), byte(i)}})
+			l.decide(&model.Port{Created: 1, Modified: 1, VMName: "old", NetworkID: "lab", MAC: model.MAC{2, 1, 0, 0, byte(i >> 8), byte(i)}})
 		}
 	case "SharedPortInUse":
 		l.decide(onW1)
@@ -151,7 +151,7 @@ func (l exampleLab) observe(check string) {
 		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeComplete})
 	case "HeldDown":
 		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeComplete})
-		l.decide(&model.HoldDown{Meta: model.Meta{Created: 1, Modified: 1}, Identifier: model.HoldDownSurvey})
+		l.decide(&model.HoldDown{Created: 1, Modified: 1, Identifier: model.HoldDownSurvey})
 	}
 }
 

@@ -118,7 +118,7 @@ func deletions(ids []objectID) (changes []change) {
 	for _, id := range ids {
 		if !all[id] {
 			request := func() (api.WriteRequest, error) { return id.kind.store.DeleteRequest(id.key), nil }
-			changes = append(changes, change{object: object{objectID: id}, result: deleted, request: request, deletedToo: all})
+			changes = append(changes, change{objectID: id, result: deleted, request: request, deletedToo: all})
 			all[id] = true
 		}
 	}

@@ -305,7 +305,7 @@ func (m *Manifest) addObject(file string, n *document.Node, kind *Kind) error {
 	if err != nil {
 		return err
 	}
-	o := object{objectID: objectID{kind: kind}, file: file, node: n}
+	o := object{kind: kind, file: file, node: n}
 	if o.key, o.warnings, err = kind.store.read(n); err != nil {
 		return locate(n, kind.Singular, err)
 	}

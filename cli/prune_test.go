@@ -47,7 +47,7 @@ func startRedAndBlue(t *testing.T) *liveServer {
 func TestPruneDeletesWhatTheFilesLackInOneNamespace(t *testing.T) {
 	t.Parallel()
 	l := startRedAndBlue(t)
-	revision, err := l.store.Create(t.Context(), &model.SecurityGroup{ID: "red/team", Written: model.Written{Origin: model.Origin{Kind: "SecurityGroup.kvnet.io"}}})
+	revision, err := l.store.Create(t.Context(), &model.SecurityGroup{ID: "red/team", Origin: model.Origin{Kind: "SecurityGroup.kvnet.io"}})
 	l.check(err)
 	l.check(l.db.WaitRevision(t.Context(), revision))
 	before := l.spec()

@@ -37,7 +37,7 @@ var firstExcessPorts = state.NewFact(func(db state.View, network string) *model.
 		return 1
 	})
 	first := ports[model.MaxPlainPorts]
-	return &model.Port{Meta: model.Meta{Created: first.Created}, MAC: first.MAC}
+	return &model.Port{Created: first.Created, MAC: first.MAC}
 })
 
 // LocationRemote is where br-int learns the MACs that are behind br-tun. There, a location is the AddressBits of a worker's dataIp.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvnet/cluster/node"
 	"kvnet/server/servertest"
 )
 
@@ -15,7 +14,7 @@ import (
 func start(t *testing.T, registry *prometheus.Registry, change ...func(*Config)) *Config {
 	t.Helper()
 	c := &Config{
-		Config:     node.Config{Name: "test", Version: "v1", DataDir: t.TempDir(), GossipListen: "127.0.0.1:7946", StoreListen: servertest.FreePort(t)},
+		Name: "test", Version: "v1", DataDir: t.TempDir(), GossipListen: "127.0.0.1:7946", StoreListen: servertest.FreePort(t),
 		RESTListen: servertest.FreePort(t), OpenFlowListen: servertest.FreePort(t), MetricsListen: servertest.FreePort(t),
 		RecentLog: &LogTail{},
 	}

@@ -5,8 +5,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-
-	"kvnet/cluster/node"
 )
 
 func TestTheLogNamesSwaggerUIAndTheDefaultAccount(t *testing.T) {
@@ -20,7 +18,7 @@ func TestTheLogNamesSwaggerUIAndTheDefaultAccount(t *testing.T) {
 		{Config{AllowDefaultAccounts: true}, net.IPv6zero, "http://localhost:8181/onos/v1/docs/" + account},
 		{Config{AdminPasswordFile: "file"}, net.IPv6loopback, "http://[::1]:8181/onos/v1/docs/ account=admin password-file=file"},
 		{Config{UsersFile: "users"}, net.IPv6loopback, "http://[::1]:8181/onos/v1/docs/"},
-		{Config{UsersFile: "users", RESTTLSCert: "rest.pem", Config: node.Config{Advertise: "n1"}}, net.IPv4zero, "https://n1:8181/onos/v1/docs/"},
+		{Config{UsersFile: "users", RESTTLSCert: "rest.pem", Advertise: "n1"}, net.IPv4zero, "https://n1:8181/onos/v1/docs/"},
 	} {
 		var log strings.Builder
 		s := &server{c: &c.config, log: slog.New(slog.NewTextHandler(&log, nil))}

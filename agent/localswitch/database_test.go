@@ -14,7 +14,7 @@ import (
 func TestABackupAndAVersionOfFormat1Open(t *testing.T) {
 	testenv.NeedPrograms(t, "ovsdb-tool", "ovs-vsctl")
 	const sample = "testdata/format-1-v0.6.0"
-	d := &daemons{Config: Config{RunDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
+	d := &daemons{RunDir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
 	check(t, os.CopyFS(d.RunDir, os.DirFS(sample)))
 	check(t, d.writeFile(databaseFile, []byte("damaged")))
 	if got := Version(d.RunDir); got != "v0.6.0" {

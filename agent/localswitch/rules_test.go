@@ -21,7 +21,7 @@ func check(t *testing.T, err error) {
 
 // daemonsOf treats a test's switch as one that this package has started.
 func daemonsOf(t *testing.T, ovs *ovstest.Switch) *daemons {
-	d := &daemons{Config: Config{RunDir: filepath.Dir(ovs.Management("br0"))}, log: slog.New(slog.DiscardHandler)}
+	d := &daemons{RunDir: filepath.Dir(ovs.Management("br0")), log: slog.New(slog.DiscardHandler)}
 	session, err := ovsdb.Dial(t.Context(), ovsdb.Remote{Method: "unix", Address: d.path(socketFile)}, ovsdb.Config{})
 	check(t, err)
 	t.Cleanup(func() { session.Close() })

@@ -9,7 +9,7 @@ import (
 
 func TestTheOrderOfSuccessionOfTheStoresLeader(t *testing.T) {
 	alive := func(names string) (out []gossip.Member) {
-		for _, n := range strings.Fields(names) {
+		for n := range strings.FieldsSeq(names) {
 			m := gossip.Member{Name: strings.Trim(n, "x-"), State: gossip.Alive, Meta: gossip.Meta{ClusterID: "id"}}
 			switch {
 			case strings.HasSuffix(n, "x"):

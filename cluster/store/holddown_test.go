@@ -172,7 +172,7 @@ func TestOnlyARebuildFromFilesRepeatsASegment(t *testing.T) {
 	t.Parallel()
 	f, term, _ := holding(t)
 	start := func(origin model.Origin) uint64 {
-		return segmentStart(f.at(f.Revision(ctx(t))).View, &model.Network{ID: "red/app", Written: model.Written{Origin: origin}})
+		return segmentStart(f.at(f.Revision(ctx(t))).View, &model.Network{ID: "red/app", Origin: origin})
 	}
 	if start(model.Origin{Kind: "Network.kvnet.io", UID: "1"}) == start(model.Origin{Kind: "Network.kvnet.io", UID: "2"}) {
 		t.Error("a team's Network that is created again gets its segment")

@@ -57,7 +57,7 @@ func TestAPortIsKnownUntilItIsStored(t *testing.T) {
 func TestUDPEntriesDisplaceOnlyEachOther(t *testing.T) {
 	flow := func(vmPort, port int) news {
 		vm := netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(vmPort))
-		return news{OtherPort: model.OtherPort{VM: vm, Port: uint16(port), UDP: true}}
+		return news{VM: vm, Port: uint16(port), UDP: true}
 	}
 	tcp := flow(1, 40001).OtherPort
 	tcp.UDP = false

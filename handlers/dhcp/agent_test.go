@@ -15,7 +15,6 @@ import (
 	"kvnet/handlers/dhcp"
 	"kvnet/handlers/internal/offload"
 	"kvnet/model"
-	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
 )
@@ -39,7 +38,7 @@ func newBoundLab(t *testing.T, changes ...func(*model.Network)) *lab {
 
 // forAgent returns a frame of vmF as an owner's rule sends it.
 func (l *lab) forAgent(owner flow.Owner, frame []byte) offload.Packet {
-	return offload.Packet{Packet: desired.Packet{InPort: 7, Frame: frame}, Subject: handlers.SubjectOf(macF), Record: l.Record(owner, dhcp.New())}
+	return offload.Packet{InPort: 7, Frame: frame, Subject: handlers.SubjectOf(macF), Record: l.Record(owner, dhcp.New())}
 }
 
 func oneOf[T any](t *rapid.T, label string, values ...T) T {

@@ -271,12 +271,12 @@ func TestACombinedNodeIsNotItsOwnWitness(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLabOf(t, strings.Fields(c.nodes)...)
 				time.Sleep(time.Millisecond)
-				for _, name := range strings.Fields(c.broken) {
+				for name := range strings.FieldsSeq(c.broken) {
 					l.mu.Lock()
 					l.broken[name] = true
 					l.mu.Unlock()
 				}
-				for _, name := range strings.Fields(c.broken) {
+				for name := range strings.FieldsSeq(c.broken) {
 					l.bfd(name, false)
 				}
 				l.expectNoDifference(10 * time.Second)

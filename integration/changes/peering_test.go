@@ -37,9 +37,7 @@ func (s *site) addHub() {
 	t := &tenant{name: "hub", number: len(s.tenants) + 1}
 	newNetwork := func(role string, i int, kind model.NetworkType, mode model.IPv6Mode) *network {
 		return &network{
-			Network: testbed.Network{
-				ID: "hub-" + role, CIDR: fmt.Sprintf("10.2.%d.0/24", i+1), Type: kind, Segment: uint32(100*t.number + i), MTU: testbed.TunnelMTU,
-			},
+			ID: "hub-" + role, CIDR: fmt.Sprintf("10.2.%d.0/24", i+1), Type: kind, Segment: uint32(100*t.number + i), MTU: testbed.TunnelMTU,
 			tenant: t, attached: true, gatewayHost: 1, prefix6: t.prefixes6()[2*i], mode: mode,
 			dnses: []netip.Addr{nameServers[0], nameServers[2]},
 		}

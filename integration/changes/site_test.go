@@ -114,9 +114,7 @@ func (s *site) addTenant(name string, front, back model.NetworkType) {
 	modes := []model.IPv6Mode{model.ModeSLAAC, model.ModeDHCPv6}
 	newNetwork := func(role string, i int, kind model.NetworkType) *network {
 		return &network{
-			Network: testbed.Network{
-				ID: name + "-" + role, CIDR: fmt.Sprintf("10.1.%d.0/24", i+1), Type: kind, Segment: uint32(100*t.number + i), MTU: testbed.TunnelMTU,
-			},
+			ID: name + "-" + role, CIDR: fmt.Sprintf("10.1.%d.0/24", i+1), Type: kind, Segment: uint32(100*t.number + i), MTU: testbed.TunnelMTU,
 			tenant: t, attached: true, gatewayHost: 1, prefix6: t.prefixes6()[i], mode: modes[(i+t.number)%2],
 			domain: domains[1], clusterIngress: true,
 			dnses: []netip.Addr{nameServers[0], nameServers[2]}, hostRoutes: []netip.Prefix{hostRoutes[0], hostRoutes[2]},

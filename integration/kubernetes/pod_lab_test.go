@@ -96,7 +96,7 @@ func podTemplate(app, network, ip string) kubevirt.Object {
 }
 
 func (l podLab) createPod(namespace, name, node, network string, template kubevirt.Object) (*labPod, error) {
-	p := &labPod{Pod: kubevirt.Pod{Namespace: namespace, Name: name, Node: node}, lab: l, network: network}
+	p := &labPod{Namespace: namespace, Name: name, Node: node, lab: l, network: network}
 	template["apiVersion"] = "v1"
 	template["kind"] = "Pod"
 	template["metadata"].(kubevirt.Object)["name"] = name

@@ -155,7 +155,7 @@ func (w *restoreWorld) recorded() error {
 			}
 		}
 	}
-	for _, line := range strings.Split(w.sh(`kubectl get -A kfip,krouter,services --field-selector metadata.name!=kubernetes,metadata.namespace!=kvnet --no-headers \
+	for line := range strings.SplitSeq(w.sh(`kubectl get -A kfip,krouter,services --field-selector metadata.name!=kubernetes,metadata.namespace!=kvnet --no-headers \
 		-o 'custom-columns=:.metadata.name,:.status.externalAddress,:.status.loadBalancer.ingress[0].ip'`), "\n") {
 		if !strings.Contains(line, "203.0.113.") {
 			return fmt.Errorf("a status lacks its address: %s", line)

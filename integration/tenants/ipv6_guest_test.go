@@ -52,7 +52,7 @@ func (s *site) addGuest6(t clientTenant) guest6 {
 	mac, ip4 := s.NewMAC(), t.First.Address4(guestHost)
 	s.Add("port", mac.String(), testsite.PortBody("guest", t.First, mac, ip4))
 	s.Settle()
-	g := guest6{endpoint: endpoint{MAC: mac, IP: t.addressOf(mac, ip4)}}
+	g := guest6{MAC: mac, IP: t.addressOf(mac, ip4)}
 	g.Process, g.stop = s.bootGuest(w1, t.First, mac)
 	_, err := g.Exec("dhcpcd " + strings.Join(dhcpcdArgs(t.mode, "/lease6"), " ") + " >/dev/console 2>&1 &")
 	s.NoError(err)

@@ -3,6 +3,7 @@ package tenants
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"kvnet/integration/lab"
@@ -33,11 +34,11 @@ func udpPortsStay(s *site, l layoutPair) {
 
 	for move := range 2 {
 		s.moveRouter(red.Router)
-		for i := len(vms) - 1; i >= 0; i-- {
-			if seen := s.expectDatagram("from "+vms[i].Name, phones[i], at, registrar, s.NewToken()); seen != public[i] {
-				s.T.Fatalf("after move %d, %s sends from %s, want %s", move+1, vms[i].Name, seen, public[i])
+		for i, vm := range slices.Backward(vms) {
+			if seen := s.expectDatagram("from "+vm.Name, phones[i], at, registrar, s.NewToken()); seen != public[i] {
+				s.T.Fatalf("after move %d, %s sends from %s, want %s", move+1, vm.Name, seen, public[i])
 			}
-			s.expectDatagram("to "+vms[i].Name, registrar, public[i], phones[i], s.NewToken())
+			s.expectDatagram("to "+vm.Name, registrar, public[i], phones[i], s.NewToken())
 		}
 	}
 }

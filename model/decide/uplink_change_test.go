@@ -76,7 +76,7 @@ func playUplinkSteps(t *testing.T, steps []uplinkStep) {
 	for _, s := range steps {
 		revision := db.Snapshot().Revision() + 1
 		n := &model.Node{
-			Meta: model.Meta{Created: 2, Modified: revision}, Hostname: "w1", Type: model.NodeWorker,
+			Created: 2, Modified: revision, Hostname: "w1", Type: model.NodeWorker,
 			IntegrationBridge: "of:0000000000000001", PhysIntfs: []model.PhysicalIntf{{Network: "lan", Intf: s.intf}},
 		}
 		if err := db.Apply(revision, []state.Event{{Kind: model.KindNode, Key: n.Key(), Object: n}}); err != nil {

@@ -33,7 +33,7 @@ func (f *Follower[D]) partListOf(source int, key string) *partList {
 	object := Subject{Source: source, Key: key}
 	l := f.partLists[object]
 	if l == nil {
-		l = &partList{node: node{mark: stale}, object: object}
+		l = &partList{mark: stale, object: object}
 		f.graph.add(l)
 		f.partLists[object] = l
 	}

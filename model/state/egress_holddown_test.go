@@ -10,7 +10,7 @@ import (
 // Of two routers with one address, the older has it. REST refuses such an edit, but ONOS's kinds can make it.
 func TestAnOlderRouterThatTakesAnEgressAddressWaitsForItsHosts(t *testing.T) {
 	router := func(name, address string, created int64) *model.Router {
-		return &model.Router{Meta: model.Meta{Created: created, Modified: created}, Name: name, External: &model.External{NetworkID: "egress", IPText: address}}
+		return &model.Router{Created: created, Modified: created, Name: name, External: &model.External{NetworkID: "egress", IPText: address}}
 	}
 	blue, edited := router("blue", "169.254.192.12", 1), router("blue", "169.254.192.11", 1)
 	hosts := []string{"w1", "w2"}

@@ -112,7 +112,7 @@ func (v View) AdmitFirewallPolicies(added int) error {
 		return model.ErrFirewallOff
 	}
 	if n := len(v.Keys(model.KindFirewallPolicy)) + added; added > 0 && n > model.MaxFirewallPolicies {
-		return &model.LimitError{Size: model.Size{Field: "firewall-policies", Unit: "entries", Count: n, Limit: model.MaxFirewallPolicies}}
+		return &model.LimitError{Field: "firewall-policies", Unit: "entries", Count: n, Limit: model.MaxFirewallPolicies}
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (v View) AdmitFirewallPrefixes(added int) error {
 		n += p.Prefixes()
 	}
 	if n > model.MaxClusterFirewallPrefixes {
-		return &model.LimitError{Size: model.Size{Field: "firewall-policies", Unit: "prefixes in all", Count: n, Limit: model.MaxClusterFirewallPrefixes}}
+		return &model.LimitError{Field: "firewall-policies", Unit: "prefixes in all", Count: n, Limit: model.MaxClusterFirewallPrefixes}
 	}
 	return nil
 }

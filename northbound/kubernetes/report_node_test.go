@@ -42,7 +42,7 @@ func TestEachProblemOfAnAgentIsOneNodeEvent(t *testing.T) {
 }
 
 func TestAFailoverShowsInTheNodesEventAndTheRoutersCondition(t *testing.T) {
-	db, r := state.New(), &model.Router{Meta: model.Meta{Created: 1}, Name: "blue/edge", MAC: model.MAC{2}}
+	db, r := state.New(), &model.Router{Created: 1, Name: "blue/edge", MAC: model.MAC{2}}
 	if err := db.Replace(1, []model.Object{r, &model.RouterStatus{Name: r.Name, Life: 1, Gateway: "gw2", FailedGateway: "gw1"}}); err != nil {
 		t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func TestTrafficMetricsAreBoundedAndDocumented(t *testing.T) {
 	db := state.New()
 	var routers []model.Object
 	for i, name := range []string{"old", "lost", "newer", "a-newest"} {
-		routers = append(routers, &model.Router{Name: name, Meta: model.Meta{Created: int64(i + 1), Modified: int64(i + 1)}})
+		routers = append(routers, &model.Router{Name: name, Created: int64(i + 1), Modified: int64(i + 1)})
 	}
 	manual, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err = errors.Join(err, db.Replace(9, routers)); err != nil {
@@ -97,7 +97,7 @@ func TestTrafficMetricsShareTheLimitAmongNamespaces(t *testing.T) {
 	t.Parallel()
 	var balancers []model.Object
 	for i, name := range []string{"red1", "red2", "red3", "blue1"} {
-		lb := &model.LoadBalancer{Name: name, Meta: model.Meta{Created: int64(i + 1), Modified: int64(i + 1)}}
+		lb := &model.LoadBalancer{Name: name, Created: int64(i + 1), Modified: int64(i + 1)}
 		lb.Origin.Namespace = name[:len(name)-1]
 		balancers = append(balancers, lb)
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestAgentsGetAKeyOnlyWhileItsNodeIsConfirmed(t *testing.T) {
 	db := state.New()
-	n := &model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker, DataIP: netip.MustParseAddr("192.0.2.1")}
+	n := &model.Node{Created: 1, Hostname: "w1", Type: model.NodeWorker, DataIP: netip.MustParseAddr("192.0.2.1")}
 	if err := db.Replace(1, []model.Object{n}); err != nil {
 		t.Fatal(err)
 	}

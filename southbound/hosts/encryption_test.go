@@ -29,7 +29,7 @@ func TestAHostGetsOnlyTheTunnelsThatItEncrypts(t *testing.T) {
 		h.Agent.Encryption.Step = c.node
 		h.Agent.Encryption.TunnelPorts = c.known
 		want := []bridges.Bridge{{Ports: []bridges.Port{{Type: "patch"}, {Type: "vxlan", UDPPort: 14789}, {Type: "geneve"}, {Type: "gre"}}}}
-		withholdPlaintextTunnels(want, model.Encryption{EncryptionSettings: model.EncryptionSettings{Enabled: true}, Step: c.cluster}, h)
+		withholdPlaintextTunnels(want, model.Encryption{Enabled: true, Step: c.cluster}, h)
 		var got []string
 		for _, p := range want[0].Ports {
 			got = append(got, p.Type)

@@ -100,7 +100,7 @@ func TestANewLeaderDialsGatewaysAndHostsWithAChangeFirst(t *testing.T) {
 			{Hostname: "starts", Name: "tap2", AttachedMAC: nodes["source"].port.MAC},
 		}}})
 		expect("source")
-		edited := &model.Port{Meta: model.Meta{Modified: 2}, MAC: nodes["edited"].port.MAC, NetworkID: "other"}
+		edited := &model.Port{Modified: 2, MAC: nodes["edited"].port.MAC, NetworkID: "other"}
 		if err := db.Apply(2, []state.Event{{Kind: model.KindPort, Key: edited.Key(), Object: edited}, {Kind: model.KindNode, Key: "deleted"}}); err != nil {
 			t.Fatal(err)
 		}

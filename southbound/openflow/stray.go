@@ -74,7 +74,7 @@ func (t *strays) update(s *Session, create bool, change func(*stray)) {
 		if len(t.all) >= maxStrays {
 			return
 		}
-		x = &stray{Stray: Stray{DPID: key.dpid, Address: key.address}, first: time.Now()}
+		x = &stray{DPID: key.dpid, Address: key.address, first: time.Now()}
 		t.all[key] = x
 	}
 	x.last = time.Now()

@@ -171,7 +171,7 @@ func handlersRules(t *testing.T) (set flow.Set, ports []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, word := range strings.Fields(string(text)) {
+		for word := range strings.FieldsSeq(string(text)) {
 			if !strings.HasPrefix(word, "table=") {
 				continue
 			}

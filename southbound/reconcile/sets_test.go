@@ -50,7 +50,7 @@ func newSetWorld(t *testing.T, audits time.Duration) *setWorld {
 
 func (w *setWorld) setScope(s maskScope, mask int32) {
 	rev := w.db.Snapshot().Revision() + 1
-	n := &model.Network{ID: string(s), MTU: mask, Meta: model.Meta{Created: rev, Modified: rev}}
+	n := &model.Network{ID: string(s), MTU: mask, Created: rev, Modified: rev}
 	if err := w.db.Apply(rev, []state.Event{{Kind: model.KindNetwork, Key: n.ID, Object: n}}); err != nil {
 		w.t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ func (w *zoneWorld) holdRules(set flow.Set, events ...state.Event) {
 	w.wishes.sets["w/holder"] = set
 	w.wishes.mu.Unlock()
 	rev := w.db.Snapshot().Revision() + 1
-	w.store(append(events, state.Event{Kind: model.KindNetwork, Key: "holder", Object: &model.Network{ID: "holder", Meta: model.Meta{Created: rev, Modified: rev}}})...)
+	w.store(append(events, state.Event{Kind: model.KindNetwork, Key: "holder", Object: &model.Network{ID: "holder", Created: rev, Modified: rev}})...)
 	time.Sleep(zones.FlushDelay / 10)
 }
 

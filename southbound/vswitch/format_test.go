@@ -84,9 +84,9 @@ func bridgesOfV080(t *testing.T) []bridges.Bridge {
 
 func TestTheLeaderReadsAReleasedEncryptionReport(t *testing.T) {
 	want := model.EncryptionReport{
-		NodeEncryption: model.NodeEncryption{Step: model.EncryptionSend, PublicKey: "L+V9o0fNYkMVKNqsX7spBzD/9oSvxM/C7ZCZX1jLO3Q="},
-		TunnelPorts:    []uint16{4789, 6081},
-		Unreachable:    []netip.Addr{netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.12")},
+		Step: model.EncryptionSend, PublicKey: "L+V9o0fNYkMVKNqsX7spBzD/9oSvxM/C7ZCZX1jLO3Q=",
+		TunnelPorts: []uint16{4789, 6081},
+		Unreachable: []netip.Addr{netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.12")},
 	}
 	testsample.RequireAllFields(t, want)
 	if got := openSample(t, sampleV080).view().agent().Encryption; !reflect.DeepEqual(got, want) {

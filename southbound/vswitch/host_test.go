@@ -85,7 +85,7 @@ func TestDatapathIsChosenAndCorrected(t *testing.T) {
 	k.stop()
 
 	// As an earlier release left it.
-	for _, bridge := range strings.Fields(ovs.Vsctl("list-br")) {
+	for bridge := range strings.FieldsSeq(ovs.Vsctl("list-br")) {
 		ovs.Vsctl("--no-wait", "set", "bridge", bridge, `datapath_type=""`)
 	}
 	k = keep(t, ovs, 8)

@@ -25,9 +25,9 @@ func TestAReleasedReportStaysUntilEncryptionIsOff(t *testing.T) {
 		t.Errorf("the duty does not declare the keys of %v", unknown)
 	}
 	same := model.EncryptionReport{
-		NodeEncryption: model.NodeEncryption{Step: model.EncryptionSend, PublicKey: "L+V9o0fNYkMVKNqsX7spBzD/9oSvxM/C7ZCZX1jLO3Q="},
-		TunnelPorts:    []uint16{4789, 6081},
-		Unreachable:    []netip.Addr{netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.12")},
+		Step: model.EncryptionSend, PublicKey: "L+V9o0fNYkMVKNqsX7spBzD/9oSvxM/C7ZCZX1jLO3Q=",
+		TunnelPorts: []uint16{4789, 6081},
+		Unreachable: []netip.Addr{netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.12")},
 	}
 	if ops := duty.ReportOperations(root, resultOf(same, nil).Report); len(ops) > 0 {
 		t.Errorf("an unchanged report writes %+v", ops)

@@ -144,7 +144,7 @@ func write(w *conntrack.Writer, op operation, r conntrack.Record) (err error) {
 
 // writeOrphan writes a transfer that has outlived its control connection, as those of TFTP do. Rules still match on the master.
 func writeOrphan(w *conntrack.Writer, r conntrack.Record) error {
-	master := conntrack.Record{Tuple: r.Master, Status: conntrack.Status{Mark: r.Mark, State: conntrack.TCPClose, Timeout: timeoutSlack}}
+	master := conntrack.Record{Tuple: r.Master, Mark: r.Mark, State: conntrack.TCPClose, Timeout: timeoutSlack}
 	if err := w.Create(master); err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func TestOnlyACompleteSnapshotDeletesWhatItLacks(t *testing.T) {
 			must(t, emptyZone(t).Create(web))
 			x := &transfer{move: testMove, previous: snapshotOf(t, web), previousTime: time.Now().Add(-c.age), due: time.Now().Add(time.Hour)}
 			x.move.OnSource = c.onSource
-			x.inbox.put(&download{snapshot: snapshot{last: true, omitted: c.omitted}, number: 1, release: func() {}})
+			x.inbox.put(&download{last: true, omitted: c.omitted, number: 1, release: func() {}})
 			w := worker{guard: &conntrack.Guard{}, log: slog.New(slog.DiscardHandler)}
 			must(t, w.apply(x))
 			expectZone(t, testMove.Zone, c.want...)

@@ -32,8 +32,8 @@ func endpoint(text string) (e conntrack.Endpoint) {
 // established returns a TCP connection.
 func established(from, to string) record {
 	return record{
-		Tuple:  conntrack.Tuple{Source: endpoint(from), Destination: endpoint(to), Protocol: unix.IPPROTO_TCP, IPv6: from[0] == '['},
-		Status: conntrack.Status{State: conntrack.TCPEstablished, Timeout: 1000, Mark: 7, Replied: true, Assured: true},
+		Source: endpoint(from), Destination: endpoint(to), Protocol: unix.IPPROTO_TCP, IPv6: from[0] == '[',
+		State: conntrack.TCPEstablished, Timeout: 1000, Mark: 7, Replied: true, Assured: true,
 	}
 }
 

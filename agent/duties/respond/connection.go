@@ -10,7 +10,6 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/model"
-	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/openflow"
 )
@@ -42,7 +41,7 @@ func (c *connection) packet(in openflow.PacketIn) error {
 
 func packetOf(in openflow.PacketIn) all.AgentPacket {
 	return all.AgentPacket{
-		Packet: desired.Packet{InPort: in.InPort, Frame: in.Data, Register: in.Address},
+		InPort: in.InPort, Frame: in.Data, Register: in.Address,
 		Record: in.Userdata, Subject: handlers.Subject(in.Metadata), Registers: in.Registers,
 	}
 }

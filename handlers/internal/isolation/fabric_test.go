@@ -33,7 +33,7 @@ type fabric struct {
 }
 
 // resolved stands for what gateways learn, which a trace does not: every next hop is known.
-var resolved = trace.Rule{Rule: flow.Rule{Table: flow.TableGwLearned, Actions: []flow.Action{reg.Resolved.Load()}}}
+var resolved = trace.Rule{Table: flow.TableGwLearned, Actions: []flow.Action{reg.Resolved.Load()}}
 
 // socket is a port of a bridge.
 type socket struct {

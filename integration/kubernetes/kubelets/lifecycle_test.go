@@ -121,7 +121,7 @@ func upgrade(t *testing.T, c *testcluster.Cluster) {
 	c.Run(t, "kubectl -n kvnet rollout status daemonset --timeout 8m")
 	c.Until(t, "kubectl get crd floatingips.kubevirt.io -o yaml", tag)
 	podsAfter := c.Run(t, pods)
-	for _, pod := range strings.Fields(podsBefore) {
+	for pod := range strings.FieldsSeq(podsBefore) {
 		if strings.Contains(podsAfter, pod) {
 			t.Errorf("%s was not replaced", pod)
 		}

@@ -39,7 +39,7 @@ func renderMonitoring(t *testing.T, s testcluster.Shell) (m monitoring) {
 	t.Helper()
 	rendered := s.Run(t, "helm template kvnet deploy/chart -n kvnet -s templates/monitoring.yaml "+
 		"--set metrics.podMonitor.enabled=true,metrics.alerts.enabled=true,metrics.dashboard.enabled=true,metrics.traffic=true")
-	for _, document := range strings.Split(rendered, "\n---\n") {
+	for document := range strings.SplitSeq(rendered, "\n---\n") {
 		var o struct {
 			Kind string
 			Spec json.RawMessage

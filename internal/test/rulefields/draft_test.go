@@ -48,9 +48,7 @@ func TestPlantedUnfinishedDraftsAreFound(t *testing.T) {
 // extension returns an empty source whose packages may import those of s.
 func (s *source) extension() *source {
 	return &source{
-		Info: types.Info{
-			Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{},
-		},
+		Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{},
 		positions:    s.positions,
 		packages:     maps.Clone(s.packages),
 		others:       s.others,

@@ -53,9 +53,7 @@ func load() (*source, error) {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
 	s := &source{
-		Info: types.Info{
-			Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{},
-		},
+		Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{},
 		positions: token.NewFileSet(), packages: map[string]*types.Package{}, declarations: map[types.Object]ast.Node{},
 	}
 	exports := map[string]string{}

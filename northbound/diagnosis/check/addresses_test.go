@@ -21,7 +21,7 @@ func TestTheTestsOfARouterThatHasMovedAreSkipped(t *testing.T) {
 		var running sync.WaitGroup
 		running.Go(func() { _ = engine.Run(t.Context()) })
 		t.Cleanup(running.Wait)
-		router := &model.Router{Meta: model.Meta{Created: 1, Modified: 1}, Name: "r"}
+		router := &model.Router{Created: 1, Modified: 1, Name: "r"}
 		runOn := func(revision int64, gateway string) {
 			meta := model.Meta{Created: 1, Modified: revision}
 			node := &model.Node{Meta: meta, Hostname: gateway, Type: model.NodeGateway, IntegrationBridge: "of:00000000000000a1"}
@@ -32,7 +32,7 @@ func TestTheTestsOfARouterThatHasMovedAreSkipped(t *testing.T) {
 		}
 
 		runOn(1, "gw1")
-		c := &checker{Sources: Sources{DB: db.Snapshot(), Engine: engine}}
+		c := &checker{DB: db.Snapshot(), Engine: engine}
 		evaluated := 0
 		evaluate := c.unlessMoved(router, []evaluation{func(tap.Seen) { evaluated++ }})
 		for i, gateway := range []string{"gw1", "gw2"} {

@@ -23,7 +23,7 @@ func TestAgentReportIsChecked(t *testing.T) {
 		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{
 			Version: "v1", CertificateExpiry: now.Add(left), ConntrackPercent: conntrack, DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: mtu}},
 		}}}})
-		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c := &checker{DB: db.Snapshot()}
 		c.agentReport(n, now)
 		expect(t, c.rootCauses(), want...)
 	}
@@ -35,7 +35,7 @@ func TestAgentReportIsChecked(t *testing.T) {
 func TestUnsupportedNodeHasOneFinding(t *testing.T) {
 	db := state.New()
 	must(t, db.Replace(1, []model.Object{
-		&model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1", TunnelBridge: "of:00000000000000b1"},
+		&model.Node{Created: 1, Hostname: "w1", Type: model.NodeWorker, IntegrationBridge: "of:00000000000000a1", TunnelBridge: "of:00000000000000b1"},
 		&model.NodeStatus{Hostname: "w1", Life: 1, State: model.NodeInit, Unsupported: true, Reason: "load the kernel module"},
 	}))
 	got := slices.DeleteFunc(Network(t.Context(), Sources{DB: db.Snapshot(), Engine: reconcile.New(reconcile.Config{}), Session: func(model.DPID) *openflow.Session { return nil }}),
@@ -44,12 +44,12 @@ func TestUnsupportedNodeHasOneFinding(t *testing.T) {
 }
 
 func TestAgentProblemsAreWarningsOnACompleteNode(t *testing.T) {
-	n := &model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker}
+	n := &model.Node{Created: 1, Hostname: "w1", Type: model.NodeWorker}
 	for nodeState, want := range map[model.NodeState][]string{model.NodeInit: {"problem node: old kernel"}, model.NodeComplete: {"warning node: old kernel"}} {
 		db := state.New()
 		must(t, db.Replace(1, []model.Object{n, &model.NodeStatus{Hostname: "w1", Life: 1, State: nodeState}}))
 		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{Version: "v1", Problems: []string{"old kernel"}}}}})
-		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c := &checker{DB: db.Snapshot()}
 		c.agentReport(n, time.Now())
 		expect(t, c.rootCauses(), want...)
 	}
@@ -68,7 +68,7 @@ func TestAFullConntrackZoneIsNamedByItsOwner(t *testing.T) {
 		text := fmt.Sprintf("conntrack zone %d is at or near its limit of 400 entries, beyond which new connections fail", zone)
 		report := model.AgentReport{Version: "v1", Problems: []string{text}}
 		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: report}}})
-		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c := &checker{DB: db.Snapshot()}
 		c.agentReport(n, time.Now())
 		if owner != "" {
 			text += "; it belongs to " + owner

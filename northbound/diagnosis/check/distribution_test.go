@@ -99,7 +99,7 @@ func TestAFitNodeHasNoFindingAboutItsFloatingIPs(t *testing.T) {
 
 // findings returns those of the gateways that name the floating IP.
 func (s *distributingSite) findings(t *testing.T) []api.Finding {
-	c := &checker{Sources: Sources{DB: s.snapshot(t)}}
+	c := &checker{DB: s.snapshot(t)}
 	c.gateways()
 	return slices.DeleteFunc(c.rootCauses(), func(f api.Finding) bool { return !strings.Contains(fmt.Sprint(f), s.floating.FloatingIP.String()) })
 }

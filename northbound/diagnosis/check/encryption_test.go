@@ -19,10 +19,10 @@ func checkerAt(t *testing.T, step model.EncryptionStep, report model.AgentReport
 	}
 	db := state.New()
 	must(t, db.Replace(1, append(objects, policy,
-		&model.Node{Meta: model.Meta{Created: 1}, Hostname: "w1", Type: model.NodeWorker, DataIP: netip.MustParseAddr("192.0.2.1")},
+		&model.Node{Created: 1, Hostname: "w1", Type: model.NodeWorker, DataIP: netip.MustParseAddr("192.0.2.1")},
 		&model.NodeStatus{Hostname: "w1", Life: 1, Encryption: report.Encryption.NodeEncryption})))
 	db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", Managed: true, Agent: report}}})
-	return &checker{Sources: Sources{DB: db.Snapshot()}}
+	return &checker{DB: db.Snapshot()}
 }
 
 func TestABlockedTunnelPointsToRoutingRulesOnceItDependsOnThem(t *testing.T) {

@@ -125,7 +125,7 @@ type findings struct {
 }
 
 func (f *findings) add(severity, check, subject, found, remedy string) *finding {
-	added := &finding{Finding: api.Finding{Severity: severity, Check: check, Subject: subject, Found: found, Cure: remedy}}
+	added := &finding{Severity: severity, Check: check, Subject: subject, Found: found, Cure: remedy}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.list = append(f.list, added)

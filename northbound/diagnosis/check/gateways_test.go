@@ -31,7 +31,7 @@ func TestASiteWithManyGatewaysIsToldToChooseAFew(t *testing.T) {
 			db := state.New()
 			must(t, db.Replace(1, nodes))
 			db.HostsObserved([]state.Observation{{Hostname: "n0", Host: &model.Host{Hostname: "n0", Agent: model.AgentReport{Version: "v1"}}}})
-			c := &checker{Sources: Sources{DB: db.Snapshot()}}
+			c := &checker{DB: db.Snapshot()}
 			c.gateways()
 			found := c.rootCauses()
 			if tc.remedy == "" {
@@ -49,7 +49,7 @@ func TestASiteWithManyGatewaysIsToldToChooseAFew(t *testing.T) {
 func TestADrainedGatewayThatRunsARouterMustNotBeStopped(t *testing.T) {
 	db := state.New()
 	must(t, db.Replace(1, []model.Object{&model.RouterStatus{Name: "r", Gateway: "gw1"}}))
-	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c := &checker{DB: db.Snapshot()}
 	for gateway, runsRouter := range map[string]bool{"gw1": true, "gw2": false} {
 		if text := c.drainedText(&model.Node{Hostname: gateway}); strings.Contains(text, "but runs 1 router") != runsRouter {
 			t.Errorf("%s: %s", gateway, text)

@@ -17,7 +17,7 @@ func TestWorkersThatCopyNoConnectionsShareAFinding(t *testing.T) {
 			db.HostsObserved([]state.Observation{{Hostname: name, Host: &model.Host{Hostname: name, Managed: true, Agent: report}}})
 		}
 		must(t, db.Replace(1, objects))
-		c := &checker{Sources: Sources{DB: db.Snapshot()}}
+		c := &checker{DB: db.Snapshot()}
 		c.connectionCopies()
 		expect(t, c.rootCauses(), want...)
 	}

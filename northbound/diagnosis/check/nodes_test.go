@@ -28,12 +28,11 @@ func checkerWithUnreadNode(t *testing.T, host model.Host, policy model.Policy) *
 	must(t, db.Replace(1, objects))
 	host.Hostname = "w1"
 	db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &host}})
-	return &checker{Sources: Sources{DB: db.Snapshot()}, bridges: handlers.Bridges(db.Snapshot().View)}
+	return &checker{DB: db.Snapshot(), bridges: handlers.Bridges(db.Snapshot().View)}
 }
 
 func TestANodeThatIsDownHasOneFinding(t *testing.T) {
-	encrypting := model.Encryption{Step: model.EncryptionReceive}
-	encrypting.Enabled = true
+	encrypting := model.Encryption{Step: model.EncryptionReceive, Enabled: true}
 	c := checkerWithUnreadNode(t, model.Host{Reason: "connection refused"}, model.Policy{Guard: true, Encryption: encrypting})
 	c.nodes()
 	c.encryption()

@@ -27,11 +27,11 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c := &checker{DB: db.Snapshot()}
 	c.warnings(lb)
 	expect(t, c.rootCauses(), "warning member: no IPv6 client to TCP 80 | VM red/vm")
 
-	c = &checker{Sources: Sources{DB: db.Snapshot(), Ignores: func(_ model.Origin, check string) bool { return check == "ClosedTargetPort" }}}
+	c = &checker{DB: db.Snapshot(), Ignores: func(_ model.Origin, check string) bool { return check == "ClosedTargetPort" }}
 	c.warnings(lb)
 	expect(t, c.rootCauses())
 
@@ -39,7 +39,7 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	if err := db.Apply(2, []state.Event{{Kind: allow.Kind(), Key: allow.Key(), Object: allow}}); err != nil {
 		t.Fatal(err)
 	}
-	c = &checker{Sources: Sources{DB: db.Snapshot()}}
+	c = &checker{DB: db.Snapshot()}
 	c.warnings(lb)
 	expect(t, c.rootCauses())
 
@@ -47,7 +47,7 @@ func TestAMemberThatItsGroupsBlockGetsAWarning(t *testing.T) {
 	if err := db.Apply(3, []state.Event{{Kind: deny.Kind(), Key: deny.Key(), Object: deny}}); err != nil {
 		t.Fatal(err)
 	}
-	c = &checker{Sources: Sources{DB: db.Snapshot()}}
+	c = &checker{DB: db.Snapshot()}
 	c.warnings(lb)
 	expect(t, c.rootCauses(), "warning member: firewall policy closed denies a member's target port, TCP 80, to all IPv4 clients | VM red/vm")
 }
@@ -60,7 +60,7 @@ func TestAMissingUplinkIsFixedAtTheNode(t *testing.T) {
 	port := &model.Port{VMName: "vm", MAC: model.MAC{2, 1}, NetworkID: "office", DeviceID: node.IntegrationBridge}
 	db := state.New()
 	must(t, db.Replace(1, []model.Object{node, port, &model.Network{ID: "office", Type: model.NetworkFLAT, PhysicalNetwork: "lan"}}))
-	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c := &checker{DB: db.Snapshot()}
 	c.warnings(port)
 	var remedies []string
 	for _, f := range c.rootCauses() {
@@ -75,7 +75,7 @@ func TestAMissingUplinkIsFixedAtTheNode(t *testing.T) {
 
 func TestALoadBalancerWithoutMembersGetsAWarningUnlessItIsAService(t *testing.T) {
 	lb := &model.LoadBalancer{Name: "web", NetworkID: "app"}
-	c := &checker{Sources: Sources{DB: state.New().Snapshot()}}
+	c := &checker{DB: state.New().Snapshot()}
 	c.members(lb)
 	expect(t, c.rootCauses(), "warning member: it has no members")
 

@@ -46,7 +46,7 @@ var waitingPeers = map[string]func(*peers){
 func peeringFindings(t *testing.T, change func(*peers)) (found []string) {
 	p := newPeers()
 	change(p)
-	c := &checker{Sources: Sources{DB: p.snapshot(t)}}
+	c := &checker{DB: p.snapshot(t)}
 	c.warnings(p.edge)
 	c.warnings(p.hub)
 	for _, f := range c.rootCauses() {

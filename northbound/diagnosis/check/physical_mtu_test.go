@@ -44,7 +44,7 @@ func TestAnUplinksReportedMTUIsChecked(t *testing.T) {
 				Hostname: "w1", Host: &model.Host{Hostname: "w1", Agent: model.AgentReport{MTUs: c.mtus}},
 				Interfaces: []model.Interface{{Hostname: "w1", Name: c.port, Bridge: "br-lan", Up: true}},
 			}})
-			checker := &checker{Sources: Sources{DB: db.Snapshot()}}
+			checker := &checker{DB: db.Snapshot()}
 			checker.narrowUplinks()
 			expect(t, checker.rootCauses(), c.want...)
 		})

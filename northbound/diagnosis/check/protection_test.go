@@ -17,7 +17,7 @@ func checkerOf(t *testing.T, objects ...model.Object) *checker {
 	}
 	db := state.New()
 	must(t, db.Replace(1, objects))
-	return &checker{Sources: Sources{DB: db.Snapshot()}}
+	return &checker{DB: db.Snapshot()}
 }
 
 func worker(uplinks ...model.PhysicalIntf) *model.Node {
@@ -84,7 +84,7 @@ func TestProbesUseTheUplinkOfTheirNetwork(t *testing.T) {
 	db.SwitchConnected(model.Switch{DPID: 0xa1}, []model.SwitchPort{
 		{DPID: 0xa1, Name: model.PatchPort("lan"), Number: 1}, {DPID: 0xa1, Name: model.PatchPort("storage"), Number: 2},
 	})
-	c := &checker{Sources: Sources{DB: db.Snapshot()}}
+	c := &checker{DB: db.Snapshot()}
 	if got := c.uplinks(endpoint{node: node}, n); len(got) != 1 || got[0].Number != 2 {
 		t.Errorf("uplinks %+v, want only that of storage", got)
 	}

@@ -14,7 +14,7 @@ func checkerWith(t *testing.T, objects ...model.Object) *checker {
 	t.Helper()
 	db := state.New()
 	must(t, db.Replace(1, objects))
-	return &checker{Sources: Sources{DB: db.Snapshot()}}
+	return &checker{DB: db.Snapshot()}
 }
 
 func checkerWithHost(t *testing.T, n *model.Node, agent model.AgentReport) *checker {
@@ -22,7 +22,7 @@ func checkerWithHost(t *testing.T, n *model.Node, agent model.AgentReport) *chec
 	db := state.New()
 	must(t, db.Replace(1, []model.Object{n}))
 	db.HostsObserved([]state.Observation{{Hostname: n.Hostname, Host: &model.Host{Hostname: n.Hostname, Agent: agent}}})
-	return &checker{Sources: Sources{DB: db.Snapshot()}}
+	return &checker{DB: db.Snapshot()}
 }
 
 func from(kind, namespace, name string) model.Written {

@@ -38,7 +38,7 @@ func siteWithLinkDown(t *testing.T) (c *checker, healthy, down *model.Port) {
 	must(t, db.Replace(1, objects))
 	db.SwitchConnected(model.Switch{DPID: worker().IntegrationDPID(), Role: model.RoleMaster}, nil)
 	db.HostsObserved([]state.Observation{observed})
-	c = &checker{Sources: Sources{DB: db.Snapshot()}}
+	c = &checker{DB: db.Snapshot()}
 	return c, c.DB.Port(healthy.MAC), c.DB.Port(down.MAC)
 }
 

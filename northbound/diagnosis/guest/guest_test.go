@@ -35,7 +35,7 @@ func TestTheLauncherPodIsNotTakenForASilentGuest(t *testing.T) {
 		"a static address":             {inPod, from("10.0.0.9", 17), true},
 		"a solicitation without a pod": {model.Origin{}, from("fe80::2", 58), true},
 	} {
-		port := &model.Port{Written: model.Written{Origin: c.origin}, VMName: "web", MAC: model.MAC{2, 0, 0, 0, 0, 1}}
+		port := &model.Port{Origin: c.origin, VMName: "web", MAC: model.MAC{2, 0, 0, 0, 0, 1}}
 		test := Test{db: state.New().Snapshot().View, port: port, drops: 1}
 		if got := test.Mismatch(tap.Seen{0: nil, 1: {c.frame}}); (got != "") != c.mismatch {
 			t.Errorf("%s: %q", name, got)

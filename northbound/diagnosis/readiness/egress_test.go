@@ -10,7 +10,7 @@ import (
 
 func TestARouterSaysThatItsHostHasNoWayOut(t *testing.T) {
 	db := state.New()
-	r := &model.Router{Meta: model.Meta{Created: 1}, Name: "edge", MAC: model.MAC{2}, External: &model.External{NetworkID: "egress"}}
+	r := &model.Router{Created: 1, Name: "edge", MAC: model.MAC{2}, External: &model.External{NetworkID: "egress"}}
 	err := db.Replace(1, []model.Object{
 		r,
 		&model.RouterStatus{Name: r.Name, Life: 1, Gateway: "w1"},

@@ -14,7 +14,7 @@ func TestTheMainReasonWhyAnObjectIsNotReady(t *testing.T) {
 	down := &model.LoadBalancerStatus{Name: "l", Life: 1, Health: []model.MemberHealth{{IP: member, State: model.MemberDown}}}
 	stopped := &model.Problem{Code: model.CodeNoWorker, Part: member.String()}
 	balancer := func(network string, members ...netip.Addr) model.Object {
-		return &model.LoadBalancer{Meta: model.Meta{Created: 1}, Name: "l", NetworkID: network, Members: members}
+		return &model.LoadBalancer{Created: 1, Name: "l", NetworkID: network, Members: members}
 	}
 	router := func(snat bool, internal ...string) model.Object {
 		return &model.Router{Name: "r", MAC: model.MAC{2, 1}, EnableSNAT: snat, Internal: internal, Peer: &model.PeerRouter{IP: member.Prev()}}

@@ -127,7 +127,7 @@ func isMetered(r flow.Rule) bool {
 // countMeter counts the drops of a rule's meter, if it has one.
 func (p *plan) countMeter(reason api.Drops, r reconcile.OwnedRule) {
 	if m, ok := r.Actions[0].(flow.Meter); ok {
-		p.countDrops(reason, r.Switch, counter{query: query{kind: meterStats, id: uint64(m.ID)}})
+		p.countDrops(reason, r.Switch, counter{kind: meterStats, id: uint64(m.ID)})
 	}
 }
 

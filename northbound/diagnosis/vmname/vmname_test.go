@@ -11,7 +11,7 @@ import (
 func TestAPortsNameSelectsOneInterface(t *testing.T) {
 	port := func(last byte, namespace, vm, part string) model.Object {
 		origin := model.Origin{Kind: "VirtualMachine", UID: namespace + vm, Namespace: namespace, Name: vm, Part: part}
-		return &model.Port{Written: model.Written{Origin: origin}, MAC: model.MAC{2, 5: last}, VMName: vm, NetworkID: namespace + "/" + part}
+		return &model.Port{Origin: origin, MAC: model.MAC{2, 5: last}, VMName: vm, NetworkID: namespace + "/" + part}
 	}
 	db := state.New()
 	if err := db.Replace(1, []model.Object{

@@ -54,7 +54,7 @@ type Tracker struct {
 // New returns a Tracker without moves.
 func New(db *state.DB) *Tracker {
 	t := &Tracker{
-		Relay: Relay{slots: map[string]*slot{}, usedBy: map[string]int{}}, db: db,
+		slots: map[string]*slot{}, usedBy: map[string]int{}, db: db,
 		byPort: map[model.MAC][]*move{}, byNode: map[string]map[string]*move{}, outdated: map[string]bool{},
 		warned: map[model.MAC]time.Time{},
 	}

@@ -21,8 +21,8 @@ type nodeJob struct {
 
 func newNodeJob(t *testing.T, set *Set, read func(db state.Snapshot, key string)) nodeJob {
 	j := nodeJob{Job: set.ForEach(model.KindNode), t: t, db: state.New(), read: read}
-	j.write("b", &model.Node{Meta: model.Meta{Created: 1}, Hostname: "b"})
-	j.write("a", &model.Node{Meta: model.Meta{Created: 2}, Hostname: "a"})
+	j.write("b", &model.Node{Created: 1, Hostname: "b"})
+	j.write("a", &model.Node{Created: 2, Hostname: "a"})
 	j.sub, _ = j.db.Subscribe()
 	t.Cleanup(j.sub.Close)
 	set.Start(j.db.Snapshot())
@@ -54,7 +54,7 @@ func (j nodeJob) expect(after string, want ...string) {
 func TestAJobFollowsItsObjects(t *testing.T) {
 	j := newNodeJob(t, &Set{}, func(state.Snapshot, string) {})
 	j.expect("no change")
-	j.write("a", &model.Node{Meta: model.Meta{Created: 2}, Hostname: "a", Drained: true})
+	j.write("a", &model.Node{Created: 2, Hostname: "a", Drained: true})
 	j.expect("a change that no rule reads", "a")
 	j.write("a", nil)
 	j.expect("a deletion", "a")

@@ -30,7 +30,7 @@ type request struct {
 func (h *Host) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	c := &client{sender: sender{conn: conn}}
+	c := &client{conn: conn}
 	h.update(func() { h.clients[c] = true })
 	defer h.update(func() { delete(h.clients, c) })
 	for decoder := json.NewDecoder(conn); ; {

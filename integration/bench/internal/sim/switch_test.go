@@ -92,7 +92,7 @@ func TestFormerMasterCannotWriteOrReturn(t *testing.T) {
 	s := NewSwitch(1)
 	for range 2 {
 		conn, _ := net.Pipe()
-		s.controllers = append(s.controllers, &controller{sender: sender{conn: conn, queued: new(bytes.Buffer)}})
+		s.controllers = append(s.controllers, &controller{conn: conn, queued: new(bytes.Buffer)})
 	}
 	former, next := s.controllers[0], s.controllers[1]
 	master := func(generation uint32) []byte {

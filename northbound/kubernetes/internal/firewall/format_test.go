@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"kvnet/internal/test/testsample"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/source"
@@ -17,7 +15,7 @@ import (
 
 func TestAReleasedStatusRestoresTheLastValidPolicy(t *testing.T) {
 	o := &source.Object{
-		Kind: source.FirewallPolicies, ObjectMeta: metav1.ObjectMeta{Name: "no-smtp"}, Spec: &team.Object{}, Err: errors.New("the spec is invalid"),
+		Kind: source.FirewallPolicies, Name: "no-smtp", Spec: &team.Object{}, Err: errors.New("the spec is invalid"),
 		RawStatus: testsample.Read(t, "testdata/format-1-policy-status.json"),
 	}
 	rules := []model.FirewallRule{{

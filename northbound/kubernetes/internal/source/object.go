@@ -123,8 +123,8 @@ func (k *Kind) Read(raw []byte) (*Object, error) {
 }
 
 func (k *Kind) newObject(m *metav1.ObjectMeta) *Object {
-	return &Object{Kind: k, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, UID: m.UID,
-		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp}}
+	return &Object{Kind: k, Name: m.Name, Namespace: m.Namespace, UID: m.UID,
+		ResourceVersion: m.ResourceVersion, Generation: m.Generation, CreationTimestamp: m.CreationTimestamp, DeletionTimestamp: m.DeletionTimestamp}
 }
 
 func lastWrite(entries []metav1.ManagedFieldsEntry) (last time.Time) {

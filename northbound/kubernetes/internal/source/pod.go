@@ -111,7 +111,7 @@ func readPod(raw []byte) (*Object, error) {
 		Node: p.Spec.NodeName, Phase: p.Status.Phase, Labels: team.Labels{Pod: m.Labels},
 		ready: ready.Status == metav1.ConditionTrue,
 		Pod: &Pod{
-			Pod:     team.Pod{Terminating: m.DeletionTimestamp != nil, Ports: p.namedPorts()},
+			Terminating: m.DeletionTimestamp != nil, Ports: p.namedPorts(),
 			Entries: readPodEntries(m.Namespace, m.Annotations[NetworksAnnotation]),
 			Static:  m.Annotations[mirrorAnnotation] != "",
 			// A feature gate can turn the first condition off.

@@ -23,5 +23,5 @@ func OverLimit(field string, count, limit int) error {
 	if count <= limit {
 		return nil
 	}
-	return &model.LimitError{Size: model.Size{Field: field, Unit: "entries", Count: count, Limit: limit}}
+	return &model.LimitError{Field: field, Unit: "entries", Count: count, Limit: limit}
 }

@@ -62,7 +62,7 @@ type Cluster struct {
 
 // New returns a cluster with the objects of some manifests.
 func New(t testing.TB, manifests ...string) *Cluster {
-	c := &Cluster{t: t, Inputs: source.Inputs{Cache: source.NewCache(), DB: state.New()}}
+	c := &Cluster{t: t, Cache: source.NewCache(), DB: state.New()}
 	for _, k := range source.Kinds {
 		c.Cache.SetListed(k, true)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func (s *NetworkSpec) validatePlain() error {
-	if !reflect.DeepEqual(s, &NetworkSpec{Plain: true, MTU: s.MTU, SubnetSpec: SubnetSpec{Bandwidth: s.Bandwidth}}) {
+	if !reflect.DeepEqual(s, &NetworkSpec{Plain: true, MTU: s.MTU, Bandwidth: s.Bandwidth}) {
 		return errors.New("plain excludes all fields but mtu and bandwidth")
 	}
 	return s.Bandwidth.validate("bandwidth")

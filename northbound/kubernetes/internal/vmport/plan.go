@@ -93,7 +93,7 @@ type Lost struct {
 // Decide returns the plan for a task.
 func Decide(in source.Input, claims Claims, task Task) Plan {
 	vms, ports := scope(in, task.Key)
-	p := planner{in: in, claims: claims, task: task, Plan: Plan{Exists: len(vms)+len(ports) > 0}}
+	p := planner{in: in, claims: claims, task: task, Exists: len(vms)+len(ports) > 0}
 	// A write of its own, which no request of the VM can make fail.
 	p.revise(toFollowPolicies, ports, firewall.Revised)
 	if len(p.Writes) > 0 || !isListed(in, task.Key) {

@@ -78,7 +78,7 @@ func (p *planner) matchPod(pod *source.Object) (requests []*request, kept []*mod
 	interfaces := p.podInterfaces(pod)
 	for _, name := range slices.Sorted(maps.Keys(interfaces)) {
 		i := interfaces[name]
-		r := &request{in: p.in, claims: p.claims, vm: pod, Interface: source.Interface{Name: name}, old: i.stored, pod: &i}
+		r := &request{in: p.in, claims: p.claims, vm: pod, Name: name, old: i.stored, pod: &i}
 		var err error
 		switch {
 		case i.isWaiting():

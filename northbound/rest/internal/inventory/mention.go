@@ -69,8 +69,8 @@ func (a address) isIn(v reflect.Value) bool {
 			}
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			if a.isIn(v.Field(i)) {
+		for _, field := range v.Fields() {
+			if a.isIn(field) {
 				return true
 			}
 		}

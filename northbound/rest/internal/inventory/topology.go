@@ -28,7 +28,7 @@ const (
 // Topology returns the graph of the router, the network or the namespace that a scope names. It has
 // no vertices if there is no such thing.
 func Topology(db Site, scope api.Scope) api.Topology {
-	g := &graph{db: db, scope: scope, index: map[model.Object]int{}, Topology: api.Topology{Vertices: []api.Vertex{}, Edges: []api.Edge{}}}
+	g := &graph{db: db, scope: scope, index: map[model.Object]int{}, Vertices: []api.Vertex{}, Edges: []api.Edge{}}
 	networks := g.add(g.networksInScope(), maxNetworks, noParent, scope)
 	omittedNetworks := slices.IndexFunc(g.Vertices, func(v api.Vertex) bool { return v.Omitted != nil })
 	routers := g.add(g.routersInScope(networks), maxRouters, noParent, scope)

@@ -36,7 +36,7 @@ func TestAHoldDownWaitsForThePlannerTheSwitchesAndTheTenantBridge(t *testing.T) 
 		db := state.New()
 		switches := fleet{db: db}
 		switches.plan.Store(&Plan{DB: db.Snapshot()})
-		hold := &model.HoldDown{Meta: model.Meta{Modified: 5}, Identifier: "segment 7", Segment: 7}
+		hold := &model.HoldDown{Modified: 5, Identifier: "segment 7", Segment: 7}
 		node := &model.Node{Hostname: "w", TunnelBridge: model.DeviceID(model.DPID(1).String())}
 		if err := db.Replace(5, []model.Object{hold, node}); err != nil {
 			t.Fatal(err)

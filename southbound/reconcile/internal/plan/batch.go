@@ -36,7 +36,7 @@ func (p *Planner) batchFailovers(shares []*share) []*share {
 
 // batch replaces the selected small shares of teams by one, if there are several.
 func batch(shares []*share, selects func(*share) bool) []*share {
-	all := &share{origin: origin{namespace: smallTeams}}
+	all := &share{namespace: smallTeams}
 	var others []*share
 	for _, s := range shares {
 		if s.namespace == "" || len(s.ownUnits) > maxSmallShare || !selects(s) {

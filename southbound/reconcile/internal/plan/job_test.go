@@ -96,7 +96,7 @@ func (p planner) claims() (out []string) {
 }
 
 func jobNetwork(n int, mtu int32) *model.Network {
-	return &model.Network{Meta: model.Meta{Created: 1}, ID: fmt.Sprint(n), Type: model.NetworkVXLAN, MTU: mtu}
+	return &model.Network{Created: 1, ID: fmt.Sprint(n), Type: model.NetworkVXLAN, MTU: mtu}
 }
 
 func jobPort(n, i int) *model.Port {

@@ -13,9 +13,9 @@ import (
 
 func comparisonWithoutLabs(rounds int) *comparison {
 	return &comparison{
-		Config: Config{Rounds: rounds, Progress: io.Discard},
+		Rounds: rounds, Progress: io.Discard,
 		report: new(report.Report),
-		sites:  []*site{{side: side{name: "kvnet"}}, {side: side{name: "OVN"}}},
+		sites:  []*site{{name: "kvnet"}, {name: "OVN"}},
 		column: "SNAT",
 	}
 }
