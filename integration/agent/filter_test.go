@@ -301,7 +301,9 @@ func TestFilterDropsOnlyTunnelPacketsThatPodsCanForge(t *testing.T) {
 		return nil
 	})
 	cancel()
-	<-done
+	if err := <-done; err == nil {
+		t.Error("the connection was opened although its SYN was dropped")
+	}
 }
 
 func TestTunnelPacketsBetweenNodesLeaveNoConntrackEntries(t *testing.T) {

@@ -81,7 +81,9 @@ func newRESTLab(t *testing.T) restLab {
 	go func() { served <- s.Serve(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		<-served
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
 	})
 	return restLab{t, "http://" + s.Addr().String(), db}
 }

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	"kvnet/handlers"
 	"kvnet/model"
@@ -98,7 +98,7 @@ func vmPortView(in source.Input, owner *source.Object, p *model.Port, connection
 	if owner.IsPod() {
 		label = podLabel
 	}
-	if len(validation.IsValidLabelValue(owner.Name)) == 0 {
+	if len(content.IsLabelValue(owner.Name)) == 0 {
 		w.labels = map[string]string{label: owner.Name}
 	}
 	return w

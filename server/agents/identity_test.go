@@ -69,7 +69,11 @@ func startService(t *testing.T) (s *Service, url string) {
 	ln := listen(t)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(t.Context(), ln) }()
-	t.Cleanup(func() { <-done })
+	t.Cleanup(func() {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 	testenv.Until(t, "the service has loaded its state", func() bool { return s.sharedSettings() != nil })
 	return s, "https://" + ln.Addr().String()
 }

@@ -44,7 +44,12 @@ func TestAuthorizedSessionTakesOverWithoutADisconnection(t *testing.T) {
 			return nil
 		})
 	}()
-	t.Cleanup(func() { cancel(); <-served })
+	t.Cleanup(func() {
+		cancel()
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
 	play := func(d model.DPID, overTLS bool) (ended <-chan struct{}) {
 		var conn net.Conn
 		var err error

@@ -214,7 +214,12 @@ func TestAFollowerPlansButWritesNothingUntilItLeads(t *testing.T) {
 		follower, lead, done := New(w.cfg), make(chan struct{}), make(chan error)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { done <- follower.RunFrom(ctx, lead) }()
-		defer func() { cancel(); <-done }()
+		defer func() {
+			cancel()
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		}()
 		w.setScope("left", 0b1100)
 		w.check()
 		until(t, "the follower's plan", func() bool { return len(follower.Rules(Filter{Switch: 3}))+len(follower.Rules(Filter{Switch: 2})) == 2 })

@@ -69,7 +69,12 @@ func TestOpenFlowVersionsStayWhileAnotherControllerIsConnected(t *testing.T) {
 	go func() {
 		done <- openflow.NewServer(openflow.Config{Observer: state.New(), Events: noEvents{}}).Serve(ctx, ln)
 	}()
-	t.Cleanup(func() { stop(); <-done })
+	t.Cleanup(func() {
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 	ovs.SetController("br-int", ln.Addr())
 	ovs.Vsctl("wait-until", "controller", "br-int", "is_connected=true")
 	ovs.Ofctl("add-flow", "br-int", "table=3,actions=drop")

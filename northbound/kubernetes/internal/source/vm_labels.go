@@ -6,8 +6,8 @@ import (
 	"maps"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"kvnet/northbound/kubernetes/internal/team"
 )
@@ -17,7 +17,7 @@ import (
 func launcherLabels(instance *metav1.ObjectMeta, hostname string) team.Labels {
 	if hostname == "" {
 		hostname, _, _ = strings.Cut(instance.Name, ".")
-		hostname = hostname[:min(len(hostname), validation.LabelValueMaxLength)]
+		hostname = hostname[:min(len(hostname), content.LabelValueMaxLength)]
 	}
 	added := map[string]string{"kubevirt.io": "virt-launcher", "vm.kubevirt.io/name": hostname, "vmi.kubevirt.io/id": instanceID(instance.Name)}
 	if instance.UID != "" {
@@ -40,10 +40,10 @@ func launcherLabels(instance *metav1.ObjectMeta, hostname string) team.Labels {
 
 // instanceID is the label by which `virtctl expose` selects. A name that is too long for a label ends in a hash.
 func instanceID(name string) string {
-	if len(name) <= validation.LabelValueMaxLength {
+	if len(name) <= content.LabelValueMaxLength {
 		return name
 	}
 	sum := sha1.Sum([]byte(name))
 	suffix := "-" + hex.EncodeToString(sum[:4])
-	return name[:validation.LabelValueMaxLength-len(suffix)] + suffix
+	return name[:content.LabelValueMaxLength-len(suffix)] + suffix
 }
