@@ -78,8 +78,8 @@ qemu-nodes: root deps image last-release
 
 .PHONY: browser
 browser: root deps build
-	@.ci/deps chromium node npm
-	cd integration/ui && npm ci --no-audit --no-fund
+	@.ci/deps chromium
+	cd integration/ui && npm ci --engine-strict --no-audit --no-fund
 
 # ---- CI's parts of the shipped stack and of the API server. Each fails if a name matches no test that has passed.
 
@@ -233,8 +233,7 @@ release-packages: root deps package
 LIVE := $(GO) run ./integration/api/live -binary bin/kvnet
 
 release-api: build
-	@.ci/deps venv
-	python3 -m venv integration/api/.venv
+	python3.15 -m venv integration/api/.venv
 	integration/api/.venv/bin/pip install --quiet --requirement integration/api/requirements.txt
 	$(LIVE) integration/api/run
 

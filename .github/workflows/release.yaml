@@ -29,6 +29,11 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - name: Install Python and Node.js
+        if: matrix.part == 'api' || matrix.part == 'browser'
+        run: |
+          .ci/conda /opt/languages python=3.15 nodejs=26
+          echo /opt/languages/bin >>"$GITHUB_PATH"
       - run: make test-release PARTS=${{ matrix.part }}
 
   publish:
