@@ -68,11 +68,11 @@ test('every example succeeds, from the top of the page to its bottom', { timeout
 });
 
 const places = [
-  { name: 'at the server', base: process.env.KVNET_URL, id: 'net-1', balancer: 'web-1' },
-  { name: 'behind a proxy', base: process.env.KVNET_PROXY_URL, id: 'net-2', balancer: 'web-2' },
+  { name: 'at the server', base: process.env.KVNET_URL, id: 'net-1', balancer: 'web-1', vip: '10.10.0.200' },
+  { name: 'behind a proxy', base: process.env.KVNET_PROXY_URL, id: 'net-2', balancer: 'web-2', vip: '10.10.0.202' },
 ];
 
-for (const { name, base, id, balancer } of places) {
+for (const { name, base, id, balancer, vip } of places) {
   test(name, { timeout: 600_000 }, async (t) => {
     assert.ok(base, 'KVNET_URL and KVNET_PROXY_URL must be set');
     const docs = await Docs.open(browser, base, (picture) => join(pictures, `${name.replaceAll(' ', '-')}-${picture}.png`));
@@ -111,10 +111,10 @@ for (const { name, base, id, balancer } of places) {
 
     await t.test('the password holds for the other descriptions, too', async () => {
       await docs.choose((await docs.descriptions())[2]);
-      assert.equal((await docs.tryOut('createLoadBalancer', { body: { name: balancer } })).status, 201);
+      assert.equal((await docs.tryOut('createLoadBalancer', { body: { name: balancer, vip } })).status, 201);
       const read = await docs.tryOut('getLoadBalancer', { parameters: { key: balancer } });
       assert.equal(read.status, 200);
-      assert.match(read.body, /"vip": "10\.10\.0\.200"/);
+      assert.equal(JSON.parse(read.body).vip, vip);
       await docs.picture('balancer-read');
       await docs.choose((await docs.descriptions())[1]);
       assert.equal((await docs.tryOut('nodeState', { parameters: { hostname: 'worker-1' } })).status, 200);
