@@ -21,7 +21,7 @@ after(() => browser?.close());
 const vertex = (name) => page.locator('.vertex').filter({ has: page.getByText(name, { exact: true }) });
 
 test('blue waits for red', async () => {
-  await status.sees('kubectl edit router edge -n red', status.region('Findings'));
+  await status.sees('kubectl edit router.kvnet.io edge -n red', status.region('Findings'));
   await status.go('#/topology');
   await page.getByLabel('Router or namespace').selectOption('namespace blue');
   await vertex('blue/neighbour').waitFor();
@@ -29,7 +29,7 @@ test('blue waits for red', async () => {
   assert.equal(await vertex('red/vm').count(), 0, 'the topology has a VM of another namespace');
   await status.picture('teams-waiting');
   await vertex('red/edge').click();
-  await status.sees('From Kubernetes, Router red/edge');
+  await status.sees('From Kubernetes, Router.kvnet.io red/edge');
   await status.sees('peering requested by', status.region('Status'));
   await status.picture('teams-asked');
 });
