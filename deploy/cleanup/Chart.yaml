@@ -2,4 +2,4 @@ apiVersion: v2
 name: kvnet-cleanup
 description: Removes what kvnet made on the nodes, which stops all traffic of its VMs
 type: application
-version: 0.10.0
+version: 0.11.0

@@ -51,14 +51,40 @@ func compareStored(t *testing.T, r release, dir string) {
 	s, err := store.Open(bounded(t), config, db)
 	check(t, err)
 	defer func() { check(t, s.Close()) }()
+	notes, err := s.Notes(bounded(t))
+	check(t, err)
 	removed := removals(t, r)
-	for name, want := range decode[map[string]any](t, readFile(t, r.file("stored.json"))) {
+	for name, want := range decode[map[string]json.RawMessage](t, readFile(t, r.file("stored.json"))) {
 		kind, key, _ := strings.Cut(name, "/")
-		got, err := json.Marshal(db.Snapshot().Get(model.Kind(kind), key))
+		var value any
+		switch {
+		case name == "ownership":
+			compareOwnership(t, want, s.Ownership())
+			continue
+		case name == "note/"+store.FreshnessNote: // the restore has replaced it
+			continue
+		case name == "note/server-nodes":
+			value, err = s.ServerNodes(bounded(t))
+			check(t, err)
+		case kind == "note":
+			value = notes[key]
+		default:
+			value = db.Snapshot().Get(model.Kind(kind), key)
+		}
+		got, err := json.Marshal(value)
 		check(t, err)
-		report(t, slices.DeleteFunc(differences(name, want, decode[any](t, got)), func(difference string) bool {
+		report(t, slices.DeleteFunc(differences(name, decode[any](t, want), decode[any](t, got)), func(difference string) bool {
 			return slices.ContainsFunc(removed, func(entry removal) bool { return entry.covers("stored " + difference) })
 		}))
+	}
+}
+
+// compareOwnership allows for the restore, which adds an epoch and has another original.
+func compareOwnership(t *testing.T, recorded json.RawMessage, got store.Ownership) {
+	want := decode[store.Ownership](t, recorded)
+	lost := slices.DeleteFunc(want.Epochs, got.Has)
+	if len(lost) > 0 || got.Restarted != want.Restarted || got.Original != store.OriginalUnchecked {
+		t.Errorf("the ownership is %+v after a restore of %s", got, recorded)
 	}
 }
 
