@@ -15,7 +15,6 @@ export RAPID_SEED ?= 1
 
 GOBUILD  := $(GO) build -ldflags '-s -w -X main.version=$(VERSION)'
 COMMANDS := ./cmd/kvnet ./cmd/kvnet-cni
-RELEASES  = $(shell awk '/^[0-9a-f]/ {print $$2}' integration/compat/releases.txt)
 
 .DEFAULT_GOAL := build
 # Two suites at once would compete for the processors.
@@ -154,24 +153,17 @@ test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch 
 	@$(if $(PACKAGES)$(TESTFLAGS),,OVS_DATAPATH=netdev $(TEST) shipped './integration/tenants ./integration/agent' -short $(call select,$(FRAGMENT_TESTS)))
 
 .PHONY: test-long
-test-long: root ## Run all cases, a real API server and the last release's upgrade, for hours (PARTS=faults)
-ifeq ($(if $(PARTS),,$(PACKAGES)$(TESTFLAGS)),)
-	$(refuse_packages)
-	@BACKGROUND=shipped BESIDE='race unit labs' VERDICT='$(VERDICT) skipped' .ci/parts long $(LONG_PARTS)
-else
-	@$(MAKE) --no-print-directory long-selected
-endif
+test-long: root ## Run each test that has not passed with today's inputs, the stalest first, for hours (FOR=30m)
+	@$(MAKE) --no-print-directory $(if $(TESTFLAGS)$(filter kernel,$(DATAPATH)),long-selected,long-recorded)
 
 .PHONY: test-release
-test-release: root ## Test under kubelets, in QEMU, the packages, a browser, a bare Debian and all upgrades (PARTS=browser)
-	$(refuse_packages)
-	@.ci/parts release $(RELEASE_PARTS)
+test-release: root ## Test under kubelets, in QEMU, the packages, a browser and a bare Debian (PARTS=browser)
+	$(if $(PACKAGES),$(error Each part of $@ has its own packages. Choose tests with PARTS and TESTFLAGS))
+	@.ci/parts $(RELEASE_PARTS)
 
-refuse_packages = $(if $(PACKAGES),$(error Each part of $@ has its own packages. Choose tests with PARTS and TESTFLAGS))
-
-ifneq ($(filter test test-unit test-shipped,$(MAKECMDGOALS)),)
+ifneq ($(filter test test-unit test-shipped test-long,$(MAKECMDGOALS)),)
 # A part that calls one of these inherits PARTS.
-$(if $(and $(PARTS),$(filter 0,$(MAKELEVEL))),$(error Only test-long and test-release have PARTS))
+$(if $(and $(PARTS),$(filter 0,$(MAKELEVEL))),$(error Only test-release has PARTS))
 $(if $(and $(filter kernel,$(DATAPATH)),$(filter test test-unit,$(MAKECMDGOALS))),$(error For the kernel datapath, run make test-shipped))
 endif
 
@@ -247,9 +239,8 @@ bench-bandwidth: root deps build ## Measure how close one TCP stream comes to it
 	$(call LAB_BENCH,./integration/tenants,RateOfOneTCPStream)
 
 .PHONY: bench-vpn
-bench-vpn: shipped build ## Measure a download through a guest's WireGuard, with and without a leader, against v0.7.0
-	@set -e; earlier=$$(GO='$(GO)' .ci/earlier v0.7.0); KVNET_EARLIER_BINARY=$$earlier \
-		$(call LAB_BENCH,./integration/agent,RateThroughAGuestsVPN)
+bench-vpn: shipped build ## Measure a download through a guest's WireGuard, with and without a leader
+	$(call LAB_BENCH,./integration/agent,RateThroughAGuestsVPN)
 
 .PHONY: bench-encryption
 bench-encryption: shipped build ## Measure a packet's time, a failover and a flood with encrypted tunnels
@@ -267,11 +258,10 @@ bench-overload: root deps build ## Measure slow disks, starved servers and a pow
 bench-conntrack: qemu build ## Measure what the kernel's conntrack costs a takeover and a new connection
 	@MACHINE=qemu GOTMPDIR=$(CURDIR)/bin $(call LAB_BENCH,./integration/agent,Conntrack)
 
-# The last commit without IPv6.
-BASELINE ?= 348663c8
+BASELINE ?= last
 
 .PHONY: bench-ipv6
-bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with an earlier kvnet (BASELINE=COMMIT)
+bench-ipv6: root deps build ## Compare IPv6 with IPv4, and IPv4 with the last release (BASELINE=COMMIT)
 	@set -e; earlier=$$(GO='$(GO)' .ci/earlier $(BASELINE)); \
 		$(GO) run ./integration/cmd/benchovn -binary bin/kvnet -earlier "$$earlier" -only ipv6,earlier $(BENCHFLAGS)
 

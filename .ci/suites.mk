@@ -1,4 +1,4 @@
-# What CI's quick suites and the parts of test-long and test-release run, and what they need. The Makefile includes this file.
+# What CI's quick suites and the parts of test-release run, and what they and test-long need. The Makefile includes this file.
 
 # Takes the beginnings of tests' names without "Test", and gives the flag that runs them. A name may go on with /SUBTEST.
 select   = -run '$(subst $() ,|,$(addprefix ^Test,$(1)))'
@@ -37,12 +37,10 @@ bin/cni-plugins/bridge:
 firewalls:
 	@integration/firewall/run build
 
-# The tests have no network, so they could not download the modules of these.
-TESTED_RELEASES := v0.6.0 v0.7.0 v0.8.0 last
-
+# The tests have no network, so they could not download the modules of these. A server must exit beside one of v0.10.0.
 .PHONY: releases
 releases:
-	@set -e; for release in $(TESTED_RELEASES); do GO='$(GO)' .ci/earlier $$release >/dev/null; done
+	@set -e; for release in v0.10.0 last; do GO='$(GO)' .ci/earlier $$release >/dev/null; done
 
 .PHONY: long-deps
 long-deps: root deps guest samba releases bin/cni-plugins/bridge
@@ -65,7 +63,7 @@ kubelets: root deps image
 # The releases' manifests are unpacked without Go files, which ./... would take for packages of this module.
 .PHONY: last-release
 last-release:
-	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
+	last=$$(GO='$(GO)' .ci/earlier last) && \
 		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-image-released.tar
 	git -c safe.directory='$(CURDIR)' archive --prefix released/ $$(awk '/^[0-9a-f]/ {last = $$1} END {print last}' integration/compat/releases.txt) deploy | tar -x -C bin --exclude '*.go'
 
@@ -73,7 +71,7 @@ last-release:
 qemu-nodes: root deps image last-release
 	@integration/kubernetes/build nodes
 	@integration/kubernetes/qemu/node build
-	last=$$(GO='$(GO)' .ci/earlier $(lastword $(RELEASES))) && \
+	last=$$(GO='$(GO)' .ci/earlier last) && \
 		$(GO) run ./deploy/image -binary $$last -arch $(ARCH) -name localhost/kvnet:released -out bin/kvnet-openvswitch-image-released.tar $(DEBIAN)
 
 .PHONY: browser
@@ -95,7 +93,7 @@ QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeE
 test-shipped-quick: shipped
 	@$(TEST) shipped ./agent/duties/encryption -short $(TESTFLAGS)
 	@$(TEST) shipped '$(addprefix ./integration/,agent tenants isolation)' -short $(call select,$(QUICK_SHIPPED)) $(TESTFLAGS)
-	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_SHIPPED)))
+	@$(if $(TESTFLAGS),,$(VERDICT) bin/test-results $(addprefix Test,$(QUICK_SHIPPED)))
 
 # These tests cover most of the Kubernetes code in a few minutes.
 QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
@@ -110,97 +108,41 @@ QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten
 test-apiserver-quick: root kubernetes
 	@$(TEST) all ./integration/kubernetes -count 1 -timeout 30m -apiserver -short $(call select,$(QUICK_APISERVER)) \
 		-skip 'TestVMsThroughTheSequencesOfKubeVirt/never-ready' $(TESTFLAGS)
-	@$(if $(TESTFLAGS),,$(VERDICT) passed bin/test-results $(addprefix Test,$(QUICK_APISERVER)))
+	@$(if $(TESTFLAGS),,$(VERDICT) bin/test-results $(addprefix Test,$(QUICK_APISERVER)))
 
-# ---- The parts of test-long. .github/workflows/long.yaml lists them too.
+# ---- test-long
 
-LONG_PARTS := shipped race unit labs apiserver variants deadlines faults
+.PHONY: long-recorded long-selected
+long-recorded: long-deps shipped kubernetes-versions firewalls
+	@.ci/deps gcc
+	@$(GO) build -o bin/longsuite ./internal/test/longsuite # go run would not pass a signal on
+	@PATH=$$PATH:/usr/sbin:/sbin; stack=$$(uname -r; ovs-vswitchd --version; for part in linux openvswitch; do cat "$$(integration/kernel/prepare $$part)/version"; done); \
+		GOGC=$${GOGC:-400} exec bin/longsuite -stack "$$stack" -shipped '$(SHIPPED_PACKAGES)' \
+		$(if $(FOR),-for '$(FOR)') $(or $(PACKAGES),./...)
+
 # A virtual clock needs such a timeout.
-LONG        = -count 1 -timeout 10h $(TESTFLAGS)
-.PHONY: $(addprefix long-,$(LONG_PARTS) selected) needs-of-long-shipped
-long-%: PARALLEL := -p 1 -parallel 3
-long-%: ALONE := -p 1 -parallel 1
+LONG := -count 1 -timeout 10h $(TESTFLAGS)
 
-# The long cases that skip on the userspace datapath. test-long fails for one that is missing here.
-LONG_SHIPPED := WorkloadSurvives Migrated Encryption GuestsOutlast ANamespaceWithManyZones ARouterOnTheNodeEgressWaits \
-	AgentsFragment APhysicalTrunk CheckFindsANarrow PlainNetworks NewPeers ConntrackFollows/combined BalancingOn/a_stale IPv6Balancing/a_stale Faults$$/^gateway: \
-	EgressReuse
-
-# The clock is virtual, so other parts can run meanwhile. It must be preemptive for kube-apiserver, which spins while it starts.
-needs-of-long-shipped: shipped kubernetes releases bin/cni-plugins/bridge
-long-shipped: needs-of-long-shipped
-	@$(MAKE) --no-print-directory --keep-going GOFLAGS='$(GOFLAGS) -p=1' test-shipped long-shipped-cases long-shipped-apiserver
-
-.PHONY: long-shipped-cases long-shipped-apiserver
-long-shipped-cases:
-	@$(TEST) shipped '$(addprefix ./integration/,agent tenants faults)' $(call select,$(LONG_SHIPPED)) $(LONG)
-
-long-shipped-apiserver:
-	@CLOCK=preemptive $(TEST) shipped ./integration/kubernetes -apiserver \
-		$(call select,AQuietHour ATeamsMistake ATeamCannotTake TheTasksOfTheManualWork/^pods$$ PodsReachWhatVMsReach/^seed_1$$) $(LONG)
-
-long-race: RACE := 1
-long-race: PARALLEL := -p 2 -parallel 2
-long-race: root deps vet
-	@PHASE=parallel $(TEST) all ./... -short $(LONG)
-
-long-unit: root deps
-	@PHASE=parallel $(TEST) all "$(call except,./...,integration)" $(LONG)
-
-FAULT_PACKAGES := integration/(faults|linear)$$
-
-long-labs: long-deps
-	@PHASE=parallel $(TEST) all "$(call except,./integration/...,$(FAULT_PACKAGES))" $(LONG)
-
-long-apiserver: PARALLEL :=
-long-apiserver: root kubernetes-versions releases
-	@$(TEST) all ./integration/kubernetes -apiserver $(LONG)
-
-OVERLAYS    ?= VXLAN GRE GENEVE
-OVERLAY_RUNS = set -e; for type in $(OVERLAYS); do echo "== $$type"; \
-	$(call LONG_RUN,./integration/packets,-inside $$type $(call select,Overlay Routing SNAT LB FIP SecurityGroups)); done
-
-# Tests of the other parts in another environment. A flood never waits, and so would stop a virtual clock.
-long-variants: shipped firewalls
-	@$(TEST) all ./integration/agent -firewalls $(call select,BesideAFirewall) $(LONG)
-	@CLOCK=real KERNEL_SETUP='sysctl -w net.netfilter.nf_conntrack_max=2000' $(TEST) shipped ./integration/agent $(call select,AConntrackFlood) $(LONG)
-	@$(OVERLAY_RUNS)
-
-long-deadlines: long-deps
-	@PHASE=alone $(TEST) all "$(call except,./...,$(FAULT_PACKAGES))" $(LONG)
-	@PHASE=alone GO='$(GO)' RACE=1 .ci/test all ./... -short $(LONG)
-
-long-faults: TESTED_RELEASES := last
-long-faults: root deps releases kubernetes
-	@.ci/deps strace
-	@$(TEST) all './integration/faults ./integration/linear' $(LONG)
-
-# This is test-long with PACKAGES or TESTFLAGS.
+# This is test-long with TESTFLAGS or DATAPATH, whose results are not recorded.
+long-selected: PARALLEL := -p 1 -parallel 3
+long-selected: ALONE := -p 1 -parallel 1
 SELECTED        := $(or $(PACKAGES),./...)
 # Other packages would refuse its flag.
 NEEDS_APISERVER := $(if $(word 2,$(PACKAGES)),,$(filter %integration/kubernetes,$(PACKAGES:/=)))
 ON_KERNEL       := $(filter kernel,$(DATAPATH))
 MACHINE_DEPS    := $(if $(ON_KERNEL),$(if $(filter qemu,$(MACHINE))$(KERNEL_SUITE),qemu,shipped))
-# Takes packages and flags.
-LONG_RUN         = $(TEST) $(if $(ON_KERNEL),shipped,all) '$(1)' $(2) $(LONG)
 
 long-selected: root deps $(MACHINE_DEPS) $(if $(findstring integration,$(SELECTED))$(filter ./...,$(SELECTED)),long-deps) $(if $(NEEDS_APISERVER),kubernetes-versions)
-	@$(call LONG_RUN,$(SELECTED),$(if $(NEEDS_APISERVER),-apiserver))
+	@$(TEST) $(if $(ON_KERNEL),shipped,all) '$(SELECTED)' $(if $(NEEDS_APISERVER),-apiserver) $(LONG)
 
 # ---- The parts of test-release
 
-RELEASE_PARTS := kubelets kubernetes qemu modules packages api browser bare upgrades
+RELEASE_PARTS := kubelets kubernetes qemu modules packages api browser bare
 .PHONY: $(addprefix release-,$(RELEASE_PARTS))
 release-%: PARALLEL :=
 
-# The last release without the chart. A test moves its deploy/base to the chart.
-BEFORE_CHART := 5e669ac
-
 # A test runs make release without a network, so package and image-sources fetch what it needs before.
 release-kubelets: kubelets last-release package image-sources
-	earlier=$$(GO='$(GO)' .ci/earlier $(BEFORE_CHART)) && \
-		$(GO) run ./deploy/image -binary $$earlier -arch $(ARCH) -name localhost/kvnet:earlier -out bin/kvnet-image-earlier.tar
-	git -c safe.directory='$(CURDIR)' archive --prefix earlier/ $(BEFORE_CHART) deploy | tar -x -C bin --exclude '*.go'
 	@$(TEST) all ./integration/kubernetes/kubelets -kubelets -v $(LONG)
 
 # The chart's objects and their upgrade, the CRDs, the admission policies, and a server and an agent with their service accounts.
@@ -211,7 +153,7 @@ RELEASE_APISERVER := EachKubernetes EachBlankField TheAnnotationIsWritten TheLas
 release-kubernetes: root kubernetes
 	@set -e; version=$$(integration/kubernetes/kube-apiserver/build); \
 		KUBERNETES=$$version $(TEST) all ./integration/kubernetes -apiserver $(call select,$(RELEASE_APISERVER)) $(LONG)
-	@$(if $(TESTFLAGS),,$(VERDICT) passed "$${RESULTS:-bin/test-results}" $(addprefix Test,$(RELEASE_APISERVER)))
+	@$(if $(TESTFLAGS),,$(VERDICT) "$${RESULTS:-bin/test-results}" $(addprefix Test,$(RELEASE_APISERVER)))
 
 release-qemu: qemu-nodes
 	@$(TEST) all ./integration/kubernetes/kubelets -qemu-nodes -v $(call select,TheChartOnTheKernelDatapath) $(LONG)
@@ -253,10 +195,3 @@ TARGETS ?= demo test
 # .ci/bare describes SUITE, MIRROR, COLD and KEEP_ROOT. Other variables reach the make in the root.
 release-bare: root
 	@GO='$(GO)' exec .ci/bare make --keep-going GO=go PARTS= $(TARGETS)
-
-FROM ?= $(RELEASES)
-
-release-upgrades: root deps
-	@[ -n '$(FROM)' ] || { echo 'FROM names no release to upgrade from.' >&2; exit 1; }
-	@set -e; for release in $(FROM); do echo "== from $$release"; earlier=$$(GO='$(GO)' .ci/earlier $$release); \
-		KVNET_EARLIER_BINARY=$$earlier $(TEST) all ./integration/faults $(call select,Upgrade$$) $(LONG); done

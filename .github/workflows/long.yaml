@@ -9,13 +9,9 @@ permissions:
   contents: read
 
 jobs:
-  part:
-    strategy:
-      fail-fast: false
-      matrix:
-        part: [shipped, race, unit, labs, apiserver, variants, deadlines, faults]
+  long:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 360
     container:
       # Some tests need the faults of Debian 12's Open vSwitch.
       image: golang:1.27-bookworm
@@ -27,31 +23,22 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: make test-long PARTS=${{ matrix.part }}
+      # With the record, a run begins with the tests that the last one has left.
+      - uses: actions/cache/restore@v4
+        with:
+          path: bin/test-long/record.jsonl
+          key: record-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: record-
+      - run: make test-long FOR=5h
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: bin/test-long/record.jsonl
+          key: record-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: failed-labs-${{ matrix.part }}
+          name: failed-labs
           path: bin/failed-labs
           if-no-files-found: ignore
           overwrite: true
-      - uses: actions/upload-artifact@v4
-        with:
-          name: results-${{ matrix.part }}
-          path: bin/test-long
-          overwrite: true
-
-  skipped:
-    needs: part
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    container: golang:1.27-bookworm
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/download-artifact@v5
-        with:
-          pattern: results-*
-          path: bin/test-long
-      - run: go run -buildvcs=false ./internal/test/testenv/verdict skipped bin/test-long

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [kubelets, kubernetes, qemu, modules, packages, api, browser, bare, upgrades]
+        part: [kubelets, kubernetes, qemu, modules, packages, api, browser, bare]
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     container:

@@ -544,7 +544,7 @@ func FuzzIPv6Request(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		if d, ok := packet.ParseIP(frame); ok && d.Src.Is4() {
-			t.Skip("FuzzHandlePacketIn covers IPv4")
+			return // FuzzHandlePacketIn covers IPv4
 		}
 		before := bytes.Clone(frame)
 		ip := newDualStackLab(t, withLongestOptions).exchange6(frame)

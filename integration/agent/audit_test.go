@@ -195,9 +195,7 @@ func TestRulesFromAnAuditBreakNothing(t *testing.T) {
 
 func TestWorkloadSurvivesRulesFromItsAudit(t *testing.T) {
 	harness.Long(t)
-	if !ovs.InKernel() || !ovs.VirtualClock() {
-		t.Skip("the workload needs the shipped stack: run make test-shipped")
-	}
+	testenv.Need(t, testenv.KernelDatapath, testenv.VirtualClock)
 	s := newWorkloadSite(t, disturbance{nodes: oneGateway, steps: make([]step, 2)})
 	s.setField("security-group", "team", "audit", true)
 	s.settle()

@@ -25,6 +25,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 )
 
 const (
@@ -206,6 +207,7 @@ func TestACaptureEndsWhenTheInterfaceIsNoLongerTheVMs(t *testing.T) {
 }
 
 func TestClientsThatStopReadingFreeTheirSlots(t *testing.T) {
+	testenv.Repeat(t, testenv.ImageUserspace, testenv.Short)
 	t.Parallel()
 	binary := server.Binary
 	readerTimeout := "20s"

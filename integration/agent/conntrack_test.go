@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,8 +21,8 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -175,11 +174,7 @@ func flood(ctx context.Context, ns *netns.NS, address string, attempts int64, op
 }
 
 func TestAConntrackFloodLeavesRoomInTheKernelsTable(t *testing.T) {
-	// Only the machine's first namespace can set the size.
-	size, _ := exec.Command("sysctl", "-n", "net.netfilter.nf_conntrack_max").Output()
-	if n, err := strconv.Atoi(strings.TrimSpace(string(size))); !ovs.InKernel() || err != nil || n > 5000 {
-		t.Skip("needs the kernel datapath with a small table: make test-long PARTS=variants")
-	}
+	testenv.Need(t, testenv.KernelDatapath, testenv.RealClock) // a flood never waits, and so would stop a virtual clock
 	t.Run("IPv4", func(t *testing.T) { floodKernelTable(t, model.IPv4) })
 	t.Run("IPv6", func(t *testing.T) { floodKernelTable(t, model.IPv6) })
 }
@@ -196,6 +191,7 @@ func (s *site) waitFinding(want string) {
 func floodKernelTable(t *testing.T, family model.Family) {
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)
 	s.dualStack = family == model.IPv6
+	s.setTableSize(2000)
 	s.NoError(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 1 << 16, Max: 1 << 16}))
 	s.StartAgentsOn(s.Nodes())
 	s.waitComplete(s.Nodes()...)

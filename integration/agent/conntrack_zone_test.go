@@ -10,14 +10,12 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 )
 
 func TestAZoneAtItsLimitBlocksOnlyItsOwnNewConnections(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("only on the kernel datapath does the agent enforce the limit: make test-shipped")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // only on the kernel datapath does the agent enforce the limit
 	t.Parallel()
 	const limit = 40
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1, agentListen, tlsOnly)

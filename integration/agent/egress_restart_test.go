@@ -25,9 +25,7 @@ func (s *egressSite) moveRouter(t tenant, gateway string) {
 
 // With a third node, the probes of the tunnels blame a gateway whose switch is away.
 func TestARouterOnTheNodeEgressWaitsTenSecondsForItsSwitch(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("the userspace datapath loses its connections in a restart")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // the userspace datapath loses its connections in a restart
 	s, _ := newEgressSiteOf(t, lab.BareConfig{Workers: 3, Combined: 2}, nil)
 	red := s.tenants[0]
 	stop := s.superviseSwitch()

@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 )
 
 // fixedPort is the source port of both tenants' UDP clients, as with IPsec and SIP.
@@ -35,6 +36,7 @@ type egressReuse struct {
 }
 
 func newEgressReuse(t *testing.T) *egressReuse {
+	testenv.Prefer(t, testenv.KernelDatapath) // there the host and the switch share one conntrack table
 	t.Parallel()
 	s, _ := newEgressSite(t)
 	s.gatherRouters()

@@ -8,15 +8,12 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/internal/test/testenv"
 )
 
 func TestEncryptionRepeatsAtOnceAHandshakeThatBothEndsHaveStarted(t *testing.T) {
-	if !ovs.VirtualClock() {
-		t.Skip("it asserts a time, which needs the virtual clock: run make test-shipped")
-	}
+	testenv.Need(t, testenv.VirtualClock) // it asserts a time, which needs the virtual clock
 	testenv.Alone(t)
 	s := newWireGuardSite(t, lab.BareConfig{Workers: 2}.IPv6Only(), encryptTunnels)
 	s.StartAgentsOn(s.Nodes())

@@ -11,6 +11,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -89,8 +90,9 @@ func TestEncryptionLosesNothingWithTheDataIPOnTheLoopback(t *testing.T) {
 // the test must not be parallel, and is skipped unless the kernel itself says that it is User-Mode Linux.
 func machineClock(t *testing.T) (step func(time.Duration)) {
 	t.Helper()
+	testenv.Need(t, testenv.VirtualClock)
 	if cpu, err := os.ReadFile("/proc/cpuinfo"); err != nil || !bytes.Contains(cpu, []byte("vendor_id\t: User Mode Linux\n")) {
-		t.Skip("only the clock of User-Mode Linux may step: run make test-long PARTS=shipped")
+		t.Skip("only the clock of User-Mode Linux may step")
 	}
 	add := func(d time.Duration) {
 		if err := syscall.Settimeofday(new(syscall.NsecToTimeval(time.Now().Add(d).UnixNano()))); err != nil {

@@ -20,6 +20,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -27,9 +28,7 @@ const encryptTunnels = "--encrypt-tunnels"
 
 func needWireGuard(t testing.TB) {
 	t.Helper()
-	if !ovs.InKernel() {
-		t.Skip("encryption needs the kernel datapath: run make test-shipped")
-	}
+	testenv.Need(t, testenv.KernelDatapath)
 }
 
 // newEncryptedSite has two workers at the step require, and a tenant.

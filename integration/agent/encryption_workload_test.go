@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kvnet/integration/internal/released"
-	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -100,9 +100,7 @@ func encryptionOnAndOff() disturbance {
 // This is no row of the disturbances, because those can start only with the last release. Later ones have other routing rules.
 func TestEncryptionOfV080IsUpgradedUnderTheWorkload(t *testing.T) {
 	needWireGuard(t)
-	if !ovs.VirtualClock() {
-		t.Skip("the workload's rates need the virtual clock: run make test-long PARTS=shipped")
-	}
+	testenv.Need(t, testenv.VirtualClock) // the workload's rates need the virtual clock
 	t.Setenv("KVNET_EARLIER_BINARY", released.Binary(t, "v0.8.0"))
 	const hostState = "ip rule; ip -4 route show table all; ip link show type wireguard; nft list tables | grep kvnet-wg || true"
 	before := map[string]string{}

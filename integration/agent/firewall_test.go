@@ -17,7 +17,8 @@ import (
 	"kvnet/internal/test/testenv"
 )
 
-var realFirewalls = flag.Bool("firewalls", false, "run the tests with firewalld and ufw, after integration/firewall/run build")
+// testenv.Need reads it.
+var _ = flag.Bool("firewalls", false, "run the tests with firewalld and ufw, after integration/firewall/run build")
 
 // hostFirewall denies by default. Its fields are scripts.
 type hostFirewall struct {
@@ -135,8 +136,8 @@ func TestBesideAFirewall(t *testing.T) {
 	testenv.NeedPrograms(t, "iptables-nft")
 	for i, f := range hostFirewalls {
 		t.Run(f.name, func(t *testing.T) {
-			if i > 0 && !*realFirewalls {
-				t.Skip("needs the packaged firewalls: make test-long PARTS=variants")
+			if i > 0 {
+				testenv.Need(t, "-firewalls")
 			}
 			t.Parallel()
 			site, _ := newEgressSite(t)

@@ -14,6 +14,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -43,9 +44,7 @@ type card struct {
 
 func newMigrationSite(t testing.TB, binary func() (string, error)) *migrationSite {
 	t.Helper()
-	if !ovs.InKernel() {
-		t.Skip("only the kernel datapath takes conntrack entries: make test-shipped")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // only the kernel datapath takes conntrack entries
 	return &migrationSite{site: newSiteWithBinary(t, binary, lab.BareConfig{Workers: 3}, 1, agentListen, tlsOnly)}
 }
 

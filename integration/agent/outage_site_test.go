@@ -17,7 +17,6 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
@@ -40,9 +39,7 @@ func onExternal6(ip netip.Addr) netip.Addr { return netip.MustParseAddr("2001:db
 
 func newOutageSite(t testing.TB, hosts lab.BareConfig, o harness.Options) *outageSite {
 	t.Helper()
-	if !ovs.InKernel() {
-		t.Skip("it needs the WireGuard of the shipped stack")
-	}
+	testenv.Need(t, testenv.KernelDatapath)
 	testenv.NeedPrograms(t, "dhclient", "wg")
 	o.SecurityGroups = server.Default
 	o.Args = append(o.Args, agentListen, tlsOnly)

@@ -9,13 +9,11 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 )
 
 func TestGuestsOutlastAnOutageOfAllServers(t *testing.T) {
-	if !ovs.VirtualClock() {
-		t.Skip("it needs the virtual clock of the shipped stack")
-	}
+	testenv.Need(t, testenv.VirtualClock)
 	t.Run("gateway", func(t *testing.T) { outlastOutage(t, lab.BareConfig{Gateways: 1, Workers: 2}) })
 	t.Run("combined", func(t *testing.T) {
 		harness.Long(t)

@@ -139,9 +139,7 @@ func TestSwitchRestartsWithItsRules(t *testing.T) {
 
 // The manual says so. Some of its rules without the others could let packets pass that must not.
 func TestTheHostsSwitchRestartsEmpty(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("ovs-ctl needs the kernel module")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // ovs-ctl needs the kernel module
 	const ovsCtl = "OVS_SYSCONFDIR=$OVS_RUNDIR /usr/share/openvswitch/scripts/ovs-ctl --no-ovsdb-server --no-monitor --no-mlockall >>$OVS_RUNDIR/ovs-ctl.log 2>&1 "
 	s := newSite(t, lab.BareConfig{Workers: 2}, 1)
 	defer s.Shell(w1, ovsCtl+"stop")

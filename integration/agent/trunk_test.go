@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/northbound/api"
 )
@@ -24,9 +25,7 @@ import (
 // The test follows docs/tasks/vlan.md#a-trunk with the real plugin.
 func TestAPhysicalTrunkSharesTheUplink(t *testing.T) {
 	harness.Long(t)
-	if !ovs.InKernel() {
-		t.Skip("only the kernel of make test-shipped is sure to filter VLANs")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // only the kernel of make test-shipped is sure to filter VLANs
 	s := newHosts(t, lab.BareConfig{Workers: 2})
 	page := []byte(manual.Task(t, "vlan#a-trunk"))
 	s.addLinuxBridge(w1, "br0", lab.IntfFlat)
@@ -104,9 +103,7 @@ func (s *site) followVLANRemedy(vlan uint32, want string) {
 }
 
 func TestThePrintedCommandLetsADroppedVLANPass(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("only the kernel of make test-shipped is sure to filter VLANs")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // only the kernel of make test-shipped is sure to filter VLANs
 	s := newHosts(t, lab.BareConfig{Workers: 2})
 	s.Shell(w1, "ip link add br0 up type bridge vlan_filtering 1; ip link set eth1 master br0; bridge vlan add dev eth1 vid 99")
 	s.putNodes(http.MethodPost, "flt", map[string]string{w1: "br0"}, false)
@@ -132,9 +129,7 @@ func TestThePrintedCommandLetsADroppedVLANPass(t *testing.T) {
 }
 
 func TestVLANsOutlastARestartOfTheHostsNetwork(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("only the kernel of make test-shipped is sure to filter VLANs")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // only the kernel of make test-shipped is sure to filter VLANs
 	s := newHosts(t, lab.BareConfig{Workers: 2})
 	const build = "ip link add br0 up type bridge vlan_filtering 1; ip link set eth1 master br0; bridge vlan add dev eth1 vid 100"
 	s.Shell(w1, build)

@@ -90,9 +90,7 @@ func TestTunnelsOverIPv6LeaveOutAGatewayWithIPv4AndNameIt(t *testing.T) {
 }
 
 func TestTunnelsOverIPv6FailOverAsFastAsOverIPv4(t *testing.T) {
-	if !ovs.VirtualClock() {
-		t.Skip("it compares times, which needs the virtual clock: run make test-shipped")
-	}
+	testenv.Need(t, testenv.VirtualClock) // it compares times, which needs the virtual clock
 	testenv.Alone(t)
 	gaps := map[model.Family][]time.Duration{}
 	for _, f := range model.Families {

@@ -12,7 +12,6 @@ import (
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
@@ -26,9 +25,7 @@ const (
 )
 
 func TestTunnelsMoveToIPv6AndBackUnderOpenConnections(t *testing.T) {
-	if !ovs.VirtualClock() {
-		t.Skip("it asserts a loss, which needs the virtual clock: run make test-shipped")
-	}
+	testenv.Need(t, testenv.VirtualClock) // it asserts a loss, which needs the virtual clock
 	testenv.Alone(t)
 	s := newWireGuardSite(t, twoGateways)
 	s.NoError(s.AddDataAddresses(s.Ctx, model.IPv6))

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/internal/test/testenv"
 )
@@ -24,9 +23,7 @@ func (s *site) waitLocalIPs(node string, want int) {
 }
 
 func TestTunnelsSendFromADataIPOnTheLoopback(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("in userspace, a tunnel ends only at the address of a bridge")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // in userspace, a tunnel ends only at the address of a bridge
 	testenv.Alone(t)
 	s := newSite(t, lab.BareConfig{Gateways: 2, Workers: 2}, 1, agentListen, tlsOnly)
 	const ports = 3 // the tunnel, and BFD with each gateway

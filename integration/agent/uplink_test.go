@@ -403,9 +403,7 @@ func TestUplinkWithAnAddressIsRefusedAndAnotherIsSetUp(t *testing.T) {
 }
 
 func TestUplinkOnTheKernelsDatapathLeavesTheHostItsAddresses(t *testing.T) {
-	if !ovs.InKernel() {
-		t.Skip("the userspace datapath takes no frames away from the host")
-	}
+	testenv.Need(t, testenv.KernelDatapath) // the userspace datapath takes no frames away from the host
 	s := newHosts(t, lab.BareConfig{Workers: 1})
 	fabric, port := s.SegmentPort(w1, lab.SegmentProvider)
 	s.NoError(fabric.IP(s.Ctx, "link", "set", port, "master", lab.SegmentManagement))

@@ -78,6 +78,7 @@ func TestWorkloadSurvivesWithoutAgents(t *testing.T) {
 	recovery := workload.Allowance{Gap: 22 * time.Second}
 	for _, c := range tcpCases {
 		t.Run(c.name, func(t *testing.T) {
+			testenv.Separate(t)
 			var options harness.Options
 			if c.released {
 				options.Binary = func() (string, error) { return released.Last(t), nil }

@@ -16,7 +16,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 )
 
 // disturbance is what happens to a lab of its own, under the whole workload.
@@ -147,12 +147,12 @@ var disturbances = []disturbance{
 var idleMinutes = flag.Bool("idle", true, "end each disturbance of the workload with six idle minutes, except with -short")
 
 func TestWorkloadSurvives(t *testing.T) {
-	if !ovs.InKernel() || !ovs.VirtualClock() {
-		t.Skip("only the kernel datapath copies connections, and the rates and idle minutes need the virtual clock: run make test-shipped")
-	}
+	// Only the kernel datapath copies connections, and the rates and idle minutes need the virtual clock.
+	testenv.Need(t, testenv.KernelDatapath, testenv.VirtualClock)
 	for _, d := range disturbances {
 		t.Run(d.name, func(t *testing.T) {
 			harness.LongUnless(t, d.short)
+			testenv.Separate(t)
 			if *idleMinutes && !testing.Short() {
 				d.steps = append(slices.Clip(d.steps), step{"six idle minutes", stayIdle, noLoss})
 			}

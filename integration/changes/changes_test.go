@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/internal/test/testenv"
 )
 
 var (
@@ -34,6 +35,7 @@ func brief(err error, most int) string {
 }
 
 func TestChanges(t *testing.T) {
+	testenv.Repeat(t, testenv.RaceDetector, testenv.Short)
 	n := *count
 	if n == 0 {
 		if n = 100; testing.Short() {

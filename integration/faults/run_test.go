@@ -276,6 +276,7 @@ func (f *field) nodes() []string { return slices.Concat(f.Gateways, f.Workers) }
 // servers that a switch obeyed at once, and messages that switches refused.
 func TestFaults(t *testing.T) {
 	testenv.Alone(t)
+	testenv.Repeat(t, testenv.RaceDetector, testenv.Short)
 	harness.NeedRoot(t)
 	var s shared
 	t.Cleanup(func() {
@@ -287,6 +288,10 @@ func TestFaults(t *testing.T) {
 	for _, c := range slices.Concat(faults, gatewayFaults) {
 		t.Run(strings.ReplaceAll(c.name, " ", "-"), func(t *testing.T) {
 			harness.LongUnless(t, c.short)
+			if strings.HasPrefix(c.name, "gateway:") {
+				testenv.Prefer(t, testenv.KernelDatapath) // which goes on forwarding without ovs-vswitchd
+			}
+			testenv.Separate(t)
 			r := s.run(t, c)
 			rows = append(rows, r)
 			if r.err != nil {

@@ -62,6 +62,7 @@ func exchangePorts(red, blue []*port) {
 
 func TestNextHoldersInheritNoFlow(t *testing.T) {
 	testenv.Alone(t)
+	testenv.Repeat(t, testenv.RaceDetector, testenv.Short)
 	seed := testseed.Get(t)
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	drawn := drawForHandovers(d)

@@ -28,6 +28,7 @@ const (
 
 func TestFramesReachExactlyThePortsAndUplinksThatTheyShould(t *testing.T) {
 	testenv.Alone(t)
+	testenv.Repeat(t, testenv.RaceDetector, testenv.Short)
 	checkTopologies(t, model.IPv4)
 }
 

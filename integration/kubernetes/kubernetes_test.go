@@ -11,15 +11,15 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 )
 
-var apiserver = flag.Bool("apiserver", false, "run the tests, with the kube-apiserver of the build script")
+// testenv.APIServer reads it.
+var _ = flag.Bool("apiserver", false, "run the tests, with the kube-apiserver of the build script")
 
 func needAPIServer(t testing.TB) {
 	t.Helper()
-	if !*apiserver {
-		t.Skip("needs an API server: make test-long PARTS=apiserver")
-	}
+	testenv.Need(t, testenv.APIServer)
 }
 
 // limit is how long anything may take on a busy machine.

@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -45,6 +46,7 @@ func expectDelivery(t *testing.T, from *netns.NS, to netip.Addr, at *probe.Captu
 }
 
 func TestATeamsMistakeLeaksNothing(t *testing.T) {
+	testenv.Prefer(t, testenv.APIServer, testenv.KernelDatapath)
 	l := newPeeringLab(t)
 	l.expectARemovedNetworkToLeaveThePeer()
 	l.expectABlankRuleToAdmitNobody()
@@ -126,6 +128,7 @@ func (l peeringLab) expectABlankRuleToAdmitNobody() {
 }
 
 func TestATeamCannotTakeTheMACOfTheLANsRouter(t *testing.T) {
+	testenv.Prefer(t, testenv.APIServer, testenv.KernelDatapath)
 	const routerMAC, grantedMAC = "00:1b:21:00:00:01", "00:1b:21:00:01:01"
 	ctx := harness.Context(t, 10*time.Minute)
 	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})

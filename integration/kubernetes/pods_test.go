@@ -438,6 +438,9 @@ func TestPodsReachWhatVMsReach(t *testing.T) {
 	serveName(t, l.network, "cluster")
 	for seed := 1; seed <= podSeeds && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			if seed == 1 {
+				testenv.Repeat(t, testenv.KernelDatapath)
+			}
 			l.t = t
 			(&podOracle{podLab: l, random: rand.New(rand.NewPCG(uint64(seed), 0))}).run(seed)
 		})

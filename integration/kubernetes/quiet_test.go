@@ -14,8 +14,8 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 )
 
 var quietTime = flag.Duration("quiet", time.Hour, "how long TestAQuietHour lasts; at least 15m")
@@ -42,9 +42,7 @@ type quietSite struct {
 
 // TestAQuietHour finds what piles up, or fails only when source ports come round again.
 func TestAQuietHour(t *testing.T) {
-	if !ovs.VirtualClock() {
-		t.Skip("needs the virtual clock: make test-long PARTS=shipped")
-	}
+	testenv.Need(t, testenv.APIServer, testenv.VirtualClock)
 	periods := int(*quietTime / quietPeriod)
 	if periods < 3 {
 		t.Fatalf("-quiet must be at least %s", 3*quietPeriod)

@@ -19,6 +19,7 @@ import (
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 )
 
 // tasksInTheLab are pages of docs/tasks, or their sections. The last of each entry is the task, and the others are what
@@ -103,6 +104,9 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 	}
 	fromFirstVM := func(name string, follow func(*testing.T, *taskRun)) {
 		t.Run(name, func(t *testing.T) {
+			if name == "pods" {
+				testenv.Repeat(t, testenv.KernelDatapath)
+			}
 			r := &taskRun{Cluster: k, dir: t.TempDir(), vms: map[string]*kubevirt.VM{}}
 			r.prelude = fmt.Sprintf("cd %q; export KVNET_URL=http://%s; binary=%q external=%q office=%q\n%s",
 				r.dir, k.Servers[0].REST, k.Servers[0].Binary, k.Host(lab.External).NS.Name, office.NS.Name, taskCommands)

@@ -23,6 +23,7 @@ var (
 func TestWhatWorksOnALANWorksOnKvnet(t *testing.T) {
 	testenv.Alone(t)
 	harness.Long(t)
+	testenv.Repeat(t, testenv.RaceDetector, testenv.Short)
 	testenv.NeedPrograms(t, "busybox", "curl", "dhclient", "dig", "dnsmasq", "getent", "keepalived", "mount", "nft", "ping")
 	for text := range strings.SplitSeq(*seeds, ",") {
 		seed, err := strconv.ParseUint(text, 10, 64)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvnet/handlers"
+	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
@@ -32,6 +33,7 @@ func sequences(t *testing.T) int {
 }
 
 func TestAnyOrderEndsInTheSameRules(t *testing.T) {
+	testenv.Repeat(t, testenv.RaceDetector, testenv.Short)
 	const worlds = 4
 	var peered peeredStates
 	var distributed atomic.Int32

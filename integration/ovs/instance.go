@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/netns"
+	"kvnet/internal/test/testenv"
 )
 
 // schema is where Debian's openvswitch-switch keeps the database schema.
@@ -26,7 +27,7 @@ const DatapathVariable = "OVS_DATAPATH"
 func datapath() string { return cmp.Or(os.Getenv(DatapathVariable), "netdev") }
 
 // InKernel reports whether bridges forward in the kernel.
-func InKernel() bool { return datapath() == "system" }
+func InKernel() bool { return testenv.KernelDatapath.Holds() }
 
 // commandTimeout bounds each call of a tool of Open vSwitch.
 var commandTimeout = Patience(time.Minute)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvnet/integration/netns"
+	"kvnet/internal/test/testenv"
 )
 
 // This file has what tests do differently in the machines that integration/kernel/run starts.
@@ -14,7 +15,7 @@ const clockVariable = "LAB_CLOCK"
 
 // VirtualClock reports whether time passes only while all processes wait. Waits then cost nothing, and deadlines do not
 // depend on the host's load. But a loop that never waits stops the clock, and no speed can be measured.
-func VirtualClock() bool { return os.Getenv(clockVariable) == "virtual" }
+func VirtualClock() bool { return testenv.VirtualClock.Holds() }
 
 // Patience is how long to wait for what takes at most d elsewhere. An emulated machine is slow.
 func Patience(d time.Duration) time.Duration {

@@ -18,6 +18,7 @@ import (
 // The cases with two gateways: LB-17, then LB-16, after which one of them is dead.
 func TestLBWithTwoGateways(t *testing.T) {
 	testenv.Alone(t)
+	repeatInTunnels(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network

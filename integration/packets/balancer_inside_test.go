@@ -17,6 +17,7 @@ import (
 // a floating IP is bound to it and while none is. Behind the members' own port the
 // gateway's bridge would have to send a packet back to where it came from.
 func TestLB18(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	cases := map[string]struct {
 		config   lab.FlatConfig

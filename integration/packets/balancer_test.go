@@ -46,6 +46,7 @@ func forBalancerWorlds(t *testing.T, test func(build func() *balancerWorld)) {
 
 func TestLBUnderTraffic(t *testing.T) {
 	testenv.Alone(t)
+	repeatInTunnels(t)
 	forBalancerWorlds(t, func(build func() *balancerWorld) {
 		w := build()
 		w.run("LB-8", (*balancerWorld).lb8)
@@ -58,6 +59,7 @@ func TestLBUnderTraffic(t *testing.T) {
 
 // The other cases of LB-1 to LB-15 and what belongs to them. Those that a tunnel affects also run in VXLAN networks.
 func TestLB(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	type testCase struct {
 		name string

@@ -21,6 +21,7 @@ import (
 // A VM is reached from outside by its floating IP, and leaves with it (FIP-1, FIP-2). The
 // address follows when it is given to another VM (FIP-3) and when the gateway dies (FIP-4).
 func TestFIP(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig

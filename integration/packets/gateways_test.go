@@ -101,6 +101,7 @@ func announcements(ip netip.Addr, mac fmt.Stringer) func(probe.ARP) bool {
 // back, and no rule of the router is on it.
 func TestSNAT8(t *testing.T) {
 	testenv.Alone(t)
+	repeatInTunnels(t)
 	for name, c := range map[string]struct {
 		config   lab.FlatConfig
 		internal []network

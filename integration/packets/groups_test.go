@@ -31,6 +31,7 @@ type groupsWorld struct {
 var groupPorts = []uint16{80, 81, 82, 7999, 8000, 8003, 8004}
 
 func TestSecurityGroups(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	for name, n := range map[string]network{
 		"FLAT": {id: "n", subnet: "10.10.0", flat: true}, "VLAN": {id: "n", subnet: "10.10.0", vlan: 101}, "tunnel": overlay()[0],

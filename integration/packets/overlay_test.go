@@ -50,6 +50,7 @@ type overlayWorld struct {
 }
 
 func TestOverlay(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	networks := overlay()
 	plain := newWorldOf(t, lab.FlatConfig{Workers: 3, ControlledPhysical: true}, harness.Options{}, networks...)
@@ -346,6 +347,7 @@ func (w *overlayWorld) net5() {
 // One router leads between networks of all kinds, with the source's address (NET-4 and
 // PHY-2 among others).
 func TestRouting(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	second := "GENEVE"
 	if *inside == second {

@@ -21,6 +21,7 @@ import (
 // A VM reaches the outside by TCP, UDP and ICMP with the router's address, and
 // the answers come back.
 func TestSNAT1(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	forTypes(t, snat1, "FLAT", "VXLAN")
 }
@@ -62,6 +63,7 @@ func snat1(t *testing.T, internal []network) {
 
 // Two VMs that use the same port get different ones outside, and both are served.
 func TestSNAT2(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	forTypes(t, snat2, "VLAN", "FLAT")
 }
@@ -94,6 +96,7 @@ func snat2(t *testing.T, internal []network) {
 // The outside finds the router's address by ARP.
 func TestSNAT3(t *testing.T) {
 	harness.Long(t)
+	repeatInTunnels(t)
 	t.Parallel()
 	w := newSNATWorld(t)
 	reply, err := probe.RequestARP(w.within(soon), w.ext.NS, "eth0", peerMAC, peerIP, snatIP)
@@ -107,6 +110,7 @@ func TestSNAT3(t *testing.T) {
 
 // Nobody outside can open a connection inward.
 func TestSNAT4(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	w := newSNATWorld(t, vmA, vmB)
 	capture := w.capture(w.ext)
@@ -134,6 +138,7 @@ func TestSNAT4(t *testing.T) {
 
 // A new SNAT address is announced, and nothing is announced for nothing.
 func TestSNAT5(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	forTypes(t, snat5, "FLAT", "VXLAN")
 }
@@ -189,6 +194,7 @@ func snat5(t *testing.T, internal []network) {
 // When SNAT goes off nothing leaves any more, in old connections neither, and no
 // rule stays.
 func TestSNAT6(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	forTypes(t, snat6, "VXLAN", "FLAT")
 }
@@ -241,6 +247,7 @@ func noRule(match func(ovs.Flow) bool) func([]ovs.Flow) error {
 
 // Another SNAT address takes the place of the old one, which falls silent.
 func TestSNAT7(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	forTypes(t, snat7, "VLAN", "FLAT")
 }
@@ -270,6 +277,7 @@ func snat7(t *testing.T, internal []network) {
 
 // What is meant for inside doesn't leave with the router's address (S-5).
 func TestSNAT10(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	w := newSNATWorld(t, vmB)
 	b := w.Host("vmb")
@@ -292,6 +300,7 @@ func TestSNAT10(t *testing.T) {
 
 // The rules of a VM come and go with its port.
 func TestSNAT11(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	forTypes(t, snat11, "FLAT", "VLAN", "VXLAN")
 }

@@ -65,6 +65,7 @@ func deleteVLAN1(w *world) {
 // deleted (L-26).
 func TestLBPassesOverMembersWithoutAWorker(t *testing.T) {
 	harness.Long(t)
+	repeatInTunnels(t)
 	t.Parallel()
 	networks := overlay()[:2]
 	members := []vm{oA, oB}

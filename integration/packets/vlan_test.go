@@ -49,6 +49,7 @@ func (w *world) expectOutside(v vm) {
 // is found by ARP, the SNAT address is announced and answered for, and VMs reach
 // the outside.
 func TestSNAT9(t *testing.T) {
+	repeatInTunnels(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		internal []network

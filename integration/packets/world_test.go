@@ -22,6 +22,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -105,6 +106,13 @@ type network struct {
 
 // inside lets all tests run with other networks where they have FLAT ones.
 var inside = flag.String("inside", "FLAT", "type of the internal networks without VLAN: FLAT, VLAN, VXLAN, GRE or GENEVE")
+
+// repeatInTunnels has the long suite run a test with each type of tunnel as well.
+func repeatInTunnels(t *testing.T) {
+	testenv.Repeat(t, "-inside=VXLAN")
+	testenv.Repeat(t, "-inside=GRE")
+	testenv.Repeat(t, "-inside=GENEVE")
+}
 
 // forTypes runs a test in parallel subtests, with the reference networks as each of these types.
 // Under -short only the first type runs. With -inside only FLAT does, which that flag replaces.

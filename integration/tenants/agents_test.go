@@ -236,9 +236,7 @@ func narrowExternalNetwork(s *site, l layoutPair) {
 
 func TestAgentsFragmentUpToTheirLimits(t *testing.T) {
 	harness.Long(t)
-	if !ovs.VirtualClock() {
-		t.Skip("only with the virtual clock does the machine keep these rates")
-	}
+	testenv.Need(t, testenv.VirtualClock) // only with the virtual clock does the machine keep these rates
 	s := newAgentSite(t, gatewayAndWorkers)
 	l := layoutPair{vxlanOnBrInt, vxlanOnBrInt}
 	red := s.publish(s.addMixedTenant("red", l))

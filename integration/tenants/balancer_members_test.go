@@ -11,9 +11,9 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/testsite"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 )
 
 func TestBalancerMembers(t *testing.T) {
@@ -141,9 +141,7 @@ func formerMemberMigrates(s *site, b *balancer) {
 }
 
 func membersSwitchRestarts(s *site, b *balancer) {
-	if !ovs.InKernel() {
-		s.T.Skip("the userspace datapath loses its connections at a restart")
-	}
+	testenv.Need(s.T, testenv.KernelDatapath) // the userspace datapath loses its connections at a restart
 	clients, member := s.clientsOnEachPath(b), s.addMember(b, w2, 21)
 	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)})
 	b.withWorkloadRule()

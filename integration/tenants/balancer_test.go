@@ -467,9 +467,7 @@ func (s *site) migrateWithAffinity(client *mobileVM, worker string) {
 
 // balancedStaleEntry leaves a NAT entry on a worker from which its member has migrated.
 func balancedStaleEntry(s *site, b *balancer) {
-	if !ovs.InKernel() {
-		s.T.Skip("the userspace conntrack finds a SYN invalid while it has an established connection")
-	}
+	testenv.Need(s.T, testenv.KernelDatapath) // the userspace conntrack finds a SYN invalid while it has an established connection
 	const port = 20000
 	client, first, second := s.AddVM("client", b.clients, w2, 11), s.addMobile(b.members, w1, 21), s.addMember(b, w1, 22)
 	s.setMembers(b, first.host)

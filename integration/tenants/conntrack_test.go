@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 )
 
 // TestConntrackFollowsConnections has the cases in which a zone could see only one direction of a connection. Linux
@@ -33,6 +34,7 @@ func TestConntrackFollowsConnections(t *testing.T) {
 	} {
 		t.Run(variant.name, func(t *testing.T) {
 			harness.LongUnless(t, variant.short)
+			testenv.Prefer(t, testenv.KernelDatapath)
 			variant.site(t).runConntrackCases()
 		})
 	}
@@ -162,9 +164,7 @@ func endsOnEveryPath(s *site, b *balancer) {
 // A client may choose one source port for two destinations, which are the same to the member. Conntrack still has the
 // closed connection to the first.
 func onePortForAllAddresses(s *site, b *balancer) {
-	if !ovs.InKernel() {
-		s.T.Skip("a gateway with the userspace datapath remaps no direct connection")
-	}
+	testenv.Need(s.T, testenv.KernelDatapath) // a gateway with the userspace datapath remaps no direct connection
 	group := s.onlyTCPPort()
 	member := s.AddVM("member", b.members, w1, 21, group)
 	paths := s.pathsToMember(b, member, group)
@@ -223,9 +223,7 @@ func TestConnectionsOpenWhileAMemberHasTwoTargets(t *testing.T) {
 }
 
 func openWhileClientMigrates(s *site, b *balancer) {
-	if !ovs.InKernel() {
-		s.T.Skip("the userspace conntrack takes no SYN for the entry that stays on the member's worker")
-	}
+	testenv.Need(s.T, testenv.KernelDatapath) // the userspace conntrack takes no SYN for the entry that stays on the member's worker
 	group := s.onlyTCPPort()
 	member := s.AddVM("member", b.members, w2, 21, group)
 	s.setMembers(b, member)

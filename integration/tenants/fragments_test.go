@@ -17,10 +17,12 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 )
 
 // Where kvnet check warns of a leak, this test must see it. That shows that it would see one elsewhere.
 func TestFragmentsStayWithTheirTenantUnlessCheckWarns(t *testing.T) {
+	testenv.Repeat(t, testenv.ImageUserspace, testenv.Short)
 	t.Parallel()
 	s := newSite(t)
 	leaks := s.leaksFragments()
@@ -40,6 +42,7 @@ func TestFragmentsStayWithTheirTenantUnlessCheckWarns(t *testing.T) {
 
 // Labs ask for the userspace datapath, which accepts its bugs. Here kvnet chooses the datapath, as it does by default.
 func TestFragmentsStayWithTheirTenantByDefault(t *testing.T) {
+	testenv.Repeat(t, testenv.ImageUserspace, testenv.Short)
 	t.Parallel()
 	s := newSite(t, "--datapath-type=")
 	buggy := s.leaksFragments()

@@ -47,7 +47,6 @@ var peeredBalancerCases = []peeredBalancerCase{
 	{"a peer may list the VIP alone", peerListsVIP},
 	{"either side ends running connections", peeredVIPWithdrawal},
 	{"there is no transit", peeredVIPTransit},
-	{"a team that routes IPv6 reaches the public VIP", peeredPublicVIP},
 	{"connections survive the member's migration", asForOwnClients(balancedMemberMigrates)},
 	{"connections survive the client's migration", asForOwnClients(balancedClientMigrates)},
 	{"connections survive the migration of both ends", peeredEndsMigrate},
@@ -68,7 +67,8 @@ func TestBalancingForPeers(t *testing.T) {
 
 func TestBalancingForPeersOverIPv6(t *testing.T) {
 	t.Parallel()
-	testenv.Split(peeredBalancerCases, func() *site { return newRouterSite(t).overIPv6() }, (*site).runPeeredBalancerCase)
+	cases := append(slices.Clip(peeredBalancerCases), peeredBalancerCase{"a team that routes IPv6 reaches the public VIP", peeredPublicVIP})
+	testenv.Split(cases, func() *site { return newRouterSite(t).overIPv6() }, (*site).runPeeredBalancerCase)
 }
 
 func TestBalancingForPeersOnCombinedNode(t *testing.T) {
@@ -222,9 +222,6 @@ func peeredVIPTransit(s *site, b peeredBalancer) {
 
 // peeredPublicVIP also checks that the hub's gateway still drops the peer's sources.
 func peeredPublicVIP(s *site, b peeredBalancer) {
-	if !s.IPv6 {
-		s.T.Skip("a public VIP is of IPv6")
-	}
 	member, client := s.addMember(b.balancer, w2, 21), s.AddVM("client", b.clients, w1, 11)
 	s.RouteExternal6(b.Tenant)
 	s.RouteExternal6(b.spoke)

@@ -16,8 +16,8 @@ import (
 
 	"kvnet/integration/internal/peers"
 	"kvnet/integration/internal/testsite"
-	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/packet"
@@ -322,9 +322,7 @@ func (l plainLab) loseBeside(stream frameKind) (sent, lost int, mbps float64) {
 }
 
 func (l plainLab) needLosslessStreams() {
-	if !ovs.InKernel() {
-		l.T.Skip("only the virtual clock of the shipped stack loses no frame of a stream on a busy machine")
-	}
+	testenv.Need(l.T, testenv.KernelDatapath) // only the virtual clock of the shipped stack loses no frame of a stream on a busy machine
 	l.stopCaptures(l.near)
 }
 

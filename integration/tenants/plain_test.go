@@ -18,8 +18,8 @@ import (
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
-	"kvnet/integration/ovs"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -353,9 +353,7 @@ func (l plainLab) silentMigration() {
 }
 
 func (l plainLab) keepalived() {
-	if !ovs.InKernel() {
-		l.T.Skip("only the kernel of make test-shipped is sure to have VLAN interfaces")
-	}
+	testenv.Need(l.T, testenv.KernelDatapath) // only the kernel of make test-shipped is sure to have VLAN interfaces
 	master, backup, client := l.far, l.a, l.near
 	for i, vm := range (hosts{master, backup, client}) {
 		l.NoError(vm.Batch(l.Ctx, fmt.Sprintf("link add link eth0 name inner up type vlan id %d\naddress add 10.77.0.%d/24 dev inner\n", innerVLAN, 11+i)))

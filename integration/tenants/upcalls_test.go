@@ -14,12 +14,11 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 )
 
 func needShippedStack(t *testing.T) {
-	if !ovs.InKernel() || !ovs.VirtualClock() {
-		t.Skip("it needs the kernel's counters, and a clock on which no megaflow expires early: run make test-shipped")
-	}
+	testenv.Need(t, testenv.KernelDatapath, testenv.VirtualClock)
 }
 
 func TestNewPeersAndSourcePortsCostNoUpcalls(t *testing.T) {

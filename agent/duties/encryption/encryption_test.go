@@ -11,6 +11,7 @@ import (
 	"kvnet/agent/duty"
 	"kvnet/agent/statedir"
 	"kvnet/agentapi"
+	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testns"
 )
 
@@ -54,7 +55,8 @@ func TestAKeyOfFormat1OpensOnlyForItsNode(t *testing.T) {
 func TestAChangeAmong1000NodesTouchesOnlyItsPeer(t *testing.T) {
 	// The link stays down, so it sends nothing.
 	if _, err := ensureLink(); err != nil {
-		t.Skipf("%v; make test-shipped runs this test", err)
+		testenv.Need(t, testenv.KernelDatapath) // this kernel may lack WireGuard
+		t.Fatal(err)
 	}
 	client, err := wgctrl.New()
 	must(t, err)

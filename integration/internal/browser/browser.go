@@ -21,7 +21,7 @@ var enabled = flag.Bool("browser", false, "run the tests that need Chromium and 
 func Need(t testing.TB) {
 	t.Helper()
 	if !*enabled {
-		t.Skip("needs a browser: make test-release PARTS=browser")
+		testenv.SkipUntilRelease(t, "make test-release PARTS=browser")
 	}
 }
 

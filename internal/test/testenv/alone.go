@@ -15,8 +15,11 @@ var aloneTests sync.Map
 
 // Alone marks a test that asserts a packet loss or a deadline, and so must not compete with the compiler or with the
 // bulk of the tests. Call it first in the test function itself, in place of t.Parallel. .ci/test finds it there, and
-// runs such tests last, a few at a time. A plain go test runs it while no other test of its package runs.
+// runs such tests last, a few at a time. A plain go test runs it while no other test of its package runs,
+// and the long suite while no other test runs at all.
 func Alone(t *testing.T) {
+	t.Helper()
+	Prefer(t, IdleMachine)
 	aloneTests.Store(t.Name(), true)
 	if os.Getenv(onlyAloneVariable) != "" {
 		t.Parallel()

@@ -109,12 +109,3 @@ func Repository(t testing.TB) string {
 	t.Fatalf("no go.mod above the working directory: %v", err)
 	return ""
 }
-
-// ReleaseOnly begins the reason for a skip that "make test-long" accepts in all its runs.
-const ReleaseOnly = "a release test"
-
-// SkipUntilRelease skips a test that needs an environment which only a release sets up. command says how to run it.
-func SkipUntilRelease(t testing.TB, command string) {
-	t.Helper()
-	t.Skipf("%s: run %s", ReleaseOnly, command)
-}

@@ -10,28 +10,31 @@ import (
 	"testing"
 )
 
-func TestARerunRepeatsOnlyThePartsThatHaveNotPassed(t *testing.T) {
-	NeedPrograms(t, "bash", "make")
+func TestTheReleaseSuiteRepeatsThePartsThatHaveNotPassedWithTheSameFiles(t *testing.T) {
+	NeedPrograms(t, "bash", "git", "make")
 	dir := t.TempDir()
-	const makefile = "needs-of-long-a:\nlong-%:\n\t@echo $* >>ran; test $* != '$(BROKEN)'\n"
-	if err := os.WriteFile(filepath.Join(dir, "Makefile"), []byte(makefile), 0o600); err != nil {
-		t.Fatal(err)
+	const makefile = "release-%:\n\t@echo $* >>ran; test $* != '$(BROKEN)'\n"
+	for name, text := range map[string]string{"Makefile": makefile, ".gitignore": "bin\nran\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, step := range []struct {
-		what, variables, ran string
-		passes               bool
+		what, before, variables, ran string
+		passes                       bool
 	}{
-		{"a part fails in the background", "BROKEN=a", "a b c", false},
-		{"a selection passes", "PARTS=a TESTFLAGS=-short", "a", true},
-		{"a part that has passed is named, and fails", "PARTS=c BROKEN=c", "c", false},
-		{"an unknown part", "PARTS=d", "", false},
-		{"the verdict fails", "VERDICT=false", "a c", false},
-		{"the verdict passes", "", "", true},
-		{"the next run", "", "a b c", true},
+		{"a part fails", "git init -q", "BROKEN=a", "a b c", false},
+		{"a selection passes", "", "PARTS=a TESTFLAGS=-short", "a", true},
+		{"a part that has passed is named, and fails", "", "PARTS=c BROKEN=c", "c", false},
+		{"an unknown part", "", "PARTS=d", "", false},
+		{"the failed parts pass", "", "", "a c", true},
+		{"nothing has changed", "", "", "", true},
+		{"one part passes after a fix", "echo >fix", "PARTS=b", "b", true},
+		{"the others have passed only before it", "", "", "a c", true},
 	} {
-		cmd := exec.CommandContext(t.Context(), "bash", "-c", `: >ran; exec "$0" long a b c`, Repository(t)+"/.ci/parts")
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", step.before+"\n"+`: >ran; exec "$0" a b c`, Repository(t)+"/.ci/parts")
 		cmd.Dir = dir
-		cmd.Env = append(strings.Fields(step.variables), "BACKGROUND=a", "PATH="+os.Getenv("PATH"))
+		cmd.Env = append(strings.Fields(step.variables), "PATH="+os.Getenv("PATH"))
 		out, failure := cmd.CombinedOutput()
 		ran, err := os.ReadFile(filepath.Join(dir, "ran"))
 		if err != nil || !slices.Equal(strings.Fields(string(ran)), strings.Fields(step.ran)) || (failure == nil) != step.passes {
@@ -51,7 +54,6 @@ func TestTheWorkflowsRunEveryPart(t *testing.T) {
 	}
 	for workflow, want := range map[string]string{
 		"ci":      find(".ci/run", `for job in \$\{\*:-(.*)\}`),
-		"long":    find(".ci/suites.mk", `LONG_PARTS := (.*)`),
 		"release": find(".ci/suites.mk", `RELEASE_PARTS := (.*)`),
 	} {
 		if got := find(".github/workflows/"+workflow+".yaml", `part: \[(.*)\]`); got != want {

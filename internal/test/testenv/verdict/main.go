@@ -1,8 +1,8 @@
 // Command verdict finds the tests that a suite has left out, in the recorded output of "go test -json".
 //
-//	verdict skipped DIR        fails for a test that has skipped in all its runs, unless it is a release test
-//	verdict passed DIR NAME…   fails for a name, in the form of -run, that matches no test that has passed
+//	verdict DIR NAME…
 //
+// It fails for a name, in the form of -run, that matches no test that has passed.
 // It reads all files in the directories at or below DIR whose names end in "results".
 package main
 
@@ -23,35 +23,18 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) < 2 || args[0] != "skipped" && args[0] != "passed" {
-		return errors.New("usage: verdict skipped DIR, or verdict passed DIR NAME…")
+	if len(args) < 2 {
+		return errors.New("usage: verdict DIR NAME…")
 	}
-	tests, err := readResults(args[1])
+	tests, err := readResults(args[0])
 	if err != nil {
 		return err
 	}
-	if args[0] == "skipped" {
-		return tests.checkSkipped()
-	}
 	var errs []error
-	for _, name := range args[2:] {
+	for _, name := range args[1:] {
 		errs = append(errs, tests.checkPassed(name))
 	}
 	return errors.Join(errs...)
-}
-
-func (r results) checkSkipped() error {
-	var lines []string
-	for id, o := range r {
-		if o.skipped && !o.passed && !o.failed && !o.releaseOnly {
-			lines = append(lines, fmt.Sprintf("  %s %s: %s", id.Package, id.Test, o.lastMessage))
-		}
-	}
-	if len(lines) == 0 {
-		return nil
-	}
-	slices.Sort(lines)
-	return fmt.Errorf("these tests have skipped in all their runs; give each what it needs in .ci/suites.mk:\n%s", strings.Join(lines, "\n"))
 }
 
 func (r results) checkPassed(name string) error {

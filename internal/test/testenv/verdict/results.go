@@ -8,8 +8,6 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-
-	"kvnet/internal/test/testenv"
 )
 
 type testID struct{ Package, Test string }
@@ -17,15 +15,12 @@ type testID struct{ Package, Test string }
 // event is a line of "go test -json".
 type event struct {
 	testID
-	Action, Output string
+	Action string
 }
 
 // outcome sums up all runs of a test.
 type outcome struct {
-	passed, failed, skipped bool
-	releaseOnly             bool
-	hasSubtests             bool
-	lastMessage             string
+	passed, hasSubtests bool
 }
 
 type results map[testID]*outcome
@@ -71,18 +66,5 @@ func (r results) add(e event) {
 			parent.hasSubtests = true
 		}
 	}
-	switch e.Action {
-	case "pass":
-		o.passed = true
-	case "fail":
-		o.failed = true
-	case "skip":
-		o.skipped = true
-		o.releaseOnly = o.releaseOnly || strings.Contains(o.lastMessage, ": "+testenv.ReleaseOnly+": ")
-	case "output":
-		// Only the first line of a message has its source.
-		if strings.Contains(e.Output, ".go:") {
-			o.lastMessage = strings.TrimSpace(e.Output)
-		}
-	}
+	o.passed = o.passed || e.Action == "pass"
 }

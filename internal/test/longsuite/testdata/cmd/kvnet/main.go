@@ -1,0 +1,4 @@
+// Command kvnet stands for the product.
+package main
+
+func main() {}
