@@ -175,9 +175,12 @@ include .ci/suites.mk
 vet: go ## Run go vet
 	GOGC=$${GOGC:-400} $(GO) vet ./...
 
-.PHONY: lint
-lint: vet ## Run vet, golangci-lint on new code, and the import rules
+.PHONY: lint lint-scripts
+lint: lint-scripts vet ## Run lint-scripts, vet, golangci-lint on new code, and the import rules
 	.ci/lint
+
+lint-scripts: ## Lint the new shell, Python and JavaScript files
+	.ci/lint-scripts
 
 .PHONY: lint-workflows
 lint-workflows: ## Check the GitHub workflows with actionlint

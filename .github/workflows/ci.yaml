@@ -33,6 +33,11 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: ${{ matrix.part }}
+      - name: Install Python and Node.js
+        if: matrix.part == 'lint'
+        run: |
+          .ci/conda /opt/languages python=3.15 nodejs=26
+          echo /opt/languages/bin >>"$GITHUB_PATH"
       - run: .ci/run ${{ matrix.part }}
       - uses: actions/upload-artifact@v4
         if: failure()
