@@ -141,7 +141,7 @@ func (j *job) command(ctx context.Context, binaries *binaries, openedFiles strin
 	cmd.Dir = first.Package
 	// The suite's own test runs a suite.
 	inherited := slices.DeleteFunc(cmd.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "KVNET_TEST_") })
-	cmd.Env = append(inherited, env...)
+	cmd.Env = slices.Concat(inherited, env)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
