@@ -1,0 +1,5 @@
+package node
+
+import "kvnet/internal/test/testns"
+
+func init() { testns.Enter() }
