@@ -28,7 +28,7 @@ func TestADiskThatIsReallyFullLosesNothing(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	cmd := exec.CommandContext(ctx(t), os.Args[0])
+	cmd := exec.CommandContext(t.Context(), os.Args[0]) // each of its writes has a deadline
 	cmd.Env = append(os.Environ(), childEnv+"="+dir, childJobEnv+"=fill")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()

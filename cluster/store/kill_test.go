@@ -22,6 +22,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 	"kvnet/model/state"
 )
@@ -52,15 +53,9 @@ func child(dir string) int {
 		fmt.Println("opened")
 		return 0
 	case "fill":
-		for i := 0; ; i++ {
-			if _, err := s.Create(ctx, network(strconv.Itoa(i))); err != nil {
-				fmt.Println("error", errors.Is(err, ErrNoSpace), err)
-				return 1
-			}
-			fmt.Println("create", i)
-			// The next write reports whether this one has met the end of the disk.
-			_, _ = s.client.Put(s.life, prefix+"filler", strings.Repeat("x", 256<<10))
-		}
+		err := fill(s)
+		fmt.Println("error", errors.Is(err, ErrNoSpace), err)
+		return 1
 	}
 	t, err := s.TakeTerm(ctx, "child", strconv.Itoa(os.Getpid()))
 	if err != nil {
@@ -99,6 +94,23 @@ func child(dir string) int {
 	}
 	writers.Wait()
 	return 0
+}
+
+// fill writes until a write fails. That takes hundreds of writes, so each has its own deadline.
+func fill(s *Store) error {
+	for i := 0; ; i++ {
+		ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
+		_, err := s.Create(ctx, network(strconv.Itoa(i)))
+		cancel()
+		if err != nil {
+			return err
+		}
+		fmt.Println("create", i)
+		// The next write reports whether this one has met the end of the disk.
+		ctx, cancel = context.WithTimeout(s.life, testenv.Timeout)
+		_, _ = s.client.Put(ctx, prefix+"filler", strings.Repeat("x", 256<<10))
+		cancel()
+	}
 }
 
 func TestAcknowledgedWritesSurviveKill9(t *testing.T) {
