@@ -80,7 +80,7 @@ const portsPerNetwork = 3
 // drawForHandovers draws red and blue, which have equal addresses, and a peer of red. No other value has two holders,
 // so the age of an object decides nothing.
 func drawForHandovers(d dice) *topology {
-	t := &topology{gateways: pick(d, gatewaySets)}
+	t := &topology{gateways: pick(d, gatewaySets), linksChange: true}
 	t.drawGroups(d)
 	for _, g := range t.groups {
 		g.rules6 = where(g.rules, func(r rule) bool { return !r.prefix.IsValid() })
@@ -156,6 +156,7 @@ func (w *world) checkHandover(d dice, t *topology, h handover, round int) {
 
 	w.giveUp(ports, h.tenants)
 	stream()
+	w.failIfRouterMoved()
 	h.change(t, red, blue)
 	sendOnly := where(t.groups, func(g *group) bool { return g.id == "send-only" })
 	for _, p := range ports {

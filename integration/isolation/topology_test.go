@@ -46,6 +46,9 @@ type topology struct {
 	peerings []peering
 	isIPv6   bool // it is a result of inIPv6
 
+	// linksChange says that bridges and interfaces come and go while frames are sent. The tunnels must be IPv4's.
+	linksChange bool
+
 	distributed bool           // the external network has distributedFloatingIps
 	gatewayMACs map[mac]string // are known only then
 }

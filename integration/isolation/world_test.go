@@ -61,6 +61,11 @@ func build(t *testing.T, drawn *topology, hosts lab.BareConfig) *world {
 	w.topology, w.markers = drawn.withMarkers()
 	w.Bare = harness.StartBare(t, w.ctx, hosts, harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
 	w.create = func(kind string, body object) { w.Create(w.ctx, kind, body) }
+	if drawn.linksChange {
+		for _, node := range w.Nodes() {
+			harness.UseStaticTunnelRoutes(w.ctx, t, w.Node(node))
+		}
+	}
 	w.addCables()
 	w.createNodes()
 	w.createNetworksAndGroups()
@@ -213,13 +218,18 @@ func (w *world) waitForRules() {
 
 // failIfRouterMoved ends the test if a router is not on its gateway. A switch that stalls for
 // seconds on a busy machine loses its routers, because the wire passes no probes.
+// It checks the routers that are stored, because the topology also has those that a handover has deleted.
 func (w *world) failIfRouterMoved() {
 	w.t.Helper()
+	var stored struct{ Routers []server.Router }
+	w.must(w.Read(w.ctx, server.NetworkingPath+"/router", &stored))
+	gateways := map[string]string{}
+	for _, r := range stored.Routers {
+		gateways[r.Name] = r.Gateway
+	}
 	for _, r := range w.topology.routers {
-		read, err := w.Router(w.ctx, r.name)
-		w.must(err)
-		if read.Gateway != "" && read.Gateway != r.gateway {
-			w.t.Fatalf("router %s is on %s instead of %s", r.name, read.Gateway, r.gateway)
+		if got := gateways[r.name]; got != "" && got != r.gateway {
+			w.t.Fatalf("router %s is on %s instead of %s", r.name, got, r.gateway)
 		}
 	}
 }
