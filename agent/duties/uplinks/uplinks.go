@@ -4,6 +4,7 @@ package uplinks
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -52,7 +53,7 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 	reports, err := host.Prepare(s.Uplinks)
 	result := Task.Result(err)
 	result.Problems = d.flaps.record(host.Raised(), time.Now())
-	result.Operations = d.rescueOperations(in.OVSDB.Tables, host, s)
+	result.Operations = d.rescueOperations(in.OVSDB.Tables, host.CutsOff, s)
 	result.Report = map[string]string{externalids.AgentUplinks: "", externalids.AgentAddressed: "", externalids.AgentMACs: ""}
 	if s.ManagementIP.IsValid() {
 		result.Report[externalids.AgentUplinks] = reports.Encode()
@@ -64,9 +65,9 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 
 // rescueOperations take an uplink out of its bridge if the management address has come to it, as
 // when NICs swap their names. The leader cannot, because it no longer reaches the host.
-func (d *Duty) rescueOperations(tables *ovsdb.Tables, host *uplink.Host, s *agentapi.Settings) (ops []ovsdb.Operation) {
+func (d *Duty) rescueOperations(tables *ovsdb.Tables, cutsOff func(string, netip.Addr) bool, s *agentapi.Settings) (ops []ovsdb.Operation) {
 	for _, name := range s.Uplinks {
-		if !host.CutsOff(name, s.ManagementIP) {
+		if !cutsOff(name, s.ManagementIP) {
 			continue
 		}
 		for port := range tables.All(ovs.TablePort) {
