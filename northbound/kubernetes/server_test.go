@@ -229,8 +229,9 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.stream(w, r, from)
 	default:
 		items := []any{}
+		name, byName := strings.CutPrefix(q.Get("fieldSelector"), "metadata.name=")
 		for p, o := range s.objects {
-			if path.Dir(p) == r.URL.Path {
+			if path.Dir(p) == r.URL.Path && (!byName || path.Base(p) == name) {
 				items = append(items, o)
 			}
 		}

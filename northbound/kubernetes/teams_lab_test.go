@@ -310,9 +310,14 @@ func (c definitionClient) Update(_ context.Context, u *unstructured.Unstructured
 	return u, err
 }
 
-func (c definitionClient) Delete(_ context.Context, name string, _ metav1.DeleteOptions, _ ...string) error {
+// Delete requires the object's version, because a user may have replaced the object since kvnet has seen it.
+func (c definitionClient) Delete(_ context.Context, name string, options metav1.DeleteOptions, _ ...string) error {
 	c.count()
-	c.lab.unset(c.lab.latest().At(c.kind, c.namespace+"/"+name))
+	o := c.lab.latest().At(c.kind, c.namespace+"/"+name)
+	if p := options.Preconditions; p == nil || p.ResourceVersion == nil || *p.ResourceVersion != o.ResourceVersion {
+		c.lab.t.Errorf("%s %s is deleted with the preconditions %v, want its version %q", c.kind.Name, o.Path(), p, o.ResourceVersion)
+	}
+	c.lab.unset(o)
 	return nil
 }
 
