@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
@@ -227,20 +226,6 @@ func TestEncryptionFailsClosed(t *testing.T) {
 	time.Sleep(10 * time.Second) // agents have reached the server again
 	s.expectAllAnswered(pings)
 	expectRecovery("the restore of a backup without encryption")
-
-	if !testing.Short() {
-		current := s.Binary
-		a.Kill()
-		s.Binary = released.Binary(t, "v0.7.0") // the last one without encryption
-		a.Start()
-		s.Binary = current
-		s.waitEncryptionFinding("node w2", "upgrade it")
-		a.Kill()
-		s.rebootWithoutAgent(w2)
-		time.Sleep(20 * time.Second)
-		a.Start()
-		expectRecovery("a reboot with an older agent")
-	}
 
 	s.loseStore()
 	time.Sleep(10 * time.Second)

@@ -5,11 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
-	"kvnet/integration/internal/released"
-	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -94,43 +91,5 @@ func encryptionOnAndOff() disturbance {
 	return disturbance{
 		name: "encryption on and off", nodes: twoGateways, arrange: webApart, prepare: (*workloadSite).useStrictReversePathFilters,
 		steps: []step{{"turning it on", turnOn, noLoss}, {"turning it off", turnOff, noLoss}},
-	}
-}
-
-// This is no row of the disturbances, because those can start only with the last release. Later ones have other routing rules.
-func TestEncryptionOfV080IsUpgradedUnderTheWorkload(t *testing.T) {
-	needWireGuard(t)
-	testenv.Need(t, testenv.VirtualClock) // the workload's rates need the virtual clock
-	t.Setenv("KVNET_EARLIER_BINARY", released.Binary(t, "v0.8.0"))
-	const hostState = "ip rule; ip -4 route show table all; ip link show type wireguard; nft list tables | grep kvnet-wg || true"
-	before := map[string]string{}
-	var c *cables
-	turnOn := func(s *workloadSite) {
-		s.useStrictReversePathFilters()
-		for _, node := range s.Nodes() {
-			before[node] = s.Shell(node, hostState)
-		}
-		c = s.watchCables()
-		s.setEncryption(true)
-		s.waitEncryption(model.EncryptionRequire, 0)
-	}
-	mark := func(s *workloadSite) {
-		for _, node := range s.Nodes() {
-			s.Shell(node, markPackets)
-		}
-	}
-	turnOff := func(s *workloadSite) {
-		c.expectEncrypted("through the upgrade")
-		s.setEncryption(false)
-		s.waitEncryption(model.EncryptionOff, 0)
-		s.waitManaged()
-	}
-	steps := []step{{"the upgrade", upgrade, noLoss}, {"marking all packets", mark, noLoss}, {"turning it off", turnOff, noLoss}}
-	s := newWorkloadSite(t, disturbance{nodes: oneGateway, released: true, beforePeering: true, prepare: turnOn, steps: steps})
-	s.runSteps(steps)
-	for node, want := range before {
-		if got := s.Shell(node, hostState); got != want {
-			t.Errorf("%s has:\n%s\nand before:\n%s", node, got, want)
-		}
 	}
 }

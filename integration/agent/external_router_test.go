@@ -8,7 +8,6 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"github.com/mdlayher/ndp"
 
-	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
@@ -19,16 +18,8 @@ import (
 
 func TestIPv6BesideAnExternalRouterNeedsNoLeader(t *testing.T) {
 	t.Parallel()
-	t.Run("this agent", func(t *testing.T) { bootBesideAnExternalRouter(t, "") })
-	t.Run("the agent of v0.8.0", func(t *testing.T) { bootBesideAnExternalRouter(t, released.Binary(t, "v0.8.0")) })
-}
-
-func bootBesideAnExternalRouter(t *testing.T, agentBinary string) {
 	s := &workloadSite{site: newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)}
 	s.layout.workers = map[string]string{"appliance": w1}
-	if agentBinary != "" {
-		s.Binary = agentBinary
-	}
 	s.StartAgentsOn(s.Nodes())
 	s.waitComplete(w1)
 	s.addNetworks()

@@ -21,7 +21,7 @@ func (s *site) cpuTime(node string) time.Duration {
 
 func newCopyBench(t testing.TB) (s *migrationSite, vm, peer *card) {
 	t.Helper()
-	s = newMigrationSite(t, nil)
+	s = newMigrationSite(t)
 	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm = s.addVM(n, 11, w1)

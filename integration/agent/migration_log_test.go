@@ -14,7 +14,7 @@ import (
 // Pausing a process widens the moments around a handover in which a node sees a response but not its request.
 func TestMigratedResponsesAreNotLoggedAsRequests(t *testing.T) {
 	t.Parallel()
-	s := newMigrationSite(t, nil)
+	s := newMigrationSite(t)
 	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm := s.addVM(n, 11, w1)

@@ -42,10 +42,10 @@ type card struct {
 	ip        netip.Addr
 }
 
-func newMigrationSite(t testing.TB, binary func() (string, error)) *migrationSite {
+func newMigrationSite(t testing.TB) *migrationSite {
 	t.Helper()
 	testenv.Need(t, testenv.KernelDatapath) // only the kernel datapath takes conntrack entries
-	return &migrationSite{site: newSiteWithBinary(t, binary, lab.BareConfig{Workers: 3}, 1, agentListen, tlsOnly)}
+	return &migrationSite{site: newSite(t, lab.BareConfig{Workers: 3}, 1, agentListen, tlsOnly)}
 }
 
 func (s *migrationSite) addNetwork(segment int, cidr string) testbed.Network {

@@ -14,9 +14,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testbed"
-	"kvnet/integration/server"
 	"kvnet/model"
 )
 
@@ -59,7 +57,7 @@ func (s *migrationSite) expectEnded(sessions, marker []session) {
 
 func TestMigratedConnectionsKeepTheirTenantAndDirection(t *testing.T) {
 	t.Parallel()
-	s := newMigrationSite(t, nil)
+	s := newMigrationSite(t)
 	s.StartAgentsOn(s.Nodes())
 	red := s.addNetwork(1, "10.10.0.0/24")
 	storage := s.addNetwork(2, "10.20.0.0/24")
@@ -119,7 +117,7 @@ func TestMigratedConnectionsKeepTheirTenantAndDirection(t *testing.T) {
 // The target knows these connections as its own VM's, from a client elsewhere.
 func TestMigratedClientsJoinTheirServer(t *testing.T) {
 	t.Parallel()
-	s := newMigrationSite(t, nil)
+	s := newMigrationSite(t)
 	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm, peer := s.addVM(n, 11, w1), s.addVM(n, 12, w2)
@@ -172,7 +170,7 @@ func (e sctpEnd) send(to sctpEnd, chunk byte) error {
 func TestMigratedFTPAndSCTPAndAddresslessPortsContinue(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
-	s := newMigrationSite(t, nil)
+	s := newMigrationSite(t)
 	s.StartAgentsOn(s.Nodes())
 	n := s.addNetwork(1, "10.10.0.0/24")
 	vm := s.addVM(n, 11, w1)
@@ -204,37 +202,4 @@ func TestMigratedFTPAndSCTPAndAddresslessPortsContinue(t *testing.T) {
 	s.serversSpeakFirst([]session{idle})
 	s.clientsSpeakFirst([]session{download, transfer(clientPort + 2)})
 	s.NoError(errors.Join(service.send(client, sctpData), client.send(service, sctpData)))
-}
-
-func TestMigratedBesideARelease(t *testing.T) {
-	earlier := released.Binary(t, "v0.7.0") // the last one that copies no connections
-	t.Parallel()
-	for _, old := range []string{"agent", "server"} {
-		t.Run(old, func(t *testing.T) {
-			built, err := server.Binary()
-			if err != nil {
-				t.Fatal(err)
-			}
-			binaries := map[string]string{"agent": built, "server": built}
-			binaries[old] = earlier
-			s := newMigrationSite(t, func() (string, error) { return binaries["server"], nil })
-			s.Binary = binaries["agent"]
-			s.StartAgentsOn([]string{w2})
-			s.Binary = built
-			s.StartAgentsOn([]string{w1, bystander})
-			n := s.addNetwork(1, "10.10.0.0/24")
-			vm := s.addVM(n, 11, w1)
-			peer := s.addVM(n, 12, bystander)
-			s.settle()
-			sessions := slices.Concat(s.openAll(vm, clientPort, peer, servicePort), s.openAll(peer, clientPort, vm, servicePort))
-			for _, way := range []struct{ from, to, cause string }{{w1, w2, "no agent of node w2 fetched"}, {w2, w1, "no agent of node w2 sent"}} {
-				s.migrate(way.from, way.to, func() {}, vm)
-				s.clientsSpeakFirst(sessions)
-				if old == "agent" {
-					time.Sleep(copyTimeout)
-					t.Log(s.waitFindings(way.cause, 1), s.waitFindings("too old to copy", 1))
-				}
-			}
-		})
-	}
 }

@@ -13,7 +13,6 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
-	"kvnet/integration/server"
 )
 
 // vpnConnection is a TCP connection inside a WireGuard tunnel from a guest to the internet. With WireGuard's
@@ -100,17 +99,13 @@ const vpnDownload = 3 * time.Second
 // On the virtual clock this shows what the meters and queues allow, and not what a processor can do.
 func BenchmarkRateThroughAGuestsVPN(b *testing.B) {
 	for _, leader := range []bool{true, false} {
-		b.Run(fmt.Sprint("leader=", leader), func(b *testing.B) {
-			if earlier := server.EarlierBinary(); earlier != "" {
-				b.Run("earlier", func(b *testing.B) { measureDownloads(b, func() (string, error) { return earlier, nil }, leader, 0) })
-			}
-			b.Run("current", func(b *testing.B) { measureDownloads(b, server.Binary, leader, 0.98*vpnRate) })
-		})
+		b.Run(fmt.Sprint("leader=", leader), func(b *testing.B) { measureDownloads(b, leader) })
 	}
 }
 
-func measureDownloads(t testing.TB, binary func() (string, error), leader bool, goal float64) {
-	s := newOutageSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{Members: 1, Binary: binary})
+func measureDownloads(t testing.TB, leader bool) {
+	const goal = 0.98 * vpnRate
+	s := newOutageSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{Members: 1})
 	guests := s.addVPNGuests()
 	if !leader {
 		s.killServers()

@@ -113,10 +113,8 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addGroup()
 	s.addVMs()
 	s.addServices()
-	if !d.beforePeering {
-		s.addPlainNetwork()
-		s.addPeer(d)
-	}
+	s.addPlainNetwork()
+	s.addPeer(d)
 	s.addDistributedFloatingIP(d)
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Listening: s.waitMembersUp, Revoke: s.revoke}, s.paths()...)

@@ -27,8 +27,6 @@ type disturbance struct {
 	servers int // default: 1
 	// released starts the lab with the last release.
 	released bool
-	// beforePeering says that the release is one without plain networks and peering.
-	beforePeering bool
 	// arrange sets the parts of the drawn layout that the steps depend on.
 	arrange func(*siteLayout)
 	// prepare runs before the lab has VMs.

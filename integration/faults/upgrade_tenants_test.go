@@ -26,13 +26,8 @@ type object = map[string]any
 // tenantLab is a gateway and two workers with managed bridges. A VXLAN and a VLAN network share a router.
 type tenantLab struct {
 	*testsite.Site
-	vms    []*tenantVM
-	paths  []path
-	router object
-	// fromSecond says that the earlier server is v0.2.0, which has another pipeline and no tunnel networks on br-int.
-	fromSecond bool
-	// ineffective are the keys of objects whose rules are meant to wait.
-	ineffective []string
+	vms   []*tenantVM
+	paths []path
 	// tolerated is how many pings a path may lose.
 	tolerated int
 }
@@ -46,14 +41,10 @@ type tenantVM struct {
 
 // newTenantLab starts a tenantLab with the server of an earlier release.
 func newTenantLab(t *testing.T, earlier string) *tenantLab {
-	if isFirstRelease(earlier) {
-		t.Skip("this release has no tunnel networks")
-	}
 	ctx := harness.Context(t, ovs.Patience(10*time.Minute))
 	l := &tenantLab{Site: testsite.NewEmpty(t, ctx, lab.BareConfig{Gateways: 1, Workers: 2}, harness.Options{
 		Binary: func() (string, error) { return earlier, nil }, SecurityGroups: server.Default,
 	})}
-	l.fromSecond = isSecondRelease(earlier)
 	l.setUp()
 	return l
 }
@@ -77,12 +68,8 @@ func (l *tenantLab) setUp() {
 	l.addGroup()
 	tunnel := l.addNetwork(1, "VXLAN")
 	tagged := l.addNetwork(2, "VLAN")
-	internal := []string{"VXLAN", "VLAN"}
-	if !l.fromSecond {
-		internal = append(internal, l.addNetworkOnBrInt(tunnel.bound2))
-	}
-	l.router = testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", internal...)
-	l.Create(l.Ctx, "router", l.router)
+	internal := []string{"VXLAN", "VLAN", l.addNetworkOnBrInt(tunnel.bound2)}
+	l.Create(l.Ctx, "router", testbed.RouterBody("r1", "fa:00:00:00:00:0a", "external", "172.16.0.100", internal...))
 	l.addPaths(1, "VXLAN", tunnel, tagged)
 	l.addPaths(2, "VLAN", tagged, tunnel)
 }
@@ -209,8 +196,7 @@ func (l *tenantLab) upgradeAndCombine() {
 }
 
 // upgradeWithLateBindings keeps the workers' databases from the new server until it has replaced the
-// rules. After v0.2.0 the bridges are then learning bridges first; later releases have stored their
-// bindings, which must suffice. In upgrade that order depends on timing.
+// rules. The stored bindings must suffice. In upgrade that order depends on timing.
 func (l *tenantLab) upgradeWithLateBindings() {
 	l.NoError(l.Stop())
 	listeners := map[string]string{}
@@ -223,14 +209,7 @@ func (l *tenantLab) upgradeWithLateBindings() {
 	l.startCurrent()
 	for _, worker := range l.Workers {
 		l.Eventually(worker+" has the new pipeline", func() error {
-			if !l.fromSecond {
-				return l.checkInstalled(lab.BridgeDPID(worker, lab.BrInt).String())
-			}
-			rules, err := l.Node(worker).Flows(l.Ctx, lab.BrInt)
-			if err == nil && slices.ContainsFunc(rules, func(r ovs.Flow) bool { return r.Table == int(flow.TableACLIngress) }) {
-				err = errors.New("br-int has rules of the earlier one")
-			}
-			return err
+			return l.checkInstalled(lab.BridgeDPID(worker, lab.BrInt).String())
 		})
 	}
 	for _, worker := range l.Workers {
@@ -298,9 +277,6 @@ func (l *tenantLab) waitInstalled() {
 		if i := slices.IndexFunc(flows, func(f server.Flow) bool { return f.State != "installed" }); i >= 0 {
 			return fmt.Errorf("%+v", flows[i])
 		}
-		waiting = slices.DeleteFunc(waiting, func(w server.Waiting) bool {
-			return slices.ContainsFunc(l.ineffective, func(key string) bool { return strings.HasSuffix(w.Owner, "/"+key) })
-		})
 		if len(waiting) > 0 {
 			return fmt.Errorf("%+v", waiting)
 		}

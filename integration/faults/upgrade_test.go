@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +22,7 @@ const tries = 3
 
 // TestUpgrade starts servers of an earlier version, and then the present ones in their
 // place, one after the other and with the same data, while packets flow. No packet may
-// be lost (but see unexpectedLoss), and without managed bridges the rules may change at most once.
+// be lost, and without managed bridges the rules may change at most once.
 func TestUpgrade(t *testing.T) {
 	testenv.Alone(t)
 	earlier := released.Last(t)
@@ -58,7 +56,6 @@ func TestUpgrade(t *testing.T) {
 			}
 		})
 	}
-	t.Run("new features wait for their fields", func(t *testing.T) { upgradeWithoutNewFields(t, earlier) })
 }
 
 // upgradeOf upgrades a cluster of n servers. If packets are lost, lossy reports whether
@@ -86,35 +83,12 @@ func upgradeOf(t *testing.T, earlier string, n int) (lossy bool, err error) {
 	took := time.Since(began)
 	t.Logf("a cluster of %d in %s: %d of %d packets lost, longest time without an answer %s; %s",
 		n, took.Round(time.Second), loss.Lost, loss.Sent, loss.LongestGap.Round(time.Millisecond), strings.Join(u.steps, ", "))
-	lost := unexpectedLoss(earlier, loss)
+	lost := loss.None()
 	if err == nil && lost != nil {
 		calm, calmErr := u.underTraffic(func() error { return pass(ctx, took) })
 		lossy = calmErr == nil && calm.None() != nil
 	}
 	return lossy, errors.Join(err, lost)
-}
-
-// isFirstRelease recognizes v0.1.0 by the name that .ci/earlier gives its binary.
-func isFirstRelease(binary string) bool {
-	return strings.HasPrefix(filepath.Base(binary), "kvnet-b81d001")
-}
-
-// isSecondRelease recognizes v0.2.0 in the same way.
-func isSecondRelease(binary string) bool {
-	return strings.HasPrefix(filepath.Base(binary), "kvnet-5e669ac")
-}
-
-// unexpectedLoss returns an error if an upgrade from the binary earlier has lost anything,
-// with one exception. The load balancers of v0.1.0 did not use conntrack, so when the rules
-// change, no entry translates the replies to the pings that the old rules have forwarded.
-// That includes a member's own pings, which left with the balancer's address.
-func unexpectedLoss(earlier string, loss cluster.Loss) error {
-	const inFlight = int(200 * time.Millisecond / cluster.Pulse)
-	pingsOnly := !slices.ContainsFunc(loss.Details, func(d string) bool { return !strings.HasPrefix(d, "ping ") })
-	if isFirstRelease(earlier) && pingsOnly && loss.Lost > 0 && loss.Lost <= inFlight {
-		return nil
-	}
-	return loss.None()
 }
 
 // upgrade is a cluster whose servers are replaced.

@@ -195,9 +195,8 @@ func (w *world) waitForBindings() {
 			if err := w.Read(w.ctx, "/kvnet/v1/describe/port/"+p.mac.String(), &description); err != nil {
 				return err
 			}
-			// Earlier releases have no bindings to wait for.
 			text := string(description)
-			if strings.Contains(text, `"binding"`) && !strings.Contains(text, fmt.Sprintf("%s on %s of %s", p.name, p.bridge, p.worker)) {
+			if !strings.Contains(text, fmt.Sprintf("%s on %s of %s", p.name, p.bridge, p.worker)) {
 				return errors.New(text)
 			}
 			return nil

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/internal/released"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
@@ -122,42 +121,4 @@ func TestARestoreKeepsTheConnectionsOfLaterTeamsAlsoOnAnUnreadHost(t *testing.T)
 	if !t.Failed() {
 		k.waitCheckSays(ctx, t, "kvnet delete node w2")
 	}
-}
-
-func TestARestoreThatAnEarlierReleaseBeganIsFinished(t *testing.T) {
-	harness.Long(t)
-	ctx := harness.Context(t, 10*time.Minute)
-	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
-	s := k.Servers[0]
-	current := s.Binary
-	flags := s.Args
-	restartWith := func(binary string) {
-		err := s.Stop()
-		s.Binary = binary
-		if err = errors.Join(err, s.Start(ctx)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	restartWith(released.Binary(t, "v0.7.0"))
-	const provider = " -f ../../deploy/examples/provider-network.yaml"
-	k.must(t, ctx, "kubectl apply"+provider)
-	red := k.newTenant(ctx, t, "red")
-	red.kubectl("wait --timeout 2m --for condition=Ready krouter/edge")
-	address := k.must(t, ctx, "kubectl -n red get krouter/edge -o jsonpath={.status.externalAddress}")
-	k.must(t, ctx, "kubectl delete"+provider)
-	red.kubectl("wait --timeout 3m --for condition=Ready=false krouter/edge")
-	blue := k.newTenant(ctx, t, "blue")
-	blue.kubectl(`patch krouter/edge --type merge -p '{"spec":{"externalAddress":"` + address + `"}}'`)
-
-	k.backUp(ctx, t)("--kubeconfig", t.TempDir()+"/missing")
-	k.waitCheckSays(ctx, t, "the restored store")
-	restartWith(current)
-	k.waitCheckSays(ctx, t, "start them without --kubeconfig")
-	s.Args = flags
-	restartWith(current)
-	k.waitCheckSays(ctx, t, "no longer grants it: address "+address)
-	k.must(t, ctx, "kubectl apply"+provider)
-	red.kubectl("wait --timeout 2m --for jsonpath={.status.externalAddress}=" + address + " krouter/edge")
-	vm, _ := red.start("vm", "w1")
-	requireNil(t, probe.Ping(harness.Context(t, limit), vm.NS(), PeerIP))
 }

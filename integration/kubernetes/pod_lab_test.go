@@ -36,8 +36,7 @@ type podLab struct {
 	// network has the bridge and the gateway of the pod network.
 	network   *netns.NS
 	sandboxes *atomic.Int32
-	// plugin is the binary that new pods get.
-	plugin string
+	plugin    string
 	// ipv4Only leaves their eth0 without IPv6.
 	ipv4Only bool
 }

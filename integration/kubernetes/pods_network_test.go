@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
-	"kvnet/integration/internal/released"
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
 	"kvnet/integration/probe"
@@ -247,11 +246,6 @@ func (n podTeam) testStaticRoutes() {
 	n.expectResponder(guest.NS, remoteHosts, "cluster")
 }
 
-func (n podTeam) testReleasedPlugin() {
-	n.lab.plugin = released.Binary(n.t, "v0.8.0")
-	n.testStaticRoutes()
-}
-
 func (n podTeam) testDefaultRoutes() {
 	vpn := n.startVPN()
 	n.routeTo(vpn, "0.0.0.0/0", "::/0")
@@ -358,7 +352,6 @@ func TestAPodsNetworkIsWhatItsStatusSays(t *testing.T) {
 	}{
 		{"without-multus", podTeam.testWithoutMultus},
 		{"static-routes", podTeam.testStaticRoutes},
-		{"released-plugin", podTeam.testReleasedPlugin},
 		{"default-routes", podTeam.testDefaultRoutes},
 		{"hidden-pods", podTeam.testHiddenPods},
 		{"mistakes", podTeam.testMistakes},

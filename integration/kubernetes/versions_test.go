@@ -269,24 +269,10 @@ func (w *world) checkImmutableFields() {
 	}
 }
 
-func TestReleasedChartsAreUpgradedOnTheOldestKubernetesThatTookThem(t *testing.T) {
-	harness.Long(t)
-	for release, version := range map[string]string{"v0.7.0": "1.32", "v0.8.0": "1.33"} {
-		t.Run(release, func(t *testing.T) {
-			t.Setenv("KUBERNETES", version)
-			checkChartUpgrade(t, release)
-		})
-	}
-}
-
 func TestTheLastReleasedChartIsUpgraded(t *testing.T) {
 	harness.Long(t)
-	checkChartUpgrade(t, "last")
-}
-
-func checkChartUpgrade(t *testing.T, release string) {
 	w := newEmptyWorld(t)
-	w.installChart(w.releasedChart(release))
+	w.installChart(w.releasedChart("last"))
 	w.sh(applyExamples)
 	w.installChart("../../deploy/chart")
 	w.awaitCurrentCRDs()

@@ -1,18 +1,14 @@
 package tenants
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
 	"strconv"
-	"testing"
 
-	"kvnet/integration/internal/released"
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
-	"kvnet/integration/server"
 )
 
 var (
@@ -77,43 +73,5 @@ func evenShares(s *site, l layoutPair) {
 	}
 	if 10*most > 11*least {
 		s.T.Errorf("the members' shares of %d hash values differ by more than 10%%: %v", total, values)
-	}
-}
-
-// v0.7.0 weights 24 members differently, so after an upgrade most connections hash to another one.
-func TestABalancedConnectionSurvivesAnUpgrade(t *testing.T) {
-	earlier := released.Binary(t, "v0.7.0")
-	s := newRouterSite(t)
-	restartWith := func(binary string) {
-		s.NoError(s.Stop())
-		s.Binary = binary
-		s.NoError(s.Start(s.Ctx))
-		s.WaitSettled(s.Ctx, func(flows []server.Flow) error {
-			if len(flows) == 0 {
-				return errors.New("the server does not lead yet")
-			}
-			return nil
-		})
-	}
-	current := s.Binary
-	restartWith(earlier)
-	red := s.AddTenant("red", vxlanOnBrInt)
-	client := s.AddVM("client", red.First, w1, 11)
-	var members hosts
-	for i := range 24 {
-		members = append(members, s.AddVM("member", red.Second, w2, 21+i))
-	}
-	vip := s.balancerOf(red.Second, members...)
-	public, _ := s.AddFloatingIP("fip", red.Router, "", vip)
-	s.Settle()
-	var open []*probe.Connection
-	for range 20 {
-		open = append(open, s.openFrom(client, 0, vip), s.openFrom(s.Upstream, 0, public))
-	}
-
-	restartWith(current)
-	s.Settle()
-	for _, c := range open {
-		s.NoError(c.Echo("still there", timeout))
 	}
 }

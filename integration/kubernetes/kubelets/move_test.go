@@ -11,16 +11,15 @@ import (
 	"kvnet/integration/kubernetes/internal/testcluster"
 )
 
-// The steps are those of "Moving from deploy/base" in docs/tasks/without-helm.md. The Makefile puts the
-// earlier release's image and manifests into bin/.
+// The steps are those of "Moving from deploy/base" in docs/tasks/without-helm.md.
 func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	c := testcluster.Start(t, "cp1", "cp2", "cp3", "w1", "w2")
-	installEarlierRelease(t, c)
-	c.Run(t, "cd bin/earlier/deploy/examples; kubectl apply -f outside.yaml -f security-groups.yaml -f vxlan.yaml -f floating-ip.yaml")
+	installWithoutHelm(t, c)
+	c.Run(t, "cd deploy/examples; kubectl apply -f outside.yaml -f security-groups.yaml -f vxlan.yaml -f floating-ip.yaml")
 	c.Apply(t, testcluster.Manifest("client", "tenant-a", `{annotations: {securityGroups: '["usual"]'}}`))
 	web, client := c.StartVM(t, "default", "web-1", "w1"), c.StartVM(t, "default", "client", "w2")
 	// Unlike the objects from Kubernetes, this one exists only in the store.
-	c.Run(t, earlierREST+`http://10.88.0.11:8181/onos/kubevirtnetworking/security-group -H Content-Type:application/json -d '{"id":"stored","name":"stored"}'`)
+	c.Run(t, curlAsAdmin+`http://10.88.0.11:8181/onos/kubevirtnetworking/security-group -H Content-Type:application/json -d '{"id":"stored","name":"stored"}'`)
 	const key = "kubectl -n kvnet get secret kvnet -o 'jsonpath={.data.gossip-key}'"
 	keyBefore := c.Run(t, key)
 	if !accepts(t, c.External, netip.AddrPortFrom(c.NodeIP("w1"), 6650)) {
@@ -36,7 +35,6 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	}
 
 	c.Install(t, adopt, "--set plaintext=true,rest.tls=false")
-	c.Run(t, "kubectl -n kvnet delete poddisruptionbudget kvnet --ignore-not-found")
 	c.Run(t, "kubectl -n kvnet get configmaps -o name | grep -vE '/(kvnet-ca|kvnet-cni|kube-root-ca.crt)$' | xargs kubectl -n kvnet delete")
 	for _, node := range c.Nodes {
 		testcluster.Eventually(t, node+" uses only TLS", func() error {
@@ -47,7 +45,7 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 			return nil
 		})
 	}
-	c.Run(t, earlierREST+"http://10.88.0.11:8181/onos/kubevirtnetworking/network")
+	c.Run(t, curlAsAdmin+"http://10.88.0.11:8181/onos/kubevirtnetworking/network")
 
 	// The image is a field that kubectl has applied, and its next change must not conflict.
 	for _, node := range c.Nodes {
@@ -67,7 +65,7 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	if c.Run(t, key) != keyBefore {
 		t.Error("the gossip key has changed")
 	}
-	c.Until(t, earlierREST+"--cacert <("+restCA+") "+restAt(c, "cp2")+"/onos/kubevirtnetworking/security-group", `"stored"`)
+	c.Until(t, curlAsAdmin+"--cacert <("+restCA+") "+restAt(c, "cp2")+"/onos/kubevirtnetworking/security-group", `"stored"`)
 	if members := c.Run(t, testcluster.Kvnet+"cluster members"); strings.Count(members, "alive") != 3 {
 		t.Errorf("want three live servers:\n%s", members)
 	}
@@ -77,17 +75,16 @@ func TestMoveFromDeployBaseLosesNothing(t *testing.T) {
 	testcluster.Ping(t, c.StartVM(t, "default", "later", "w2").NS, web.IP)
 }
 
-// earlierREST is curl with the account that installEarlierRelease creates.
-const earlierREST = "curl -fsS -u admin:earlier "
+// curlAsAdmin is curl with the account that installWithoutHelm creates.
+const curlAsAdmin = "curl -fsS -u admin:password "
 
-// installEarlierRelease follows the installation guide of the last release without the chart.
-func installEarlierRelease(t *testing.T, c *testcluster.Cluster) {
+// installWithoutHelm follows docs/tasks/without-helm.md.
+func installWithoutHelm(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
-	c.Import(t, "bin/kvnet-image-earlier.tar")
 	for _, node := range c.Nodes {
 		c.Node(node).Run(t, fmt.Sprint("ovs-vsctl set-manager ptcp:6650:", c.NodeIP(node)))
 	}
-	hash, err := bcrypt.GenerateFromPassword([]byte("earlier"), bcrypt.MinCost)
+	hash, err := bcrypt.GenerateFromPassword([]byte("password"), bcrypt.MinCost)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,13 +92,13 @@ func installEarlierRelease(t *testing.T, c *testcluster.Cluster) {
 		kubectl annotate node cp1 cp2 cp3 \
 			sonaproject.github.io/gateway-config='{"gatewayBridgeName":"outside"}' \
 			sonaproject.github.io/physnet-config='[{"network":"outside","interface":"eth1"}]'
-		kubectl apply --server-side -k bin/earlier/deploy/crds
+		kubectl apply --server-side -k deploy/crds
 		kubectl create namespace kvnet
 		kubectl -n kvnet create secret generic kvnet \
 			--from-literal=gossip-key="$(head -c 32 /dev/urandom | base64)" --from-literal=users='admin:%s:admin'
 		mkdir $RUN/overlay
-		cp -r bin/earlier/deploy/base $RUN/overlay
-		echo '{resources: [base], images: [{name: localhost/kvnet, newTag: earlier}], configMapGenerator: 
+		cp -r deploy/base $RUN/overlay
+		echo '{resources: [base], configMapGenerator: 
 			[{name: kvnet, namespace: kvnet, behavior: merge, literals: [KVNET_DATAPATH_TYPE=netdev]}]}' | xargs >$RUN/overlay/kustomization.yaml
 		kubectl apply --server-side -k $RUN/overlay
 		kubectl -n kvnet rollout status daemonset/kvnet --timeout 8m`, hash))
