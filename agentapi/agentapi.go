@@ -61,9 +61,9 @@ type Settings struct {
 	UplinkIPv6 bool `json:"uplinkIpv6,omitempty"`
 	// Egress is for a node with the uplink model.NodeEgress, once a network uses that.
 	Egress *Egress `json:"egress,omitempty"`
-	// EgressRouters are the routers that leave through the node. It is nil without Egress, and from servers up to v0.5.0.
+	// EgressRouters are the routers that leave through the node. It is nil without Egress.
 	EgressRouters []EgressRouter `json:"egressRouters,omitzero"`
-	// EgressCleanup is nil from servers up to v0.10.0. It holds only for the moment, so the agent does not store it.
+	// EgressCleanup holds only for the moment, so the agent does not store it.
 	EgressCleanup *EgressCleanup `json:"egressCleanup,omitempty"`
 
 	// OVSDBPort is the port to open with TLS.
@@ -75,19 +75,18 @@ type Settings struct {
 
 	// NodeAddresses are the management and data addresses of all nodes.
 	NodeAddresses []netip.Addr `json:"nodeAddresses,omitempty"`
-	// DataAddresses are the tunnel endpoints of all nodes. Servers up to v0.7.0 send none.
+	// DataAddresses are the tunnel endpoints of all nodes.
 	DataAddresses []netip.Addr `json:"dataAddresses,omitempty"`
 	// TunnelUDPPorts and TunnelTCPPorts are the destination ports of kvnet's tunnels.
 	TunnelUDPPorts []uint16 `json:"tunnelUdpPorts,omitempty"`
 	TunnelTCPPorts []uint16 `json:"tunnelTcpPorts,omitempty"`
 	// Encryption is that of the tunnels.
 	Encryption Encryption `json:"encryption,omitzero"`
-	// Zones are the conntrack zones that the node may use, ascending. Servers up to v0.3.0 send those of all nodes.
+	// Zones are the conntrack zones that the node may use, ascending.
 	Zones []uint16 `json:"zones,omitempty"`
-	// Namespaces say whose the Zones and EgressRouters are. Servers up to v0.6.0 send none.
+	// Namespaces say whose the Zones and EgressRouters are.
 	Namespaces map[string]Namespace `json:"namespaces,omitempty"`
 
-	// Respond is zero from servers up to v0.7.0, whose check would report the agent's lease.
 	Respond Respond `json:"respond,omitzero"`
 
 	// Provisional says that no switch has accepted the server's store yet, or that Kubernetes has yet to correct it after a restore.

@@ -9,7 +9,7 @@ import (
 // DefaultWireGuardPort is the default of Encryption.Port.
 const DefaultWireGuardPort = 8186
 
-// Encryption tells an agent how to encrypt tunnels. It is zero while that is off, and from servers up to v0.7.0.
+// Encryption tells an agent how to encrypt tunnels. It is zero while that is off.
 type Encryption struct {
 	// Enabled and Port are the flags of the server that responds, which a restore does not change.
 	Enabled bool                 `json:"enabled,omitempty"`

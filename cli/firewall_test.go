@@ -114,16 +114,6 @@ func TestAMistakeThatIsAcceptedGetsAWarning(t *testing.T) {
 	}
 }
 
-func TestAnExportWithoutPoliciesSuitsAnOlderRelease(t *testing.T) {
-	s, out := sessionWith(t, func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte("{}"))
-	})
-	s.Format = YAML
-	if err := s.GetKinds(t.Context(), WritableKinds()); err != nil || strings.Contains(out.String(), "firewall") {
-		t.Errorf("%v\n%s", err, out)
-	}
-}
-
 func TestAnExportedPolicyFromKubernetesNeverSelectsAllPorts(t *testing.T) {
 	t.Parallel()
 	from := startServer(t)

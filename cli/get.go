@@ -158,7 +158,6 @@ func (s Session) GetKinds(ctx context.Context, kinds []*Kind) error {
 		switch {
 		case err != nil:
 			return err
-		case k == firewallPolicies && len(rows) == 0: // so that v0.6.0 can apply the output
 		case s.Format.structured():
 			lists[k.wrapper], items = values(rows), append(items, values(rows)...)
 		case len(rows) == 0:

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/handlertest"
@@ -49,51 +47,50 @@ var identifiers = map[string]identifier{
 }
 
 func TestAnIdentifierIsUnusedBetweenTwoTenants(t *testing.T) {
-	const holdDown = 3 * time.Second
-	// A step gives a tenant a value, deletes its object with 0, or waits a second with ".". Only red and blue have ports.
+	// A step gives a tenant a value, or deletes its object with 0.
 	for name, c := range map[string]struct{ steps, meanwhile, finally string }{
 		"the older takes it":        {"red=2 blue=1 red=1", "", "red"},
 		"the older gives it up":     {"red=1 blue=1 red=2", "", "blue"},
 		"the older is deleted":      {"red=1 blue=1 red=0", "", "blue"},
 		"a new object follows":      {"red=1 red=0 blue=1", "", "blue"},
 		"two are renumbered":        {"red=1 blue=2 red=3 blue=1", "", "blue"},
-		"the holder leaves twice":   {"red=1 blue=1 red=2 . red=1 . red=2", "", "blue"},
+		"the holder leaves twice":   {"red=1 blue=1 red=2 red=1 red=2", "", "blue"},
 		"an edit is undone at once": {"red=2 blue=1 red=1 red=2", "blue", "blue"},
 		"the younger asks for it":   {"red=1 blue=2 blue=1", "red", "red"},
-		"the holder is made again":  {"red=1 red=0 red=1", "red", "red"},
-		"an unused one is deleted":  {"idle=1 idle=0 red=1", "red", "red"},
+		"the name is used again":    {"red=1 red=0 red=1", "", "red"},
 	} {
 		for kind, id := range identifiers {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					l := handlertest.New(t)
-					l.Put(handlertest.Node(model.NodeWorker, "w1", 1), handlertest.Port(1, "red", "10.0.0.5", "c1"), handlertest.Port(2, "blue", "10.0.0.5", "c1"))
-					for step := range strings.FieldsSeq(c.steps) {
-						tenant, value, ok := strings.Cut(step, "=")
-						if !ok {
-							time.Sleep(time.Second)
-						} else if o := id.object(tenant, value[0]-'0'); value == "0" {
-							l.DB.HoldDown(state.Event{Kind: o.Kind(), Key: tenant}, holdDown)
-							l.Delete(o.Kind(), tenant)
-						} else {
-							l.DB.HoldDown(state.Event{Kind: o.Kind(), Key: tenant, Object: o}, holdDown)
-							l.Put(o)
+				l := handlertest.New(t)
+				l.Put(handlertest.Node(model.NodeWorker, "w1", 1), handlertest.Port(1, "red", "10.0.0.5", "c1"), handlertest.Port(2, "blue", "10.0.0.5", "c1"))
+				holdDownsFor := func(old, next model.Object) (holds []model.Object) {
+					for _, h := range l.DB.Snapshot().HoldDownsFor(old, next) {
+						holds = append(holds, h)
+					}
+					return holds
+				}
+				for step := range strings.FieldsSeq(c.steps) {
+					tenant, value, _ := strings.Cut(step, "=")
+					o := id.object(tenant, value[0]-'0')
+					if old := l.DB.Snapshot().Get(o.Kind(), tenant); value == "0" {
+						l.Delete(o.Kind(), tenant, holdDownsFor(old, nil)...)
+					} else {
+						l.Put(append(holdDownsFor(old, o), o)...)
+					}
+				}
+				expect := func(user string) {
+					t.Helper()
+					for _, tenant := range []string{"red", "blue"} {
+						if got := id.uses(l.DB.Snapshot().View, tenant, 1); got != (tenant == user) {
+							t.Errorf("%s uses it: %t, want only %q to", tenant, got, user)
 						}
 					}
-					expect := func(after time.Duration, user string) {
-						t.Helper()
-						time.Sleep(after)
-						synctest.Wait()
-						for _, tenant := range []string{"red", "blue"} {
-							if got := id.uses(l.DB.Snapshot().View, tenant, 1); got != (tenant == user) {
-								t.Errorf("%s uses it: %t, want only %q to", tenant, got, user)
-							}
-						}
-					}
-					expect(0, c.meanwhile)
-					expect(holdDown-1, c.meanwhile)
-					expect(1, c.finally)
-				})
+				}
+				expect(c.meanwhile)
+				for _, key := range l.DB.Snapshot().Keys(model.KindHoldDown) {
+					l.Delete(model.KindHoldDown, key)
+				}
+				expect(c.finally)
 			})
 		}
 	}

@@ -4,6 +4,3 @@ package handlers
 // present state change: servers tell it to each other, and during an upgrade those with
 // the newest rules lead, so that switches are written to once.
 const RulesVersion = 24
-
-// CombinedNodesSince is the first RulesVersion whose servers know combined nodes.
-const CombinedNodesSince = 16

@@ -38,13 +38,7 @@ type AgentReport struct {
 	CapturePort uint16
 	// AllowCapture has the commands that open that port in the host's firewall, if it has one.
 	AllowCapture string
-	// LogsConnections says that the agent writes the connection log, which older ones do not.
-	LogsConnections bool
-	// CopiesConnections says that the agent copies conntrack entries in a live migration, which older ones do not.
-	CopiesConnections bool
-	// CleansEgress says that the agent deletes the conntrack entries of released egress addresses. Older ones do not, nor
-	// one whose server is older. It has done so for the hold-downs that were written up to the revision EgressCleaned.
-	CleansEgress  bool
+	// EgressCleaned is the revision of the last hold-down for whose egress address the agent has deleted the conntrack entries.
 	EgressCleaned int64
 	// Encryption is zero unless the agent takes part in encrypting tunnels.
 	Encryption EncryptionReport

@@ -13,7 +13,7 @@ var (
 	ClusterIngressSource = netip.MustParseAddr("198.19.255.1")
 	// ClusterIngressTarget stands for the VM, whose address the pod does not know.
 	ClusterIngressTarget = netip.MustParseAddr("198.19.255.2")
-	// ClusterPeer is the RemoteIPPrefix of every rule with Cluster. A client of an earlier release drops that field when
+	// ClusterPeer is the RemoteIPPrefix of every rule with Cluster. A client that does not know that field drops it when
 	// it writes the rule back, and must not leave one that admits everybody.
 	ClusterPeer = netip.PrefixFrom(ClusterIngressSource, 32)
 )

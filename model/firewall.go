@@ -15,9 +15,8 @@ type FirewallPolicy struct {
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty" rules:"-"`
 	// Priority is from 0 to MaxFirewallPriority. The lowest decides. In a tie Deny goes first, then Pass.
-	Priority int32 `json:"priority"`
-	// Action is set in every policy, so its tag keeps the whole kind from a cluster with an older server.
-	Action FirewallAction `json:"action" since:"20"`
+	Priority int32          `json:"priority"`
+	Action   FirewallAction `json:"action"`
 	// Networks and Ports each add to the selected ports. If both are empty, all ports are selected.
 	Networks []string `json:"networks,omitempty"`
 	Ports    []MAC    `json:"ports,omitempty"`
@@ -27,8 +26,8 @@ type FirewallPolicy struct {
 	Selectors string         `json:"selectors,omitempty" rules:"-"`
 	Rules     []FirewallRule `json:"rules,omitempty"`
 	Log       LogMode        `json:"log,omitempty"`
-	// FromCIDRs says that the object in Kubernetes has a rule with cidrs. An older leader would apply that rule to all peers.
-	FromCIDRs bool `json:"cidrs,omitempty" since:"21" rules:"-"`
+	// FromCIDRs says that the object in Kubernetes has a rule with cidrs. Its status then records the rules in a shorter form.
+	FromCIDRs bool `json:"cidrs,omitempty" rules:"-"`
 }
 
 // FirewallAction is what a policy does with the connections that it matches.

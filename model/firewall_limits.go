@@ -45,30 +45,3 @@ func (p *FirewallPolicy) sizes() []Size {
 		{"rules", "port masks", masks, MaxSecurityGroupPortMasks},
 	}
 }
-
-// exceedsVersion20 reports whether the rules are above the limits of rules version 20, which counts each by itself.
-func (p *FirewallPolicy) exceedsVersion20() bool {
-	if len(p.Rules) > MaxSecurityGroupRules {
-		return true
-	}
-	var split, masks int
-	for _, r := range p.Rules {
-		split += len(r.Split())
-		for _, f := range r.Families() {
-			masks += r.In(f).portMasks()
-		}
-	}
-	return split > MaxFirewallPeers || masks > MaxSecurityGroupPortMasks
-}
-
-// versionedValues is versionedFields for new values of old fields.
-func (p *FirewallPolicy) versionedValues() (set []versionedField) {
-	const since = 21
-	if p.Action == FirewallPass { // an older leader would deny
-		set = append(set, versionedField{path: "action Pass", since: since})
-	}
-	if p.exceedsVersion20() {
-		set = append(set, versionedField{path: "long list of rules", since: since})
-	}
-	return set
-}

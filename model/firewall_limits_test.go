@@ -42,26 +42,3 @@ func TestOnlyRulesWithOnePrefixCanBeMany(t *testing.T) {
 		}
 	}
 }
-
-func TestWhatVersion20MisreadsWaitsForTheUpgrade(t *testing.T) {
-	oneWithVersion20 := func(version int) []string {
-		if version > 20 {
-			return []string{"old"}
-		}
-		return nil
-	}
-	for p, want := range map[*FirewallPolicy]string{
-		listOf(51):                              "<nil>",
-		listOf(52):                              "its long list of rules: old",
-		listOf(129):                             "its long list of rules: old",
-		{Action: FirewallPass}:                  "its action Pass: old",
-		{Action: FirewallDeny, FromCIDRs: true}: "its cidrs: old",
-	} {
-		if got := fmt.Sprint(CheckNewFields(listOf(1), p, oneWithVersion20)); !strings.Contains(got, want) {
-			t.Errorf("got %s, want %s", got, want)
-		}
-		if err := CheckNewFields(p, p, oneWithVersion20); err != nil {
-			t.Errorf("a stored policy cannot be written: %v", err)
-		}
-	}
-}

@@ -21,7 +21,7 @@ type FloatingIP struct {
 	UseGatewayMAC bool `json:"useGatewayMac,omitempty"`
 	// ShareAddress forwards only the ports of a load balancer. Other such floating IPs of the router, and the
 	// router's SNAT, may then have the same address.
-	ShareAddress bool `json:"shareAddress,omitempty" since:"16"`
+	ShareAddress bool `json:"shareAddress,omitempty"`
 	// ShareKey is the annotation by which a Service has asked for ShareAddress.
 	ShareKey string `json:"shareKey,omitempty" rules:"-"`
 }

@@ -68,7 +68,7 @@ func (h *HoldDown) Key() string {
 	return key
 }
 
-// Stored reports whether the hold-down is in the store. Others end by a timer.
+// Stored reports whether the hold-down is in the store.
 func (h *HoldDown) Stored() bool { return h.Modified != 0 }
 
 // HolderUnknown reports whether anybody may have had the identifier since the store's backup.
@@ -84,7 +84,7 @@ func (h *HoldDown) IsFor(o Object) bool {
 	case o.Kind() == KindRouter && o.Key() == h.Router && life == h.RouterLife:
 		return true
 	case o.Key() == h.Holder:
-		return life == h.Life || sameNamespace || !h.Stored()
+		return life == h.Life || sameNamespace
 	}
 	return sameNamespace && netid.Parse(h.Identifier).IsExternal()
 }

@@ -1,7 +1,6 @@
 package model_test
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -73,26 +72,6 @@ func TestInvalidIPv6FieldsOfANetwork(t *testing.T) {
 		var faults model.Faults
 		if n.Validate(&faults); (len(faults) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(faults.Err()), c.want) {
 			t.Errorf("got %v, want %q", faults.Err(), c.want)
-		}
-	}
-}
-
-func TestIPv6FieldsWaitForTheUpgrade(t *testing.T) {
-	ip := netip.MustParseAddr("fd00::1")
-	for field, o := range map[string]model.Object{
-		"cidr6":          &model.Network{CIDR6: netip.MustParsePrefix("fd00::/64")},
-		"gatewayIp6":     &model.Network{GatewayIP6: ip},
-		"ipv6Mode":       &model.Network{IPv6Mode: model.ModeSLAAC},
-		"cidr6From":      &model.Network{CIDR6From: "p"},
-		"ip6":            &model.Port{IP6: ip},
-		"vip6":           &model.LoadBalancer{VIP6: model.DerivedVIP6},
-		"routeExternal6": &model.Router{RouteExternal6: true},
-		"external.ip6":   &model.Router{External: &model.External{IP6: ip}},
-		"peerRouter.ip6": &model.Router{Peer: &model.PeerRouter{IP6: ip}},
-	} {
-		err := model.CheckNewFields(nil, o, func(int) []string { return []string{"old"} })
-		if e, ok := errors.AsType[*model.UpgradeError](err); !ok || e.Field != field {
-			t.Errorf("%s: got %v", field, err)
 		}
 	}
 }

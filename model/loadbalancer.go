@@ -19,7 +19,7 @@ type LoadBalancer struct {
 	Members     []netip.Addr       `json:"members,omitempty"` // sorted, without duplicates
 	Rules       []LoadBalancerRule `json:"rules,omitempty"`
 	// VIP6 adds IPv6. It may be DerivedVIP6.
-	VIP6 netip.Addr `json:"vip6,omitzero" since:"16"`
+	VIP6 netip.Addr `json:"vip6,omitzero"`
 	// SessionAffinity is for how many seconds after its last packet a client keeps its member; 0:
 	// each connection gets one of its own.
 	SessionAffinity int32        `json:"sessionAffinity,omitempty"`
@@ -27,7 +27,7 @@ type LoadBalancer struct {
 	// SourceRanges are the clients that may connect. Empty: all.
 	SourceRanges []netip.Prefix `json:"sourceRanges,omitempty"`
 	// PreserveClientAddress shows members the addresses of clients in their own network, instead of the gateway address.
-	PreserveClientAddress bool `json:"preserveClientAddress,omitempty" since:"16"`
+	PreserveClientAddress bool `json:"preserveClientAddress,omitempty"`
 	// Instances has the members that must pass the health check before they get connections, each with a name for
 	// this run of its VM. Another name makes the member wait again. A member also stops waiting once it is DOWN.
 	Instances map[netip.Addr]string `json:"instances,omitempty"`
@@ -79,7 +79,7 @@ type LoadBalancerStatus struct {
 	Health []MemberHealth `json:"health,omitempty"`
 	// RankedByAge says that the load balancer leaves the ports of its VIP to older ones. Those that v0.5.0 or an earlier
 	// release has served lack it, and stay ranked by name, so that an upgrade moves no traffic.
-	RankedByAge bool `json:"rankedByAge,omitempty" since:"19"`
+	RankedByAge bool `json:"rankedByAge,omitempty"`
 }
 
 // AskingGroup is the group that hands a packet to each member of the balancer with that group.

@@ -20,7 +20,7 @@ const (
 // VLANTagLength is how many bytes a VLAN tag adds to a frame.
 const VLANTagLength = 4
 
-// PlainNetwork returns a plain VXLAN network without a segment id. Released clients and servers expect addresses in
+// PlainNetwork returns a plain VXLAN network without a segment id. Clients expect addresses in
 // every network, so it has some that no host can use.
 func PlainNetwork(id string, mtu int32) *Network {
 	none := netip.IPv4Unspecified()

@@ -16,7 +16,7 @@ type Port struct {
 	MAC       MAC        `json:"mac"`
 	IP        netip.Addr `json:"ip"` // invalid: none
 	// IP6 replaces the IPv6 address that the port would have by default; see Addressing6.
-	IP6 netip.Addr `json:"ip6,omitzero" since:"16"`
+	IP6 netip.Addr `json:"ip6,omitzero"`
 	// IPGiven says that kvnet chooses the address, from the network's ipPool.
 	IPGiven bool `json:"ipGiven,omitempty"`
 	// DeviceID is the integration bridge of the worker that runs the VM, for
@@ -31,20 +31,20 @@ type Port struct {
 	// ForeignInterfaces names some interfaces of the VM that kvnet does not attach, and so does not filter. No client sets it.
 	ForeignInterfaces []string `json:"foreignInterfaces,omitempty" rules:"-"`
 	// Incarnation tells the port from earlier ones with its MAC. Unlike Created, which does so if it is zero, it outlives the store.
-	// No client sets it. An older server may drop it, which costs only the replies that the VM awaits then.
+	// No client sets it.
 	Incarnation uint32 `json:"incarnation,omitempty"`
 	// PortNumber is informative; nil: none.
 	PortNumber     *uint32  `json:"portNumber,omitempty" rules:"-"`
 	SecurityGroups []string `json:"securityGroups,omitempty"` // sorted, without duplicates
 	// FirewallPolicies are the sorted names of the policies whose selectors match the VM in Kubernetes. They are stored with
 	// the port, so that it never exists without them. While one of them is missing, the port passes nothing. No client sets it.
-	FirewallPolicies []string `json:"firewallPolicies,omitempty" since:"20"`
+	FirewallPolicies []string `json:"firewallPolicies,omitempty"`
 	// AllowedAddresses are what the VM may send from besides IP.
 	AllowedAddresses []netip.Prefix `json:"allowedAddresses,omitempty"`
 	// AllowedMACs are virtual MACs and those of the machines inside the VM, which use its AllowedAddresses.
-	AllowedMACs []MAC `json:"allowedMacs,omitempty" since:"19"`
+	AllowedMACs []MAC `json:"allowedMacs,omitempty"`
 	// Bandwidth overrides that of the network, for each direction that it sets.
-	Bandwidth Bandwidth `json:"bandwidth,omitzero" since:"16"`
+	Bandwidth Bandwidth `json:"bandwidth,omitzero"`
 }
 
 // Kind implements Object.

@@ -20,9 +20,9 @@ type SecurityGroup struct {
 	// group whose lists take those numbers.
 	Salt string `json:"salt,omitempty"`
 	// Log says which connections of the group's ports are logged.
-	Log LogMode `json:"log,omitempty" since:"20"`
+	Log LogMode `json:"log,omitempty"`
 	// Audit logs the connections that only this group allows. It still allows them.
-	Audit bool `json:"audit,omitempty" since:"20"`
+	Audit bool `json:"audit,omitempty"`
 }
 
 // SecurityGroupRule allows traffic of one direction.
@@ -40,7 +40,7 @@ type SecurityGroupRule struct {
 	RemoteIPPrefix  netip.Prefix `json:"remoteIpPrefix"` // invalid: none
 	RemoteGroupID   *string      `json:"remoteGroupId,omitempty"`
 	// Cluster makes the VM's launcher pod the peer. No other rule admits that; see Network.ClusterIngress.
-	Cluster bool `json:"cluster,omitempty" since:"19"`
+	Cluster bool `json:"cluster,omitempty"`
 }
 
 // Kind implements Object.

@@ -11,20 +11,13 @@ import (
 // UpgradeError refuses a write that sets a field which some servers of the cluster do not know.
 type UpgradeError struct {
 	Object Ref
-	// Field is the path in the stored JSON, without indexes, or describes a new value of an old field.
+	// Field is the path in the stored JSON, without indexes.
 	Field   string
 	Servers []string
 }
 
 // Error implements error.
 func (e *UpgradeError) Error() string {
-	if e.Object.Kind == KindFirewallPolicy {
-		what := "its " + e.Field
-		if e.Field == "action" { // which every policy has
-			what = "it"
-		}
-		return fmt.Sprintf("%s: finish the upgrade first, because these servers would not enforce %s: %s", e.Object, what, strings.Join(e.Servers, ", "))
-	}
 	return fmt.Sprintf("%s of %s %q: finish the upgrade first, because these servers would ignore and drop the field: %s",
 		e.Field, e.Object.Kind, Shown(e.Object.Key), strings.Join(e.Servers, ", "))
 }
@@ -92,12 +85,5 @@ func versionedFields(o Object) (set []versionedField) {
 		}
 	}
 	walk(reflect.ValueOf(o), "")
-	if n, ok := o.(*Network); ok && n.ExternalIPv4 && n.Type.IsTunnel() {
-		const onTeamNetworks = 20 // an older leader would reset it, and give the VMs addresses
-		set = append(set, versionedField{path: "externalIpv4", since: onTeamNetworks})
-	}
-	if p, ok := o.(*FirewallPolicy); ok && p != nil {
-		set = append(set, p.versionedValues()...)
-	}
 	return set
 }

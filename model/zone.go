@@ -76,9 +76,9 @@ type NetworkStatus struct {
 	// Zone is where the connections of the network's VMs are tracked; 0: none was free.
 	Zone uint16 `json:"zone"`
 	// Advertisement is nil if the network neither advertises nor withdraws anything.
-	Advertisement *Advertisement `json:"advertisement,omitempty" since:"18"`
+	Advertisement *Advertisement `json:"advertisement,omitempty"`
 	// DNS is nil if the network has no DNSDomain.
-	DNS *DNSStatus `json:"dns,omitempty" since:"19"`
+	DNS *DNSStatus `json:"dns,omitempty"`
 }
 
 // Kind implements Object.

@@ -80,7 +80,7 @@ func countGateways(db state.Snapshot, generation uint64) (own, other int) {
 	return own, other
 }
 
-// suppliesKind asks another server whether a BGP peer has routes from it. Servers up to v0.6.0 do not know it.
+// suppliesKind asks another server whether a BGP peer has routes from it.
 const suppliesKind = "bgp/supplies"
 
 func (s *server) suppliedElsewhere(ctx context.Context, supply bgp.Supply) bool {

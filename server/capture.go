@@ -57,9 +57,6 @@ func (s *server) capturingAgent(ctx context.Context, n *model.Node) (model.Agent
 	case host.Agent.CapturePort == 0:
 		err = rest.CaptureRefusal(fmt.Sprintf("captures are off on node %s: set capture=true in the chart, or else give its agent --capture, "+
 			"which is capture: true in agent.yaml", n.Hostname))
-		if host.Agent.Version != s.c.Version {
-			err = fmt.Errorf("%w; that agent is of version %s, and needs one after v0.5.0", err, host.Agent.Version)
-		}
 	}
 	return host.Agent, err
 }

@@ -49,15 +49,12 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 	if err := json.Unmarshal(resp.Body, &settings); err != nil {
 		return "", fmt.Errorf("the server's response: %w", err)
 	}
-	// Servers up to v0.6.0 do not say that their store is provisional, but an empty one is.
-	if old := e.settings.Load(); old != nil && (settings.Provisional || len(settings.NodeAddresses) == 0) {
-		keepProtections(&settings, old)
-		keepResponding(&settings.Respond, old.Respond)
+	if old := e.settings.Load(); old != nil {
 		if settings.Provisional {
+			keepProtections(&settings, old)
+			keepResponding(&settings.Respond, old.Respond)
 			keepUplinks(&settings, old)
 		}
-	}
-	if old := e.settings.Load(); old != nil {
 		settings.Encryption = keepEncryption(settings.Encryption, old.Encryption, settings.Provisional)
 	}
 	e.settings.Store(&settings)

@@ -27,7 +27,7 @@ type Meta struct {
 	// RulesVersion numbers the rules that it would give to switches. It is 0 for
 	// servers of versions that don't tell it, which are older than all others.
 	RulesVersion int
-	// Writes is what it can write to the store. Servers of versions that don't tell it count as WritesAll.
+	// Writes is what it can write to the store.
 	Writes Writes
 }
 

@@ -268,12 +268,6 @@ func (n *Node) serveTakeOver(ctx context.Context, from gossip.Member, payload []
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, fmt.Errorf("read the request: %w", err)
 	}
-	// A sender of an older version does not know what servers can write. Unless it stays, it is no alternative.
-	for _, m := range n.betterWriters() {
-		if m.Name != from.Name || r.Switches {
-			return nil, fmt.Errorf("%q has a healthier store than %q", m.Name, n.c.Name)
-		}
-	}
 	asked := false
 	for {
 		t, changed := st.Leader()

@@ -16,18 +16,13 @@ const schemaVersion = 1
 // An object that an earlier server would not enforce has model.RestrictedSince as its version instead. That server then
 // cannot read it, and does not lead.
 const (
-	// lastUnmarkedVersion is the rules version of v0.10.0, which stored all its fields with schemaVersion and must still read them.
-	lastUnmarkedVersion = 23
+	// firstMarkedVersion is the lowest version above schemaVersion that any release has stored.
+	firstMarkedVersion = 24
 	// newestVersion is the highest version that an object can have.
 	newestVersion = 24
 )
 
-func versionOf(obj model.Object) int {
-	if since := model.RestrictedSince(obj); since > lastUnmarkedVersion {
-		return since
-	}
-	return schemaVersion
-}
+func versionOf(obj model.Object) int { return max(schemaVersion, model.RestrictedSince(obj)) }
 
 // envelope is the stored form of a value.
 type envelope struct {
@@ -89,7 +84,7 @@ func decodeValue(b []byte, v any) error {
 	if err := json.Unmarshal(b, &e); err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if e.Version > newestVersion || e.Version > schemaVersion && e.Version <= lastUnmarkedVersion {
+	if e.Version > newestVersion || e.Version > schemaVersion && e.Version < firstMarkedVersion {
 		return fmt.Errorf("%w: this kvnet does not know its version %d", ErrNewer, e.Version)
 	}
 	if e.Version < 1 || len(e.Value) == 0 {

@@ -31,9 +31,8 @@
 // over several objects (a router in use, a bridge of another host).
 //
 // Addresses are claimed by network, not by address space: a space changes with
-// networks and nodes, and servers of v0.3.0 read and write the same keys. An
-// allocation requires the address to be unclaimed in each network of the space,
-// and the keys under ref/vlan/ prove that it knew all those networks.
+// networks and nodes. An allocation requires the address to be unclaimed in each
+// network of the space, and the keys under ref/vlan/ prove that it knew all those networks.
 //
 // # Reading one's own write
 //

@@ -80,22 +80,7 @@ func TestConcurrentEditsCannotExceedTheLimitOfPrefixes(t *testing.T) {
 
 func TestAPolicyThatWouldNotBeEnforcedIsRefused(t *testing.T) {
 	t.Parallel()
-	var upgraded atomic.Bool
-	c := config(t)
-	c.ServersBefore = func(version int) []string {
-		if upgraded.Load() || version < 20 {
-			return nil
-		}
-		return []string{"old"}
-	}
-	f := open(t, c)
-	for _, o := range []model.Object{denyPolicy(0), &model.SecurityGroup{ID: "g", Audit: true}, &model.SecurityGroup{ID: "g", Log: model.LogAll}} {
-		_, err := f.Create(ctx(t), o)
-		if _, ok := errors.AsType[*model.UpgradeError](err); !ok {
-			t.Errorf("%+v beside an older server: %v", o, err)
-		}
-	}
-	upgraded.Store(true)
+	f := open(t, config(t))
 	f.at(f.Create(ctx(t), denyPolicy(0)))
 
 	f.at(f.Put(ctx(t), []Write{{Old: f.db.Snapshot().Policy(), New: &model.Policy{SecurityGroups: model.SecurityGroupsOff}}}))

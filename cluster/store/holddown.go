@@ -13,19 +13,8 @@ import (
 	"kvnet/model/state"
 )
 
-// holdDownsSince is the first rules version whose leaders end stored hold-downs.
-const holdDownsSince = 19
-
-// holdDownTime is how long the hold-downs last that are not stored.
-const holdDownTime = 3 * time.Second
-
 // holdDownWait bounds how long a write waits for the end of a hold-down.
 const holdDownWait = 3 * time.Second
-
-// storesHoldDowns is false during an upgrade: an older leader would give an identifier away, and a newer one take it back.
-func (s *Store) storesHoldDowns() bool {
-	return s.c.HoldDowns && (s.c.ServersBefore == nil || len(s.c.ServersBefore(holdDownsSince)) == 0)
-}
 
 // holdDown adds the hold-downs of a write to its transaction, so that no later leader can miss them.
 func (p *plan) holdDown(w Write) error {
@@ -87,7 +76,7 @@ func (p *plan) keepHoldDowns(afterOlderRelease bool) {
 
 // endsSoon reports whether a hold-down waits only for connected nodes, as far as the store knows.
 func endsSoon(db state.View, h *model.HoldDown) bool {
-	return h.Stored() && !h.HolderUnknown() && !slices.ContainsFunc(db.Absences(), func(absence *model.HoldDown) bool {
+	return !h.HolderUnknown() && !slices.ContainsFunc(db.Absences(), func(absence *model.HoldDown) bool {
 		return absence.MayHave(h.Identifier, h.Life)
 	})
 }

@@ -8,22 +8,16 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
-	"time"
 
 	"kvnet/model"
 	"kvnet/model/netid"
 	"kvnet/model/state"
 )
 
-// slowExpiry makes hold-downs outlast a test.
-type slowExpiry struct{ tables }
-
-func (s slowExpiry) HoldDown(e state.Event, _ time.Duration) { s.tables.HoldDown(e, time.Hour) }
-
 func TestTheSegmentOfADeletedNetworkIsHeldDown(t *testing.T) {
 	t.Parallel()
 	c := config(t)
-	c.tuning.tables = func(db tables) tables { return slowExpiry{db} }
+	c.HoldDowns = true
 	f := open(t, c)
 	f.at(f.Create(ctx(t), &model.Network{ID: "red", Type: model.NetworkVXLAN, SegmentID: "7"}))
 	f.at(f.Create(ctx(t), &model.Port{MAC: model.MAC{2}, NetworkID: "red"}))
@@ -35,19 +29,14 @@ func TestTheSegmentOfADeletedNetworkIsHeldDown(t *testing.T) {
 
 func TestAHoldDownIsStoredWithItsWrite(t *testing.T) {
 	t.Parallel()
-	var older []string
 	c := config(t)
 	c.HoldDowns = true
-	c.ServersBefore = func(int) []string { return older }
 	f := open(t, c)
 	mac := model.MAC{0x6e, 5: 1}
 	f.at(f.Create(ctx(t), &model.Network{ID: "red", Type: model.NetworkVXLAN, SegmentID: fmt.Sprint(1<<24 - 1)}))
 	f.at(f.Create(ctx(t), &model.Router{Name: "red", MAC: mac}))
 	f.at(f.Delete(ctx(t), model.KindNetwork, "red"))
 	f.at(f.Delete(ctx(t), model.KindRouter, "red"))
-	older = []string{"s2"}
-	f.at(f.Create(ctx(t), &model.Router{Name: "during an upgrade", MAC: model.MAC{2}}))
-	f.at(f.Delete(ctx(t), model.KindRouter, "during an upgrade"))
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}

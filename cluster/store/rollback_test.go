@@ -53,7 +53,6 @@ func storedVersion(t *testing.T, value []byte) int {
 
 func TestNoEarlierServerReadsAnObjectThatItWouldNotEnforce(t *testing.T) {
 	t.Parallel()
-	const v0100 = 23
 	for i, o := range full() {
 		if _, fromClients := o.(interface{ WrittenBy() *model.Origin }); !fromClients && o.Kind() != model.KindPolicy {
 			continue
@@ -71,8 +70,8 @@ func TestNoEarlierServerReadsAnObjectThatItWouldNotEnforce(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s.%s: %v; a new restriction must raise newestVersion", o.Kind(), path, err)
 			}
-			want := 1 // v0.10.0 must still lead
-			if restricts && since > v0100 {
+			want := schemaVersion
+			if restricts {
 				want = since
 			}
 			if got := storedVersion(t, value); got != want {
@@ -84,7 +83,7 @@ func TestNoEarlierServerReadsAnObjectThatItWouldNotEnforce(t *testing.T) {
 
 func TestEachVersionOfAnObjectHasASample(t *testing.T) {
 	t.Parallel()
-	newest := lastUnmarkedVersion
+	newest := firstMarkedVersion
 	for _, o := range full() {
 		version := versionOf(o)
 		if version == schemaVersion {

@@ -14,7 +14,7 @@ func TestANewFieldWaitsForTheUpgrade(t *testing.T) {
 	var upgraded atomic.Bool
 	c := config(t)
 	c.ServersBefore = func(version int) []string {
-		if upgraded.Load() || version <= 15 {
+		if upgraded.Load() || version < 24 {
 			return nil
 		}
 		return []string{"old"}
@@ -22,22 +22,22 @@ func TestANewFieldWaitsForTheUpgrade(t *testing.T) {
 	f := open(t, c)
 	wantRefusal := func(_ int64, err error) {
 		t.Helper()
-		if e, ok := errors.AsType[*model.UpgradeError](err); !ok || e.Field != "enableGateway" || !slices.Equal(e.Servers, []string{"old"}) {
-			t.Fatalf("got %v, want a refusal of enableGateway", err)
+		if e, ok := errors.AsType[*model.UpgradeError](err); !ok || e.Field != "distributedFloatingIps" || !slices.Equal(e.Servers, []string{"old"}) {
+			t.Fatalf("got %v, want a refusal of distributedFloatingIps", err)
 		}
 	}
-	update := func(change func(*model.Node)) (int64, error) {
-		return f.Update(ctx(t), model.KindNode, "w1", func(o model.Object) (model.Object, error) {
-			change(o.(*model.Node))
+	update := func(change func(*model.Network)) (int64, error) {
+		return f.Update(ctx(t), model.KindNetwork, "net", func(o model.Object) (model.Object, error) {
+			change(o.(*model.Network))
 			return o, nil
 		})
 	}
-	enable := func(n *model.Node) { n.EnableGateway = true }
-	combined := node("w1", "of:1", "of:2")
-	enable(combined)
-	wantRefusal(f.Create(ctx(t), combined))
-	wantRefusal(f.PutUnder(ctx(t), takeTerm(f, "a", "1"), []Write{{New: combined}}, Allocation{}))
-	f.at(f.Create(ctx(t), node("w1", "of:1", "of:2")))
+	enable := func(n *model.Network) { n.DistributedFloatingIPs = true }
+	distributing := pool("net", 1)
+	enable(distributing)
+	wantRefusal(f.Create(ctx(t), distributing))
+	wantRefusal(f.PutUnder(ctx(t), takeTerm(f, "a", "1"), []Write{{New: distributing}}, Allocation{}))
+	f.at(f.Create(ctx(t), pool("net", 1)))
 	wantRefusal(update(enable))
 
 	upgraded.Store(true)
@@ -45,6 +45,6 @@ func TestANewFieldWaitsForTheUpgrade(t *testing.T) {
 
 	// An older server that joins later blocks neither other changes nor the field's removal.
 	upgraded.Store(false)
-	f.at(update(func(n *model.Node) { n.Drained = true }))
-	f.at(update(func(n *model.Node) { n.EnableGateway = false }))
+	f.at(update(func(n *model.Network) { n.MTU = 1400 }))
+	f.at(update(func(n *model.Network) { n.DistributedFloatingIPs = false }))
 }

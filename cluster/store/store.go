@@ -48,7 +48,6 @@ type Store struct {
 // tables is what the watch needs of a state.DB.
 type tables interface {
 	Apply(revision int64, events []state.Event) error
-	HoldDown(e state.Event, duration time.Duration)
 	Replace(revision int64, objects []model.Object) error
 	Snapshot() state.Snapshot
 	WaitRevision(ctx context.Context, revision int64) error

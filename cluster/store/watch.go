@@ -117,11 +117,7 @@ func (s *Store) apply(revision int64, resp clientv3.WatchResponse) (int64, error
 		if n < 0 {
 			n = len(events)
 		}
-		changes := s.read(events[:n])
-		for _, e := range changes {
-			s.db.HoldDown(e, holdDownTime)
-		}
-		if err := s.db.Apply(rev, changes); err != nil {
+		if err := s.db.Apply(rev, s.read(events[:n])); err != nil {
 			return revision, fmt.Errorf("%w: revision %d: %w", errApply, rev, err)
 		}
 		revision, events = rev, events[n:]

@@ -51,15 +51,16 @@ func TestAnOlderServerLeadsOnlyWithoutANewerOne(t *testing.T) {
 	}
 }
 
-func TestEnableGatewayIsRefusedUntilTheLastServerIsUpgraded(t *testing.T) {
+func TestANewFieldIsRefusedUntilTheLastServerIsUpgraded(t *testing.T) {
 	servers := []*process{newProcess(t, "a"), newProcess(t, "b"), newProcess(t, "c")}
 	older := servers[2]
-	older.rules = 15
+	older.rules = 23
 	args := found(t, servers)
 	agreed(t, servers, 3, "")
 	create := func() (int, string) {
-		return call(t, servers[0].config, http.MethodPost, "/onos/kubevirtnode/node",
-			`{"nodes":[{"hostname":"w1","type":"WORKER","managementIp":"127.0.0.1","enableGateway":true}]}`)
+		return call(t, servers[0].config, http.MethodPost, "/onos/kubevirtnetworking/network",
+			`{"networkId":"lan","name":"lan","type":"FLAT","mtu":1500,"cidr":"192.0.2.0/24","gatewayIp":"192.0.2.1","defaultRoute":true,
+			"ipPool":{"start":"192.0.2.10","end":"192.0.2.20"},"distributedFloatingIps":true}`)
 	}
 	wantRefusal := func(when string) {
 		t.Helper()

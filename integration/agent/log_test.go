@@ -284,9 +284,6 @@ func TestConnectionLogNamesTheVMAndWhatDecided(t *testing.T) {
 	out, err := s.clientCommand("describe", "port", s.red.mac(1)).CombinedOutput()
 	s.NoError(errors.Join(err, testsite.Contains(strings.Join(strings.Fields(string(out)), " "), "audit udp/123 from 10.10.0.12 (vm1-2.internal) security group wide")))
 	s.NoError(testsite.Contains(s.waitFindings("are not logged, because it has no agent", 1)[0].Subject, w2))
-	s.Agents[w1].Kill()
-	s.Shell(w1, "ovs-vsctl remove open_vswitch . external_ids kvnet-agent-logs")
-	s.waitFindings("are not logged, because its agent is too old", 1)
 }
 
 func TestConnectionLogNeverDropsTraffic(t *testing.T) {

@@ -70,11 +70,11 @@ type Port struct {
 	Namespace string `json:"namespace,omitempty"`
 	VM        string `json:"vm,omitempty"`
 	NetworkID string `json:"networkId"`
-	// Rate is how many packets a second Meter passes. Servers up to v0.7.0 omit it.
+	// Rate is how many packets a second Meter passes.
 	Rate uint32 `json:"rate,omitempty"`
 	// Audit is set if the port has an audit group.
 	Audit *PortAudit `json:"audit,omitempty"`
-	// FloatingIPs are set if the port logs allowed connections. The pointer keeps Port comparable, as released.
+	// FloatingIPs are set if the port logs allowed connections. The pointer keeps Port comparable.
 	FloatingIPs *[]FloatingIP `json:"floatingIps,omitempty"`
 }
 

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"time"
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
@@ -179,42 +178,4 @@ func (v View) segmentHoldDowns(n *model.Network, users ...*model.Network) (holds
 		}
 	}
 	return holds
-}
-
-// HoldDown reserves in memory the identifiers that an event is about to give up or ask for, unless it deletes an object without ports.
-// It is for the writes of servers that store no hold-downs. A stored one takes its place.
-func (d *DB) HoldDown(e Event, duration time.Duration) {
-	db := d.Snapshot()
-	old := db.Get(e.Kind, e.Key)
-	networks := []string{e.Key}
-	if r, ok := old.(*model.Router); ok {
-		networks = r.Internal
-	}
-	hasPorts := func(network string) bool { return oldest(db.PortsByNetwork(network)) != nil }
-	for _, h := range db.renewed(db.idHoldDowns(old, e.Object)) {
-		earlier, _ := db.Get(model.KindHoldDown, h.Key()).(*model.HoldDown)
-		if earlier != nil && earlier.Stored() || e.Object == nil && !slices.ContainsFunc(networks, hasPorts) {
-			continue
-		}
-		h.Created = db.Revision() + 1
-		if earlier != nil {
-			h.Created = earlier.Created
-		}
-		d.reserve(h, duration)
-	}
-}
-
-func (d *DB) reserve(h *model.HoldDown, duration time.Duration) {
-	kinds := []model.Kind{model.KindHoldDown}
-	d.observe(kinds, func(txn opaqueTxn, ch *[]model.Change) error {
-		return d.apply(txn, Event{model.KindHoldDown, h.Key(), h}, ch)
-	})
-	time.AfterFunc(duration, func() {
-		d.observe(kinds, func(txn opaqueTxn, ch *[]model.Change) error {
-			if d.Snapshot().Get(model.KindHoldDown, h.Key()) != h {
-				return nil
-			}
-			return d.apply(txn, Event{Kind: model.KindHoldDown, Key: h.Key()}, ch)
-		})
-	})
 }

@@ -26,7 +26,7 @@ type Report struct {
 	Kind Kind `json:"kind"`
 	// NoCarrier says that a Linux bridge forwards on none of its NICs, or not on kvnet's port. OVSDB has the carrier of the other kinds.
 	NoCarrier bool `json:"noCarrier,omitempty"`
-	// BlockedPorts are those where the bridge's spanning tree is the cause of that, sorted. Agents up to v0.10.0 report none.
+	// BlockedPorts are those where the bridge's spanning tree is the cause of that, sorted.
 	BlockedPorts []string `json:"blockedPorts,omitempty"`
 	// ActiveNICs are those inside a bond or a Linux bridge that carry its frames now, sorted.
 	ActiveNICs []string `json:"activeNics,omitempty"`
@@ -34,7 +34,7 @@ type Report struct {
 	Shared bool `json:"shared,omitempty"`
 	// VLANs are the tagged ones of kvnet's port, if a Linux bridge filters them.
 	VLANs VLANs `json:"vlans,omitempty"`
-	// Filter says what else decides which VLANs pass such a bridge. Agents up to v0.9.0 report none.
+	// Filter says what else decides which VLANs pass such a bridge.
 	Filter VLANFilter `json:"filter,omitzero"`
 	// Refusal says why the uplink must not be attached, and what to do.
 	Refusal string `json:"refusal,omitempty"`

@@ -92,7 +92,7 @@ func (x Collection[T]) Update(ctx context.Context, c Client, key string, o *T) (
 }
 
 // errNoETag keeps a conditional write from becoming an unconditional one.
-var errNoETag = errors.New("the ETag is empty: the object did not exist, or the server is too old to send one")
+var errNoETag = errors.New("the ETag is empty: the object did not exist")
 
 // UpdateIfMatch is Update, unless the object was written after GetWithETag returned etag. Then the server refuses with 412.
 func (x Collection[T]) UpdateIfMatch(ctx context.Context, c Client, key, etag string, o *T) ([]string, error) {

@@ -30,7 +30,6 @@ func TestATeamSetsDHCPOptions(t *testing.T) {
 	l.wantStatus(team.KindNetwork, "blue/n", `"dhcpHostName":true`)
 }
 
-// A Network that is created beside an older server is stored as that server would store it.
 func TestOnlyNewNetworksGiveHostNamesByDefault(t *testing.T) {
 	l := newTeamLab(t)
 	want := func(name, options string, hostName bool) {
@@ -40,10 +39,8 @@ func TestOnlyNewNetworksGiveHostNamesByDefault(t *testing.T) {
 			t.Errorf("%s with {%s}: %+v", name, options, n)
 		}
 	}
-	l.inputs.ServersBefore = func(int) []string { return []string{"s2"} }
+	l.applyWithEarlierDefaults("blue", "stored", "cidr: 10.1.0.0/24")
 	want("stored", "", false)
-	l.inputs.ServersBefore = nil
-	l.restart()
 	want("stored", "domainName: a.test", false)
 	want("stored", "hostName: true", true)
 	want("stored", "", false)

@@ -46,22 +46,10 @@ func gatewayWith(t *testing.T, fields string) *source.Object {
 spec: {taints: [{key: node-role.kubernetes.io/control-plane, effect: NoSchedule}]}`)
 }
 
-func TestRunVMsWaitsForOlderServers(t *testing.T) {
+func TestRunVMsMakesAWorkerACombinedNode(t *testing.T) {
 	c := newCluster(t)
-	older := []string{"cp2", "cp3"}
-	c.inputs.ServersBefore = func(int) []string { return older }
-	const waits = "Node w1: runVMs takes effect when these servers are upgraded: cp2, cp3"
-	combined := gatewayWith(t, `,"runVMs":true`)
-	c.refused(c.apply(combined), waits)
-	c.has(model.KindNode)
-
 	c.refused(c.apply(nodeWith(t, "metadata: {name: w1}")))
-	c.refused(c.apply(combined), waits)
-	if n := c.db.Snapshot().Node("w1"); n.IsGateway() {
-		t.Errorf("%+v: want the worker that it was", n)
-	}
-	older = nil
-	c.refused(c.apply(combined))
+	c.refused(c.apply(gatewayWith(t, `,"runVMs":true`)))
 	if n := c.db.Snapshot().Node("w1"); !n.IsCombined() {
 		t.Errorf("%+v: want a combined node", n)
 	}

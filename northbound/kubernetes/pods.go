@@ -70,11 +70,3 @@ func (s *session) responseFor(i *model.Interface) (r vmport.Response, known bool
 func (s *session) isOrdinaryPod(id string) bool {
 	return s.inputs.Cache.Snapshot().ByUID(source.Pods, path.Dir(id)) != nil
 }
-
-// podsSince is the first rules version whose leader does not delete the ports of pods.
-const podsSince = 21
-
-// podsAwaitUpgrade reports whether the generated definitions must not attach pods yet.
-func podsAwaitUpgrade(s source.Settings) bool {
-	return s.AttachPods && s.ServersBefore != nil && len(s.ServersBefore(podsSince)) > 0
-}

@@ -272,24 +272,11 @@ func TestAServiceFollowsItsReadyPods(t *testing.T) {
 	expect("with a new VM meanwhile", "[10.10.0.5 10.10.0.7] 8080 1")
 }
 
-func TestDefinitionsAttachPodsAfterTheUpgradeAndKeepAnnotations(t *testing.T) {
+func TestDefinitionsAttachPodsAndKeepAnnotations(t *testing.T) {
 	l := newPodLab(newTeamLab(t))
-	older := []string{"s2"}
-	l.inputs.ServersBefore = func(int) []string { return older }
 	l.apply("blue", `{kind: NetworkAttachmentDefinition, metadata: {name: app, labels: {kvnet.io/managed: "true"}, annotations: {forklift.konveyor.io/route: a, network-config: b}}}`)
-	definition := func() string {
-		o := l.latest().At(source.NetworkDefinitions, "blue/app")
-		return fmt.Sprint(strings.Contains(o.Plugin.Text, `"attachPods":true`), o.Annotations)
-	}
-	wantEqual(t, "during the upgrade", definition(), "false map[forklift.konveyor.io/route:a]")
-	older = nil
-	for x, err := range l.errs {
-		if err != nil {
-			l.add(x)
-		}
-	}
-	l.drain()
-	wantEqual(t, "after a retry", definition(), "true map[forklift.konveyor.io/route:a]")
+	o := l.latest().At(source.NetworkDefinitions, "blue/app")
+	wantEqual(t, "the definition", fmt.Sprint(strings.Contains(o.Plugin.Text, `"attachPods":true`), o.Annotations), "true map[forklift.konveyor.io/route:a]")
 }
 
 func TestPodsAreListedOnlyOnRequestAndFewAreKept(t *testing.T) {

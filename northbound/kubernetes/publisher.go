@@ -76,18 +76,12 @@ func (p *publisher) reconcilePool(x subject) {
 // reconcileDefinition writes a NetworkAttachmentDefinition.
 func (p *publisher) reconcileDefinition(ctx context.Context, x subject) error {
 	var write *viewWrite
-	var pending error
 	in := p.tracker.RunLatest(x, func(in source.Input) (exists bool) {
-		awaitsUpgrade := podsAwaitUpgrade(in.Settings)
-		in.AttachPods = in.AttachPods && !awaitsUpgrade
 		write, exists = generatedDefinition(in, x.key)
-		if awaitsUpgrade && exists {
-			pending = errViewPending // no snapshot has the servers' versions
-		}
 		return exists
 	})
 	if write == nil {
-		return pending
+		return nil
 	}
 	err := p.send(ctx, *write, definitionTimeout)
 	if err == nil || apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err) {

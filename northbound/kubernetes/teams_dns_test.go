@@ -38,18 +38,17 @@ func TestANewNetworkHasNamesAndTheAdministratorsDNSServers(t *testing.T) {
 	wantEqual(t, "without the router", l.dnsOf("blue/app"), `"internal" [8.8.8.8 8.8.4.4]`)
 }
 
+// applyWithEarlierDefaults creates a Network whose record of defaults predates host names and DNS domains.
+func (l *teamLab) applyWithEarlierDefaults(namespace, name, spec string) {
+	l.apply(namespace, fmt.Sprintf(`{apiVersion: kvnet.io/v1alpha1, kind: Network, spec: {%s}, metadata: {name: %s, annotations: {
+		kvnet.io/allocated: '{"kind":"Network","namespace":%q,"name":%[2]q,"mtu":1450}'}}}`, spec, name, namespace))
+}
+
 func TestAnOlderNetworkKeepsItsDNSUntilItAsks(t *testing.T) {
 	l := newTeamLab(t)
-	l.inputs.ServersBefore = func(version int) []string {
-		if version > 18 {
-			return []string{"old"}
-		}
-		return nil
-	}
 	l.offerDNS("[10.96.0.10]")
+	l.applyWithEarlierDefaults("blue", "app", "cidr: 10.10.0.0/24")
 	l.populate("blue", 1)
-	l.inputs.ServersBefore = nil
-	l.restart()
 	wantEqual(t, "after the upgrade", l.dnsOf("blue/app"), `"" [8.8.8.8 8.8.4.4]`)
 	l.loseStore()
 	wantEqual(t, "after the loss of the store", l.dnsOf("blue/app"), `"" [8.8.8.8 8.8.4.4]`)

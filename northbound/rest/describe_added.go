@@ -250,7 +250,7 @@ package rest
 // @Produce     json
 // @Param       policy body api.FirewallPolicy true "the firewall policy"
 // @Success     201 "the firewall policy is stored"
-// @Failure     409 "a firewall policy with this name exists, security groups are off, a server is of an older release, or concurrent changes kept conflicting"
+// @Failure     409 "a firewall policy with this name exists, security groups are off, or concurrent changes kept conflicting"
 // @Failure     507
 // @x-added     true
 // @Router      /onos/kubevirtnetworking/firewall-policy [post]

@@ -13,7 +13,6 @@ import (
 	"kvnet/northbound/api"
 )
 
-// A dry run has its own route: an older server would ignore a parameter of a write, and write.
 func (s *Server) dryRunRoutes() []route {
 	return []route{
 		{method: http.MethodPost, path: ownPath + "/dry-run", input: true, bulk: true, output: true, costly: true, handle: s.dryRun},

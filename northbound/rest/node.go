@@ -154,7 +154,7 @@ var errNodeAbsent = errors.New("a node does not exist")
 //
 // @ID          updateNodes
 // @Summary     Replace nodes
-// @Description All nodes are replaced, or none. A node that changes is bootstrapped again. Bridges that are left out stay, and so does enableGateway. Turning that on is refused with 409 while an older server is in the cluster.
+// @Description All nodes are replaced, or none. A node that changes is bootstrapped again. Bridges that are left out stay, and so does enableGateway.
 // @Tags        node
 // @Accept      json
 // @Produce     json

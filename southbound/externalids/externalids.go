@@ -72,8 +72,9 @@ const (
 	AgentCapturePort    = Agent + "-capture-port"
 	AgentAllowCapture   = Agent + "-allow-capture"
 	AgentLocks          = Agent + "-locks"
-	AgentCopies         = Agent + "-copies"
-	AgentLogs           = Agent + "-logs"
+	// Only servers of v0.11.0 read these two. Without them, they would call the agent too old.
+	AgentCopies = Agent + "-copies"
+	AgentLogs   = Agent + "-logs"
 )
 
 // PresenceLock is the OVSDB lock that a running agent holds, if its report has AgentLocks.

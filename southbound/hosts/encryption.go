@@ -10,7 +10,7 @@ import (
 )
 
 // withholdPlaintextTunnels removes from a host's bridges the tunnel ports that it would not encrypt, from the step send on.
-// That covers hosts with an older agent or none, the userspace datapath, and a UDP port that the agent has yet to learn.
+// That covers hosts without an agent, the userspace datapath, and a UDP port that the agent has yet to learn.
 func withholdPlaintextTunnels(want []bridges.Bridge, cluster model.Encryption, h vswitch.Host) {
 	if !cluster.Enabled || cluster.Step < model.EncryptionSend {
 		return

@@ -27,12 +27,7 @@ func (v *view) agent() model.AgentReport {
 		NoKernelDatapath: key(externalids.AgentKernelDatapath) == "false", Problems: entries(key(externalids.AgentProblems), "\n"),
 		AllowTunnels: clip(key(externalids.AgentAllowTunnels)), SwitchVersion: clip(key(externalids.AgentSwitchVersion)),
 	}
-	r.CopiesConnections = key(externalids.AgentCopies) == "true"
-	r.LogsConnections = key(externalids.AgentLogs) == "true"
-	if revision, err := strconv.ParseInt(key(externalids.AgentEgressCleaned), 10, 64); err == nil {
-		r.CleansEgress = true
-		r.EgressCleaned = revision
-	}
+	r.EgressCleaned, _ = strconv.ParseInt(key(externalids.AgentEgressCleaned), 10, 64)
 	r.Encryption = encryptionReport(key)
 	r.CertificateExpiry, _ = time.Parse(time.RFC3339, key(externalids.AgentCertExpiry))
 	r.ConntrackPercent, _ = strconv.Atoi(key(externalids.AgentConntrack))

@@ -50,8 +50,7 @@ func (b *busyFlows) mute(p openflow.PacketIn, sources connlog.Sources) (flow.Rul
 		return flow.Rule{}, false
 	}
 	for _, port := range portsOf(sources, key.port, key.zone) {
-		// An older server sends no rate, and its rules do not pass the filter.
-		if port.Rate != 0 && b.count(key, port) {
+		if b.count(key, port) {
 			rule := key.muteRule()
 			return rule, rule.Validate() == nil // a sender must not be able to end the connection to the switch
 		}

@@ -58,7 +58,6 @@ func (*Duty) Info() duty.Info {
 }
 
 // Apply keeps the last agent's report until a server has responded, so that the leader goes on waiting.
-// An older server names no released addresses. The key goes then, or the leader would wait forever.
 func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 	if in.SettingsAsOf.IsZero() || in.Settings.Provisional {
 		return duty.Result{}

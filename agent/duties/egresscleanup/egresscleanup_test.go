@@ -75,14 +75,14 @@ func TestAReleasedAddressLosesItsEntriesOnce(t *testing.T) {
 	})
 }
 
-func TestTheLeaderWaitsOnlyForAnAgentWhoseServerNamesReleases(t *testing.T) {
+func TestTheReportStaysUntilAServerHasResponded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		if report := h.apply(settingsWith(nil), time.Time{}); len(report) > 0 {
 			t.Errorf("stored settings change the report: %v", report)
 		}
 		if value, changed := h.apply(settingsWith(nil), time.Now())[externalids.AgentEgressCleaned]; !changed || value != "" {
-			t.Errorf("with an older server, the key is not deleted: %q", value)
+			t.Errorf("without released addresses in a response, the key is not deleted: %q", value)
 		}
 	})
 }

@@ -61,7 +61,6 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 {{- range .Values.gateways }}
 {{- $role := merge (pick . "nodes" "nodeSelector") (dict "gateway" .network "uplinks" (dict .network .interface)) }}
-{{- /* Servers up to v0.3.0 refuse the key, even if it is false. */}}
 {{- if .runVMs }}
 {{- $_ := set $role "runVMs" true }}
 {{- end }}

@@ -42,8 +42,7 @@ type Zone struct {
 	Prefixes []netip.Prefix `json:"prefixes,omitempty"`
 	// Neighbours are the other zones that its VMs see.
 	Neighbours []ZoneID `json:"neighbours,omitempty"`
-	// Servers is unknown to servers and agents up to v0.6.0, so with one of those all unknown local names are denied.
-	Servers Servers `json:"servers,omitzero"`
+	Servers    Servers  `json:"servers,omitzero"`
 }
 
 // Servers are the DNS servers of a network that are treated unlike the built-in ones.

@@ -27,7 +27,6 @@ import (
 type handover struct {
 	*fabric
 	t        *testing.T
-	timer    bool // hold-downs end after 3 s, as for the writes of an older server
 	server   *openflow.Server
 	listener *bufconn.Listener
 	switches map[model.DPID]*oftest.Switch
@@ -79,9 +78,9 @@ func (*handover) Stale(*openflow.Session, uint64)                     {}
 
 var discard = slog.New(slog.DiscardHandler)
 
-func newHandover(t *testing.T, timer bool) *handover {
+func newHandover(t *testing.T) *handover {
 	h := &handover{
-		fabric: newFabric(newCluster(t, layouts[1])), t: t, timer: timer, listener: bufconn.Listen(1 << 18), turn: make(chan struct{}, 1), resign: func() {},
+		fabric: newFabric(newCluster(t, layouts[1])), t: t, listener: bufconn.Listen(1 << 18), turn: make(chan struct{}, 1), resign: func() {},
 		switches: map[model.DPID]*oftest.Switch{}, lag: map[model.DPID]time.Duration{}, downUntil: map[model.DPID]time.Time{},
 	}
 	for st := range h.DB.Snapshot().NodeStatuses() {
@@ -183,12 +182,8 @@ func (h *handover) change(writes func(db state.Snapshot)) {
 func (h *handover) write(o model.Object) {
 	db := h.DB.Snapshot()
 	objects := []model.Object{o}
-	if h.timer {
-		h.DB.HoldDown(state.Event{Kind: o.Kind(), Key: o.Key(), Object: o}, 3*time.Second)
-	} else {
-		for _, x := range db.HoldDownsFor(db.Get(o.Kind(), o.Key()), o) {
-			objects = append(objects, x)
-		}
+	for _, x := range db.HoldDownsFor(db.Get(o.Kind(), o.Key()), o) {
+		objects = append(objects, x)
 	}
 	h.Put(objects...)
 }

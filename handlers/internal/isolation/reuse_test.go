@@ -128,7 +128,7 @@ func (h *handover) expectHeld(want ...string) {
 func withHandover(t *testing.T, run func(*handover)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHandover(t, false)
+		h := newHandover(t)
 		run(h)
 		h.expectIsolation()
 	})
@@ -214,19 +214,26 @@ func TestNobodyWaitsForANodeWithoutTheirRules(t *testing.T) {
 	})
 }
 
-// With a timer, the same steps must join the tenants. Otherwise the traces would prove nothing.
+// If the hold-downs end early, the same steps must join the tenants. Otherwise the traces would prove nothing.
 func TestADisconnectedNodeKeepsASegmentReserved(t *testing.T) {
 	t.Parallel()
-	for _, timer := range []bool{false, true} {
+	for _, endEarly := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHandover(t, timer)
+			h := newHandover(t)
 			h.disturb("w2", 0, time.Minute)
 			h.assign("red", "vlan", 3)
 			h.elect()
 			h.assign("blue", "vlan", 1)
+			if endEarly {
+				h.change(func(db state.Snapshot) {
+					for _, key := range db.Keys(model.KindHoldDown) {
+						h.Delete(model.KindHoldDown, key)
+					}
+				})
+			}
 			time.Sleep(2 * time.Minute)
-			if crossings := h.crossed(); len(crossings) > 0 != timer {
-				t.Errorf("with a timer: %t; crossings: %q", timer, crossings)
+			if crossings := h.crossed(); len(crossings) > 0 != endEarly {
+				t.Errorf("hold-downs end early: %t; crossings: %q", endEarly, crossings)
 			}
 		})
 	}

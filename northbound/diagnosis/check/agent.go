@@ -78,23 +78,17 @@ func (c *checker) agentReport(n *model.Node, now time.Time) {
 // connectionLog reports a node with logged ports whose packets nobody reads.
 func (c *checker) connectionLog(n *model.Node) {
 	h := c.DB.Host(n.Hostname)
-	if h != nil && h.Agent.LogsConnections || !c.hasLoggedPorts(n) {
+	if h != nil && h.Agent.Version != "" || !c.hasLoggedPorts(n) {
 		return
 	}
 	if st := c.DB.NodeStatus(n.Hostname); st != nil && st.Unconfirmed { // its agent's report has not been read
 		return
 	}
-	cause := "it has no agent"
-	remedy := "run kvnet agent there: docs/reference/agent.md#setup"
-	if h != nil && h.Agent.Version != "" {
-		cause = "its agent is too old"
-		remedy = "upgrade the agent: docs/tasks/upgrading.md"
-	}
 	missing := "the connections of its VMs"
 	if !n.RunsVMs() {
 		missing = "the SNAT ports of its routers"
 	}
-	c.addFor(warning, "node", model.RefOf(n), missing+" are not logged, because "+cause, remedy).
+	c.addFor(warning, "node", model.RefOf(n), missing+" are not logged, because it has no agent", "run kvnet agent there: docs/reference/agent.md#setup").
 		causedBy(faultControl.on(n.Hostname), faultSetup.on(n.Hostname))
 }
 

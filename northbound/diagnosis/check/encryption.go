@@ -95,7 +95,7 @@ func (c *checker) lateNode(n *model.Node, cluster model.Encryption, names map[ne
 	case h.Agent.Version == "":
 		return add("it has no agent", "run kvnet agent there: docs/reference/agent.md#setup")
 	case h.Agent.Encryption.PublicKey == "":
-		return add("its agent reports no key", "start the agent, upgrade it if it is older than the servers, and "+sameFlag)
+		return add("its agent reports no key", "start the agent, and "+sameFlag)
 	case len(h.Agent.Encryption.Unreachable) == 0 || cluster.ProbeMTU == 0:
 		return add("its agent has yet to apply it", "if this lasts, check that the agent runs and reaches a server, and "+sameFlag)
 	}

@@ -14,17 +14,12 @@ func (c *checker) connectionCopies() {
 	}
 	for _, n := range workers {
 		h := c.DB.Host(n.Hostname)
-		if h == nil || !h.Managed || h.Agent.CopiesConnections {
+		if h == nil || !h.Managed || h.Agent.Version != "" {
 			continue
 		}
-		cause := "some workers have no agent"
-		remedy := "run kvnet agent there: docs/reference/agent.md#setup"
-		if h.Agent.Version != "" {
-			cause = "some agents are too old"
-			remedy = "upgrade them: docs/tasks/upgrading.md"
-		}
-		// Nodes with the same cause share the finding.
-		c.add(warning, "node", "live migration", cause+" to copy the connections of a migrating VM, so those can hang", remedy).affectsObjects(linkToNode(n.Hostname))
+		// The nodes share the finding.
+		c.add(warning, "node", "live migration", "some workers have no agent to copy the connections of a migrating VM, so those can hang",
+			"run kvnet agent there: docs/reference/agent.md#setup").affectsObjects(linkToNode(n.Hostname))
 	}
 }
 

@@ -21,8 +21,7 @@ func TestWorkersThatCopyNoConnectionsShareAFinding(t *testing.T) {
 		c.connectionCopies()
 		expect(t, c.rootCauses(), want...)
 	}
-	findings(true, model.AgentReport{Version: "v1", CopiesConnections: true})
-	findings(true, model.AgentReport{Version: "v0"}, "warning node: too old to copy")
+	findings(true, model.AgentReport{Version: "v1"})
 	findings(true, model.AgentReport{}, "warning node: no agent to copy")
 	findings(false, model.AgentReport{})
 }

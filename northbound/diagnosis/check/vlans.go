@@ -52,7 +52,7 @@ func vlanRemedy(node, bridge string, vlan uint16, allowed uplinks.VLANs, filter 
 		return "the bridge carries FLAT networks in that VLAN, without a tag: use a FLAT network, or another VLAN id"
 	}
 	advice := fixPort
-	if !filter.OfNICs.Contains(vlan) { // an older agent does not say
+	if nicLacks {
 		advice = fixNIC
 	}
 	var devices []string

@@ -16,8 +16,6 @@ func TestTheRemedyForADroppedVLANFitsItsCause(t *testing.T) {
 		want   string // the end of the remedy
 	}{
 		"it passes":                 {set(7), uplinks.VLANFilter{NICs: nic, OfNICs: set(7)}, ""},
-		"it passes an older agent":  {set(7), uplinks.VLANFilter{}, ""},
-		"an older agent":            {set(5), uplinks.VLANFilter{}, "w1: bridge vlan add dev kvv1-br0 vid 7"},
 		"two NICs lack it":          {set(5), uplinks.VLANFilter{NICs: []string{"a", "b;"}}, "w1: bridge vlan add dev a vid 7 && bridge vlan add dev 'b;' vid 7"},
 		"the NIC has it untagged":   {set(5), uplinks.VLANFilter{NICs: nic, OfNICs: set(7)}, "w1: bridge vlan add dev kvv1-br0 vid 7"},
 		"the port has it untagged":  {set(5), uplinks.VLANFilter{NICs: nic, OfNICs: set(7), Untagged: set(7)}, "another VLAN id"},

@@ -58,7 +58,7 @@ func (f *fabric) fromPod(vm *model.Port, p trace.Packet) trace.Hop {
 	case p.Protocol != flow.ProtoTCP && p.Protocol != flow.ProtoUDP:
 		return lost("the pod of %s forwards only TCP and UDP", vmName(vm))
 	case p.Protocol == flow.ProtoTCP && istio.IsSidecarPort(p.DstPort):
-		return lost("the pod of %s keeps TCP port %d for Istio's sidecar, unless it was started with kvnet v0.6.0", vmName(vm), p.DstPort)
+		return lost("the pod of %s keeps TCP port %d for Istio's sidecar", vmName(vm), p.DstPort)
 	case x.trouble != "":
 		return lost("%s", x.trouble)
 	case x.bridge == nil || st == nil || st.ClusterIngress == "":

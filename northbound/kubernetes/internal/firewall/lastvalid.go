@@ -9,7 +9,6 @@ import (
 )
 
 // recordedPolicy is the form of status.lastValid. A policy with cidrs has Runs in place of its rules, which would not fit.
-// An older server finds no rules then, and so does not restore it.
 type recordedPolicy struct {
 	model.FirewallPolicy
 	Runs []ruleRun `json:"runs,omitempty"`

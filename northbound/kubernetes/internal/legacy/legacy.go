@@ -81,7 +81,7 @@ func wantedOf(in source.Input, mayDelete MayDelete, k *source.Kind, key string, 
 		}
 		if n, ok := next.(*model.Node); ok {
 			stored, _ := old.(*model.Node)
-			if err := errors.Join(checkRunVMs(in, winner, stored, n), checkMoveToIPv6(in, winner, stored, n)); err != nil {
+			if err := errors.Join(checkRunVMs(in, stored, n), checkMoveToIPv6(in, winner, stored, n)); err != nil {
 				return old, errors.Join(append(errs, err)...)
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/source"
 )
@@ -18,14 +17,9 @@ func keepForVMs(in source.Input, hostname string) error {
 }
 
 // checkRunVMs says why a node stays as it is although runVMs has changed. old is nil for a new node.
-func checkRunVMs(in source.Input, o *source.Object, old, next *model.Node) error {
-	switch was := old != nil && old.IsCombined(); {
-	case was && next.IsDedicatedGateway():
+func checkRunVMs(in source.Input, old, next *model.Node) error {
+	if old != nil && old.IsCombined() && next.IsDedicatedGateway() {
 		return refuseWhileVMsRun(in, next.Hostname, "runVMs is no longer set, but kvnet keeps the node unchanged while VMs run on it: move them, or set runVMs again")
-	case !was && next.IsCombined() && in.ServersBefore != nil:
-		if older := in.ServersBefore(handlers.CombinedNodesSince); len(older) > 0 {
-			return &source.Finding{Object: o, Err: fmt.Errorf("runVMs takes effect when these servers are upgraded: %s", strings.Join(older, ", "))}
-		}
 	}
 	return nil
 }

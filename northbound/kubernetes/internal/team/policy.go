@@ -264,8 +264,7 @@ func (t Translator) PendingDeny(o *Object) *FirewallPolicySpec {
 	if old != nil && (!o.Owns(old) || old.Selectors == Selections{spec.Selection}.Encode()) {
 		return nil
 	}
-	policy := spec.translate(o.Name)
-	if t.admitPolicy(o, policy) != nil || t.ServersBefore != nil && model.CheckNewFields(nil, policy, t.ServersBefore) != nil {
+	if t.admitPolicy(o, spec.translate(o.Name)) != nil {
 		return nil
 	}
 	return spec

@@ -22,8 +22,8 @@ func (p *poll) agentsBehind(holds []*model.HoldDown) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// awaitsAgent is false for an agent that will never confirm: one of an earlier release, of a deleted node, or of a host
-// whose OVSDB kvnet does not read.
+// awaitsAgent is false for an agent that will never confirm: one of a deleted node, or of a host whose OVSDB
+// kvnet does not read.
 func (p *poll) awaitsAgent(h *model.HoldDown, hostname string) bool {
 	if status := p.now.NodeStatus(hostname); status == nil || !status.InterfacesKnown {
 		return false
@@ -32,7 +32,7 @@ func (p *poll) awaitsAgent(h *model.HoldDown, hostname string) bool {
 	if host == nil || !host.Managed {
 		return true
 	}
-	return host.Agent.CleansEgress && (!h.RulesGone || host.Agent.EgressCleaned < h.Modified)
+	return host.Agent.Version != "" && (!h.RulesGone || host.Agent.EgressCleaned < h.Modified)
 }
 
 // rulesAreGone reports whether the switches have confirmed all hold-downs of an identifier.

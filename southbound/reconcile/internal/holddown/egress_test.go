@@ -64,7 +64,7 @@ func (l *egressLab) settled() *model.HoldDown {
 }
 
 func cleanedUpTo(revision int64) model.Host {
-	return model.Host{Managed: true, Agent: model.AgentReport{CleansEgress: true, EgressCleaned: revision}}
+	return model.Host{Managed: true, Agent: model.AgentReport{Version: "v1", EgressCleaned: revision}}
 }
 
 func TestAnEgressAddressWaitsForTheSwitchesAndThenForTheAgents(t *testing.T) {
@@ -90,11 +90,11 @@ func TestAnEgressAddressWaitsForTheSwitchesAndThenForTheAgents(t *testing.T) {
 	})
 }
 
-func TestAnEgressAddressWaitsForNoAgentOfAnEarlierRelease(t *testing.T) {
+func TestAnEgressAddressWaitsForNoHostWithoutAnAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newEgressLab(t)
 		l.switches.confirmed.Store(1)
-		l.observe(model.Host{Managed: true, Agent: model.AgentReport{Version: "v0.10.0"}})
+		l.observe(model.Host{Managed: true})
 		if h := l.settled(); h != nil {
 			t.Fatalf("it keeps %+v", h)
 		}

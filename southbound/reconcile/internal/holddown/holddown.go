@@ -157,7 +157,7 @@ func (k *Keeper) write(ctx context.Context, write Write, holds []*model.HoldDown
 func (p *poll) confirmed() (due, forAgents []*model.HoldDown) {
 	byIdentifier := map[string][]*model.HoldDown{}
 	for o := range p.now.Objects(model.KindHoldDown) {
-		if h := o.(*model.HoldDown); h.Stored() && h.Identifier != model.HoldDownAbsence {
+		if h := o.(*model.HoldDown); h.Identifier != model.HoldDownAbsence {
 			byIdentifier[h.Identifier] = append(byIdentifier[h.Identifier], h)
 		}
 	}

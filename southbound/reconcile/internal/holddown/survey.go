@@ -192,7 +192,7 @@ func (s *survey) identifies(db state.Snapshot, ids idSet, o model.Object) bool {
 // doubtfulHoldDown returns the hold-down against a claim if a proof would end it, or nil.
 func (k *Keeper) doubtfulHoldDown(db state.Snapshot, id netid.ID, o model.Object) *model.HoldDown {
 	for _, h := range db.HoldDownsAgainst(o) {
-		if h.Stored() && h.Identifier == id.String() && (h.HolderUnknown() || h.Modified <= k.ledFrom) {
+		if h.Identifier == id.String() && (h.HolderUnknown() || h.Modified <= k.ledFrom) {
 			return h
 		}
 	}

@@ -47,7 +47,7 @@ export function objectView({ view: kind, key }, signal) {
     if (!signal.aborted) setTitle(`${label.textContent} ${heading.textContent}`);
     update(actions, actionsOf(kind, key, object).map(([text, href]) => h('a.button', { href }, text)));
     update(warnings, findingsCard(story));
-    const spec = { ...story.spec ?? object }; // the leader may be of an older version
+    const spec = { ...story.spec };
     if (story.securityRules || story.firewallRules) delete spec.rules;
     const columns = h('div.columns', {}, card('Spec', muted(`From ${story.origin}`), fields(spec, groupNames)), statusCard(story));
     const rules = [firewallRulesCard(kind, story), securityRulesCard(kind, story)];

@@ -32,7 +32,7 @@ export function overviewView(route, signal) {
   };
 }
 
-// Most sites have no firewall policy, and an older server does not count them.
+// Most sites have no firewall policy.
 const counts = (inventory) =>
   h('div.counts', {}, [...kinds].filter(([kind]) => kind !== 'firewall-policy' || inventory.counts[kind] > 0).map(([kind, { many }]) =>
     h('a', { href: viewURL('search', { kind }) }, h('span.label', {}, icon(kind), many), h('strong', {}, number(inventory.counts[kind])))));
