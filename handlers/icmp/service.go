@@ -158,7 +158,7 @@ func (s *Service) handle(db state.View, p punted, now time.Time) offload.Reactio
 	if out, ok := ownError(db, site, p); ok {
 		return offload.Reaction{Outputs: out}
 	}
-	// The rules of v0.7.0 do not supply the MACs.
+	// The state also has the MAC of an internal receiver, which the rules do not supply.
 	switch src, dst := p.ip.ends(); {
 	case p.needsMTUError():
 		p.receiverMAC = receiverMAC(db, site, dst)

@@ -20,9 +20,7 @@ func (s *workloadSite) addDistributedFloatingIP(d disturbance) {
 	upstream := distributingNetwork.Address(1)
 	s.ip(s.upstream, "address add %s/24 dev eth0", upstream)
 	external := distributingNetwork.Body()
-	if !d.released {
-		external["distributedFloatingIps"] = true
-	}
+	external["distributedFloatingIps"] = true
 	s.Create(s.Ctx, "network", external)
 	s.addDualStackNetwork(publicNetwork)
 	router := testbed.RouterBody("public", "fa:16:3e:01:00:06", distributingNetwork.ID, distributingNetwork.Address(10).String(), publicNetwork.ID)

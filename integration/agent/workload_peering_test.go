@@ -10,7 +10,7 @@ var sharedNetwork = testbed.Network{ID: "shared", CIDR: "10.50.0.0/24", Type: mo
 var sharedVIP = sharedNetwork.Address(201)
 
 // addPeer adds a VM behind another router, which starts and migrates with web. Its load balancer has the options of web's.
-func (s *workloadSite) addPeer(d disturbance) {
+func (s *workloadSite) addPeer() {
 	s.T.Helper()
 	peeringWith := func(router string, n testbed.Network) []testbed.Object {
 		return []testbed.Object{{"router": router, "key": "workload", "cidrs": []string{n.CIDR, twinPrefix(n).String()}}}
@@ -26,9 +26,6 @@ func (s *workloadSite) addPeer(d disturbance) {
 	s.layout.placeBeside("peer", s.web.Name)
 	peer := s.addVM("peer", sharedNetwork, 16)
 	s.addedRoutes = append(s.addedRoutes, directRoute("peered", s.consumer.NS, peer.ip, peer.NS))
-	if d.released { // the last release has no path to a peer's VIP
-		return
-	}
 	s.members["shared"] = []*workloadVM{peer}
 	s.layout.balancers["shared"] = s.layout.balancers["web"]
 	s.addBalancer("shared", sharedNetwork, sharedVIP)

@@ -114,7 +114,7 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addVMs()
 	s.addServices()
 	s.addPlainNetwork()
-	s.addPeer(d)
+	s.addPeer()
 	s.addDistributedFloatingIP(d)
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Listening: s.waitMembersUp, Revoke: s.revoke}, s.paths()...)

@@ -55,7 +55,7 @@ func TestANewLeaderChangesNothingThatTheLastReleaseHasStored(t *testing.T) {
 	}
 	w.until(watch, `"connected":true`)
 	w.sh("kubectl patch krouter edge --subresource status --type merge -p 'status: {conditions: null}'")
-	w.awaitStatuses() // so the new leader has reconciled
+	w.prints("kubectl get krouter edge -o jsonpath={.status.conditions}", "Ready") // so the new leader has reconciled
 	if after := stored(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
