@@ -207,8 +207,11 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 		return nil
 	})
 	g.Go(func() error {
-		defer stop()
-		return s.takePart(life, leave)
+		err := s.takePart(life, leave)
+		if err == nil { // an error stops the others too, and must come before theirs
+			stop()
+		}
+		return err
 	})
 	if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err

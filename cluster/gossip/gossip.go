@@ -30,6 +30,7 @@ type Gossip struct {
 
 	gossipInterval time.Duration
 	publishing     chan struct{} // full while the others are told of this server
+	seedsTried     chan struct{}
 
 	closing context.Context
 	stop    context.CancelCauseFunc
@@ -58,6 +59,7 @@ func Start(ctx context.Context, c Config) (*Gossip, error) {
 		own:     c.Meta,
 
 		publishing: make(chan struct{}, 1),
+		seedsTried: make(chan struct{}),
 	}
 	var instance [8]byte
 	_, _ = rand.Read(instance[:]) // never fails
@@ -176,6 +178,10 @@ func (g *Gossip) Changes() <-chan struct{} {
 	_, changed := g.view.members()
 	return changed
 }
+
+// SeedsTried returns a channel that is closed when each server in Config.Join and in the seed file has been tried
+// once. Members then has those that responded, and all that they know.
+func (g *Gossip) SeedsTried() <-chan struct{} { return g.seedsTried }
 
 // SetSize says how many servers the cluster has, so that missing ones are looked
 // for.

@@ -76,6 +76,7 @@ func (g *Gossip) keepJoined(ctx context.Context) {
 	wait := minRejoin
 	unmet := len(g.c.Join)+len(g.seeds) > 0
 	var kept []string // in the seed file
+	tried := sync.OnceFunc(func() { close(g.seedsTried) })
 	for {
 		members, changed := g.view.members()
 		if g.c.SeedFile != "" {
@@ -94,6 +95,7 @@ func (g *Gossip) keepJoined(ctx context.Context) {
 		} else {
 			wait = minRejoin
 		}
+		tried()
 		t := time.NewTimer(next)
 		select {
 		case <-t.C:

@@ -53,7 +53,7 @@ func (n *Node) waitForCandidacy(ctx context.Context) error {
 		}
 		stranger := n.stranger()
 		if stranger == "" {
-			return nil
+			return n.checkOlderServers()
 		}
 		if !logged {
 			n.log.Error("an unknown server is the leader on the same external store; this one will not campaign until gossip discovers it: start all servers with --join and --bootstrap-expect", "leader", stranger)

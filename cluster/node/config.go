@@ -17,6 +17,8 @@ type Config struct {
 	// Version and RulesVersion describe this binary to the other members.
 	Version      string
 	RulesVersion int
+	// OldestRulesVersion is the lowest RulesVersion beside which this server runs.
+	OldestRulesVersion int
 
 	GossipListen, Advertise     string
 	Join                        []string

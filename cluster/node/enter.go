@@ -129,10 +129,13 @@ func (n *Node) plan(ctx context.Context) (store.Cluster, error) {
 	plan, err := g.Form(ctx, gossip.FormConfig{
 		Expect: expect, Self: gossip.StoreMember{Name: n.c.Name, PeerURL: n.peerURL()}, Records: n.records(),
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return store.Cluster{}, err
-	case plan.Joining:
+	}
+	if err := n.checkOlderServers(); err != nil { // before the others add a member to their store
+		return store.Cluster{}, err
+	}
+	if plan.Joining {
 		return n.join(ctx, plan.ClusterID)
 	}
 	members := map[string]string{}
@@ -226,7 +229,7 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 	}
 	sc.Name, sc.Dir, sc.Logger, sc.Observer = c.Name, c.DataDir, n.log, n.storeStats
 	sc.ServersBefore, sc.AddressHolder = n.ServersBefore, n.host.AddressHolder
-	sc.Grace = n.load.Grace
+	sc.Grace, sc.OldestRulesVersion = n.load.Grace, c.OldestRulesVersion
 	sc.HoldDowns = true // the leader's Work ends them
 	sc.Election = c.StoreElectionTimeout
 	if len(sc.Endpoints) == 0 {
@@ -249,7 +252,6 @@ func (n *Node) open(ctx context.Context, plan store.Cluster) error {
 		return err
 	}
 	n.store = st
-	n.opened.Store(st)
 	return nil
 }
 
@@ -259,8 +261,8 @@ func (n *Node) Leave() error {
 	if g := n.gossip.Load(); g != nil {
 		errs = append(errs, g.Close(context.Background()))
 	}
-	if st := n.opened.Load(); st != nil {
-		errs = append(errs, st.Close())
+	if n.store != nil {
+		errs = append(errs, n.store.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -116,6 +116,9 @@ func (n *Node) serveJoin(ctx context.Context, from gossip.Member, payload []byte
 	if from.Meta.HasData || from.Meta.ClusterID != "" {
 		return nil, gossip.ErrHasData
 	}
+	if from.Meta.RulesVersion < n.c.OldestRulesVersion { // it would stay a member that never opens the store
+		return nil, fmt.Errorf("%s is too old for this cluster: upgrade it to %s", from.Meta.Version, n.c.Version)
+	}
 	// The refusal must arrive while the sender still waits.
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout*3/4)
 	defer cancel()

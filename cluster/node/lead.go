@@ -59,8 +59,8 @@ func (n *Node) keepTerm(t store.Term, overdue time.Duration) bool {
 // node takes a new term.
 type Work func(ctx context.Context, t store.Term) error
 
-// Run campaigns for leadership and calls work under each term, until ctx ends or the store
-// fails. When shutdown is closed, it hands leadership over and returns.
+// Run campaigns for leadership and calls work under each term, until ctx ends, the store
+// fails, or a server appears that is too old. When shutdown is closed, it hands leadership over and returns.
 func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -71,6 +71,7 @@ func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) err
 	g.Go(func() error { return n.watchLag(ctx) })
 	g.Go(func() error { return n.watchWrites(ctx) })
 	g.Go(func() error { return n.beMember(ctx) })
+	g.Go(func() error { return n.watchOlderServers(ctx) })
 	g.Go(func() error { return n.replaceStoreLeader(ctx) })
 	g.Go(func() error {
 		select {

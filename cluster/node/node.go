@@ -94,6 +94,10 @@ func (n *Node) Enter(ctx context.Context, restAddr net.Addr) error {
 	if err := n.findCluster(ctx, restAddr); err != nil {
 		return err
 	}
+	if err := n.lookForOlderServers(ctx); err != nil {
+		return err
+	}
+	n.opened.Store(n.store) // clients may write from now on
 	return n.prepareElections()
 }
 

@@ -22,6 +22,10 @@ const (
 	newestVersion = 24
 )
 
+// OldestRulesVersion is that of the last release, which is the oldest whose servers may share a store with this one.
+// Terms are stored with it as their version, so it must not exceed that release's newestVersion.
+const OldestRulesVersion = 24
+
 func versionOf(obj model.Object) int { return max(schemaVersion, model.RestrictedSince(obj)) }
 
 // envelope is the stored form of a value.
@@ -62,7 +66,12 @@ func decodeObject(kind model.Kind, key string, b []byte) (model.Object, error) {
 	return obj, nil
 }
 
-func encodeValue(v any) ([]byte, error) { return encodeVersion(schemaVersion, v) }
+func encodeValue(v any) ([]byte, error) {
+	if t, ok := v.(Term); ok {
+		return encodeVersion(max(schemaVersion, t.OldestRulesVersion), t)
+	}
+	return encodeVersion(schemaVersion, v)
+}
 
 // encodeVersion writes the envelope around v. Nothing is escaped for HTML, so that
 // a value is hardly longer than the body that it came in.
@@ -80,18 +89,24 @@ func encodeVersion(version int, v any) ([]byte, error) {
 }
 
 func decodeValue(b []byte, v any) error {
+	_, err := decodeVersion(b, v)
+	return err
+}
+
+// decodeVersion is decodeValue, and returns the version of the value.
+func decodeVersion(b []byte, v any) (int, error) {
 	var e envelope
 	if err := json.Unmarshal(b, &e); err != nil {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if e.Version > newestVersion || e.Version > schemaVersion && e.Version < firstMarkedVersion {
-		return fmt.Errorf("%w: this kvnet does not know its version %d", ErrNewer, e.Version)
+		return 0, fmt.Errorf("%w: this kvnet does not know its version %d", ErrNewer, e.Version)
 	}
 	if e.Version < 1 || len(e.Value) == 0 {
-		return fmt.Errorf("%w: the value has no version or no content", ErrDamaged)
+		return 0, fmt.Errorf("%w: the value has no version or no content", ErrDamaged)
 	}
 	if err := json.Unmarshal(e.Value, v); err != nil {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	return nil
+	return e.Version, nil
 }

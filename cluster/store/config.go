@@ -58,6 +58,8 @@ type Config struct {
 	// ServersBefore names the servers whose rules version is lower than the given one. A write that sets a field
 	// which they do not know is refused. It must not block; nil: there are none.
 	ServersBefore func(rulesVersion int) []string
+	// OldestRulesVersion is that of the terms that this server takes.
+	OldestRulesVersion int
 	// AddressHolder returns the MAC of the host that uses an address of an external network, or zero. Such an
 	// address is not allocated. Nil: addresses are not probed.
 	AddressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC

@@ -19,6 +19,9 @@ type Term struct {
 	Instance string `json:"instance"` // random, of this life of the process
 	Epoch    uint32 `json:"epoch"`
 	Term     uint32 `json:"term"`
+	// OldestRulesVersion is the version of the stored value, or 0 for schemaVersion. A server with older rules cannot
+	// read the term, so it neither opens the store nor takes the next one.
+	OldestRulesVersion int `json:"-"`
 }
 
 // Generation is the OpenFlow generation id of the term. Later terms have higher
@@ -63,7 +66,7 @@ func (s *Store) takeTerm(ctx context.Context, name, instance string, after *Term
 			return 0, err
 		}
 		t = nextTerm(last, m.Epoch)
-		t.Name, t.Instance = name, instance
+		t.Name, t.Instance, t.OldestRulesVersion = name, instance, s.c.OldestRulesVersion
 		value, err := encodeValue(t)
 		if err != nil {
 			return 0, err
@@ -117,8 +120,12 @@ func termOf(kvs []*mvccpb.KeyValue) (t Term, revision int64, err error) {
 	if len(kvs) == 0 {
 		return Term{}, 0, nil
 	}
-	if err := decodeValue(kvs[0].Value, &t); err != nil {
+	version, err := decodeVersion(kvs[0].Value, &t)
+	if err != nil {
 		return Term{}, 0, fmt.Errorf("read the value of key %q: %w", leaderKey, err)
+	}
+	if version > schemaVersion {
+		t.OldestRulesVersion = version
 	}
 	return t, kvs[0].ModRevision, nil
 }

@@ -21,13 +21,14 @@ import (
 // childEnv makes this test binary behave as kvnet.
 const childEnv = "KVNET_TEST_IS_KVNET"
 
-// rulesEnv makes it a kvnet with that version of rules.
+// rulesEnv makes it a kvnet with that version of rules, which runs beside any other.
 const rulesEnv = "KVNET_TEST_RULES_VERSION"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childEnv) != "" {
 		if v := os.Getenv(rulesEnv); v != "" {
 			rulesVersion, _ = strconv.Atoi(v)
+			oldestRulesVersion = 0
 		}
 		os.Exit(execute())
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvnet/agent/cni"
+	"kvnet/cluster/store"
 	"kvnet/cmd/internal/contexts"
 	"kvnet/cmd/internal/schema"
 	"kvnet/cmd/internal/settings"
@@ -23,8 +24,8 @@ import (
 // version is set by the linker (-X main.version=…).
 var version = "dev"
 
-// rulesVersion is a variable for tests of servers of several versions.
-var rulesVersion = handlers.RulesVersion
+// These are variables for tests of servers of several versions.
+var rulesVersion, oldestRulesVersion = handlers.RulesVersion, store.OldestRulesVersion
 
 func main() { os.Exit(execute()) }
 

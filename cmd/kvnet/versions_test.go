@@ -54,7 +54,7 @@ func TestAnOlderServerLeadsOnlyWithoutANewerOne(t *testing.T) {
 func TestANewFieldIsRefusedUntilTheLastServerIsUpgraded(t *testing.T) {
 	servers := []*process{newProcess(t, "a"), newProcess(t, "b"), newProcess(t, "c")}
 	older := servers[2]
-	older.rules = 23
+	servers[0].rules, servers[1].rules, older.rules = 24, 24, 23
 	args := found(t, servers)
 	agreed(t, servers, 3, "")
 	create := func() (int, string) {
@@ -73,7 +73,7 @@ func TestANewFieldIsRefusedUntilTheLastServerIsUpgraded(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantRefusal("while it is stopped")
-	older.rules = 0
+	older.rules = 24
 	older.run(args...)
 	older.ready()
 	agreed(t, servers, 3, "")

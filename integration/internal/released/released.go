@@ -12,8 +12,8 @@ import (
 	"kvnet/internal/test/testenv"
 )
 
-// Binary returns the kvnet of a release, such as v0.7.0, and makes the test a long one. Name the release in
-// TESTED_RELEASES of .ci/suites.mk, because a test has no network to download its modules.
+// Binary returns the kvnet of a release, and makes the test a long one. The target releases of .ci/suites.mk must
+// build it, because a test has no network to download its modules. Only the test of a skipped release needs another than Last.
 func Binary(t testing.TB, version string) string {
 	t.Helper()
 	harness.Long(t)
