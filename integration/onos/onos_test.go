@@ -82,7 +82,7 @@ func TestRollbackWithTheRulesSavedForV030(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
 	s := newSite(t)
-	page, err := os.ReadFile("../../docs/reference/older-upgrades.md")
+	page, err := os.ReadFile("../../CHANGELOG.md")
 	s.must(err)
 	recipe := regexp.MustCompile("(?s)```sh\n(kvnet agent cleanup\n.*?)systemctl restart ovs-vswitchd\n(.*?)```").FindStringSubmatch(string(page))
 	if recipe == nil {
