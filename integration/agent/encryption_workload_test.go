@@ -11,7 +11,7 @@ import (
 )
 
 // encryptedDisturbances run a second time, with encrypted tunnels.
-var encryptedDisturbances = []string{"migration", "failover", "restarts", "restart of a switch", "restore", "no leader"}
+var encryptedDisturbances = []string{"migration", "failover", "restarts", "restart of a switch", "upgrade", "restore", "no leader"}
 
 func init() {
 	for _, name := range encryptedDisturbances {
