@@ -145,9 +145,9 @@ func (w *world) checkHandover(d dice, t *topology, h handover, round int) {
 	isReplaced := func(p *port) bool { return p != nil && slices.Contains(ports, t.portNamed(p.name)) }
 	flows, flows6 := w.openFlows(d, t), w.openFlows(d, t.inIPv6())
 	// Servers go on sending, which keeps the conntrack entries alive.
-	stream := func() {
+	stream := func(isSent func(flow) bool) {
 		for _, family := range [][]flow{flows, flows6} {
-			for _, x := range where(family, func(x flow) bool { return !isReplaced(x.response.vm) }) {
+			for _, x := range where(family, isSent) {
 				w.send(x.response)
 			}
 			w.drain()
@@ -155,7 +155,7 @@ func (w *world) checkHandover(d dice, t *topology, h handover, round int) {
 	}
 
 	w.giveUp(ports, h.tenants)
-	stream()
+	stream(func(x flow) bool { return !isReplaced(x.response.vm) })
 	w.failIfRouterMoved()
 	h.change(t, red, blue)
 	sendOnly := where(t.groups, func(g *group) bool { return g.id == "send-only" })
@@ -166,7 +166,9 @@ func (w *world) checkHandover(d dice, t *topology, h handover, round int) {
 		w.forEachLink(w.Node(p.worker).NS, []string{p.name}, "link set NAME addrgenmode none\nlink set NAME up")
 		p.groups = pick(d, [][]*group{t.groups[:1], t.groups[:1], sendOnly})
 	}
-	w.take(ports, h.tenants)
+	w.take(ports, h.tenants, func() {
+		stream(func(x flow) bool { return !isReplaced(x.response.vm) && !isReplaced(x.request.vm) })
+	})
 
 	w.checkFlows(d, t, flows, isReplaced)
 	w.checkFlows(d, t.inIPv6(), flows6, isReplaced)
@@ -247,7 +249,8 @@ func (w *world) giveUp(ports []*port, tenants bool) {
 }
 
 // take is the inverse of giveUp. It returns when the rules are in force.
-func (w *world) take(ports []*port, tenants bool) {
+// It calls keepAlive between its waits, because a UDP entry expires after 30 s.
+func (w *world) take(ports []*port, tenants bool, keepAlive func()) {
 	if tenants {
 		networks := networksOfPorts(ports)
 		for _, n := range networks {
@@ -273,8 +276,11 @@ func (w *world) take(ports []*port, tenants bool) {
 		unplugged.configureSwitch(node)
 	}
 	w.waitForBindings() // they come last, and so show that the server has seen everything
+	keepAlive()
 	w.waitForRules()
+	keepAlive()
 	w.waitUntilInForce()
+	keepAlive()
 	for _, r := range w.topology.routers[:2] {
 		w.resolve(r)
 	}
