@@ -180,7 +180,6 @@ func TestShortRemappedConnectionsAreNotRestored(t *testing.T) {
 	}
 }
 
-// The rules of an earlier release may have given a connection no mark.
 func TestARemappedConnectionSurvivesAnUpgradeAndItsGateway(t *testing.T) {
 	binary := released.Last(t)
 	t.Parallel()

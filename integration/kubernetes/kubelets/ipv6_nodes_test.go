@@ -137,7 +137,7 @@ func TestTunnelFamilyChangesOnlyTheServers(t *testing.T) {
 	const ipv6 = "--set tunnelFamily=ipv6 "
 	refused(t, tools, render+"--set tunnelFamily=dual", "tunnelFamily")
 	refused(t, tools, render+"--set servers.settings.tunnel-family=ipv6", "set tunnelFamily")
-	// An upgrade with --reuse-values lacks the value, and the last release's servers refuse the variable.
+	// An upgrade with --reuse-values lacks the value.
 	for flags, want := range map[string]bool{"": false, "--set tunnelFamily=null": false, ipv6: true} {
 		if got := strings.Contains(tools.Run(t, render+flags), "KVNET_TUNNEL_FAMILY"); got != want {
 			t.Errorf("with %q the servers get the flag: %t", flags, got)
