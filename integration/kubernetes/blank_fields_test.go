@@ -10,6 +10,7 @@ import (
 
 	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testsample"
 )
 
 // blankOutcome is what becomes of an object with a blank field.
@@ -152,7 +153,7 @@ func TestEachBlankFieldIsRejectedOrWarnedOfIfItAdmitsMore(t *testing.T) {
 }
 
 // The CRDs of v0.8.0 drop a blank field, and objects that were stored under them stay so.
-func TestBlankFieldsThatWereStoredUnderEarlierCRDsHaveTheSameOutcomes(t *testing.T) {
+func TestBlankFieldsThatWereStoredUnderEarlierCRDsKeepWorking(t *testing.T) {
 	w := newWorldWith(t, server.Config{SecurityGroups: server.Default}, false)
 	w.must(errors.Join(w.kvnet.Stop(), w.api.InstallTeamKinds(w.ctx)))
 	w.sh("kubectl replace -f " + w.releasedChart("v0.8.0") + "/files/crds; kubectl apply -f " + recorded + "nodes.yaml")
@@ -164,6 +165,21 @@ func TestBlankFieldsThatWereStoredUnderEarlierCRDsHaveTheSameOutcomes(t *testing
 	w.must(w.kvnet.Start(w.ctx))
 	w.awaitStatuses()
 	w.expectBlankOutcomes("old", "a") // only kubectl apply has left a trace of each blank
+
+	// The sample lists the cases that a server of v0.8.0 has accepted.
+	worked := strings.Split(strings.TrimSpace(string(testsample.Read(t, "testdata/blank-fields-v0.8.0.txt"))), "\n")
+	accepted := w.acceptedObjects()
+	for way, command := range kubectlWrites {
+		for i, f := range blankFields() {
+			if accepted[fmt.Sprint("old", way, i)] {
+				description := fmt.Sprintf("%s of a %s with %s%s", command, f.form.kind, f.form.required, f.fields)
+				worked = slices.DeleteFunc(worked, func(line string) bool { return line == description })
+			}
+		}
+	}
+	if len(worked) > 0 {
+		t.Errorf("these no longer work:\n%s", strings.Join(worked, "\n"))
+	}
 }
 
 // sshGroup is a form of a security group whose only rule is for port 22.
