@@ -48,6 +48,9 @@ func (b binary) build(ctx context.Context) (string, error) {
 	}
 	cmd := exec.CommandContext(ctx, "go", append(verb, fmt.Sprint("-race=", b.race), "-ldflags=-s -w", "-o", target, packages)...)
 	cmd.Env = append(os.Environ(), cgo)
+	// An interrupt lets the go command end its compilers, and delete its temporary files.
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = stopTimeout
 	if complaint, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", packages, err, complaint)
 	}

@@ -24,6 +24,8 @@ const (
 	// testTimeout makes a test print its goroutines, and jobTimeout ends one whose virtual clock has stopped.
 	testTimeout = 90 * time.Minute
 	jobTimeout  = testTimeout + 5*time.Minute
+	// stopTimeout is how long a process may take to end before it is killed.
+	stopTimeout = 10 * time.Second
 )
 
 // job is one process, which runs entries of one package under equal conditions.
@@ -144,7 +146,7 @@ func (j *job) command(ctx context.Context, binaries *binaries, openedFiles strin
 	cmd.Env = slices.Concat(inherited, env)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	cmd.WaitDelay = 10 * time.Second
+	cmd.WaitDelay = stopTimeout
 	return cmd, nil
 }
 
