@@ -37,7 +37,7 @@ func (n *Node) checkOlderServers() error {
 		return nil
 	}
 	return fmt.Errorf("this server cannot run beside %s, because a rolling upgrade starts from the last release: "+
-		"upgrade one release at a time, or stop all servers first; see docs/tasks/upgrading.md#skipping-releases", strings.Join(older, ", "))
+		"start the former version again and upgrade one release at a time, or stop all servers first; see docs/tasks/upgrading.md#skipping-releases", strings.Join(older, ", "))
 }
 
 // lookForOlderServers is checkOlderServers once gossip has tried to reach the other servers.
