@@ -153,7 +153,7 @@ test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch 
 	@$(if $(PACKAGES)$(TESTFLAGS),,OVS_DATAPATH=netdev $(TEST) shipped './integration/tenants ./integration/agent' -short $(call select,$(FRAGMENT_TESTS)))
 
 .PHONY: test-long
-test-long: root ## Run each test that has not passed with today's inputs, the stalest first, for hours (FOR=30m)
+test-long: root ## Run each test that has not passed with the current inputs, the stalest first, for hours (FOR=30m)
 	@$(MAKE) --no-print-directory $(if $(TESTFLAGS)$(filter kernel,$(DATAPATH)),long-selected,long-recorded)
 
 .PHONY: test-release

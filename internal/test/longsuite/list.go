@@ -125,7 +125,7 @@ func (s *suite) report(out io.Writer) (left int, err error) {
 			took += time.Duration(i.last.Seconds * float64(time.Second))
 		}
 	}
-	fmt.Fprintf(out, "\n%d tests have passed with today's inputs. One after the other they took %s.\n", good, took.Round(time.Second))
+	fmt.Fprintf(out, "\n%d tests have passed with the current inputs. One after the other they took %s.\n", good, took.Round(time.Second))
 	if left > 0 {
 		fmt.Fprintf(out, "%d are left. A test can add more at its first run.\n", left)
 	}
