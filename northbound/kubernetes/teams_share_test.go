@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,5 +114,62 @@ func TestAServiceThatWaitsShowsItsPortConflict(t *testing.T) {
 	l.populate("blue", 1)
 	l.apply("blue", sharingYAML("a", "router", 81, ""))
 	l.apply("blue", serviceYAML("b", "kvnet.io/share-address: router", "selector: {app: none}, ports: [{port: 81}]"))
-	l.wantStatus(team.KindService, "blue/b", "TCP port 81", "older floating IP blue/a:service")
+	l.wantStatus(team.KindService, "blue/b", "TCP port 81 is not served: Service a has it")
+}
+
+// portsOf returns the ports that the stored load balancer of a Service has.
+func (l *teamLab) portsOf(service string) (ports []int32) {
+	for _, rule := range l.db.Snapshot().LoadBalancer(service).Rules {
+		ports = append(ports, *rule.PortRangeMin)
+	}
+	return ports
+}
+
+func TestAServiceKeepsThePortThatItHas(t *testing.T) {
+	both := func(name, key, spec string) string {
+		return strings.Replace(sharingYAML(name, key, 81, spec), "ports: [", "ports: [{port: 82}, ", 1)
+	}
+	for name, c := range map[string]struct{ before, edit, keyOfHolder string }{
+		"an edit of the ports":               {sharingYAML("taker", "one", 81, ""), both("taker", "one", ""), "one"},
+		"on the router's address":            {sharingYAML("taker", "router", 81, ""), both("taker", "router", ""), "router"},
+		"an edit of the key":                 {both("taker", "", ""), both("taker", "one", ""), "one"},
+		"an edit of the ports and addresses": {sharingYAML("taker", "one", 81, ""), both("taker", "one", "loadBalancerIP: 203.0.113.150"), "one"},
+	} {
+		for _, takerIsOlder := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", the taker is older: ", takerIsOlder), func(t *testing.T) {
+				l := newTeamLab(t)
+				l.populate("blue", 1)
+				services := []string{sharingYAML("holder", c.keyOfHolder, 82, ""), c.before}
+				if takerIsOlder {
+					slices.Reverse(services)
+				}
+				l.apply("blue", services[0])
+				l.apply("blue", services[1])
+				holder := l.db.Snapshot().LoadBalancer("blue/holder")
+
+				l.apply("blue", c.edit)
+				l.wantSharing("after the edit", "blue/holder blue/taker")
+				wantEqual(t, "the taker's ports", l.portsOf("blue/taker"), "[81]")
+				wantEqual(t, "the holder is unchanged", l.db.Snapshot().LoadBalancer("blue/holder") == holder, "true")
+				l.wantStatus(team.KindService, "blue/taker", `"type":"Degraded","status":"True"`, "TCP port 82 is not served: Service holder has it")
+
+				l.apply("blue", sharingYAML("holder", c.keyOfHolder, 83, ""))
+				wantEqual(t, "the taker's ports once they are free", l.portsOf("blue/taker"), "[82 81]")
+			})
+		}
+	}
+}
+
+func TestAServiceTakesNoPortFromALoadBalancerWithItsVIP(t *testing.T) {
+	l := newTeamLab(t)
+	l.populate("blue", 1)
+	l.apply("blue", sharingYAML("a", "", 81, ""))
+	service := l.db.Snapshot().LoadBalancer("blue/a")
+	l.byREST(&model.LoadBalancer{
+		Name: "range", NetworkID: service.NetworkID, VIP: service.VIP,
+		Rules: []model.LoadBalancerRule{{Protocol: "tcp", PortRangeMin: new(int32(90)), PortRangeMax: new(int32(99))}},
+	})
+	l.apply("blue", sharingYAML("a", "", 95, ""))
+	wantEqual(t, "its ports", l.portsOf("blue/a"), "[]")
+	l.wantStatus(team.KindService, "blue/a", "Conflict", "TCP port 95 is not served: load balancer range has it")
 }
