@@ -82,7 +82,7 @@ func (a Allocation) chooseAddress(db state.View, o model.Object, network string,
 				return netip.Prefix{}, false
 			}
 			pool.Use(ip)
-			if !a.excludes(db, db.AddressHoldDown(o, network, ip)) {
+			if !decide.OnlyOnRequest(db.Network(network), o.Kind(), ip) && !a.excludes(db, db.AddressHoldDown(o, network, ip)) {
 				return netip.PrefixFrom(ip, ip.BitLen()), true
 			}
 		}
@@ -385,8 +385,10 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		return netip.Addr{}, refuse(true, "all addresses in %s, are in use", name)
 	case a.Restoring && decide.Usable(n, requested):
 	case a.Restoring && obj.Kind() == model.KindFloatingIP && !n.Prefix().Contains(requested): // it has left the floatingPool
-	case floating && n.FloatingPool.Contains(requested):
-	case !decide.InPool(n, requested):
+	case !decide.MayRequest(n, obj.Kind(), requested):
+		if len(n.GrantedAddresses) > 0 {
+			name += ", and the host addresses of its grantedAddresses"
+		}
 		return netip.Addr{}, refuse(false, "address %s is outside %s", requested, name)
 	}
 	for h := range db.AddressHolders(network, requested) {

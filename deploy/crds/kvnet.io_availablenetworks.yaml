@@ -102,7 +102,8 @@ spec:
                 - start
                 type: object
               grantedAddresses:
-                description: The prefixes, inside which VMs may have allowedAddresses.
+                description: The prefixes, inside which VMs may have allowedAddresses,
+                  or Routers, FloatingIPs and Services may request an address.
                 items:
                   maxLength: 49
                   type: string

@@ -273,6 +273,7 @@ spec:
               grantedAddresses:
                 description: |-
                   The prefixes, inside which VMs may have allowedAddresses. Each address goes to the first namespace that asks for it.
+                  In an external network they lie within cidr or floatingPool, and Routers, FloatingIPs and Services get these addresses only on request.
                   No host of the physical network may have an address there. At most 64. Defaults to none.
                 items:
                   maxLength: 49
@@ -505,10 +506,6 @@ spec:
             - fieldPath: .grantedMacs
               message: 'is for VMs, and a network with external: true has none'
               rule: '!has(self.grantedMacs) || size(self.grantedMacs) == 0 || !self.external'
-            - fieldPath: .grantedAddresses
-              message: 'is for VMs, and a network with external: true has none'
-              rule: '!has(self.grantedAddresses) || size(self.grantedAddresses) ==
-                0 || !self.external'
             - fieldPath: .vlan
               message: is immutable
               rule: has(self.vlan) == has(oldSelf.vlan)

@@ -156,6 +156,7 @@ var verdicts = []struct {
 	{aNetwork, "ipv4Mode: None", "supported values"},
 	{aProvider, "blockedPrefixes: [10.0.0.0/8]", "needs external: true"},
 	{aProvider, "grantedAddresses: [10.0.0.1/28]", "without host bits"},
+	{aProvider, "external: true, grantedAddresses: [10.0.0.16/28]", ""},
 	{aProvider, "external: true, routedPrefixes: [10.1.0.1/16]", "without host bits"},
 	{aProvider, "external: true, clusterIngress: true", "is for VMs"},
 	{aProvider, "external: true, floatingPool: {start: 10.0.0.5, end: 10.0.0.9}", "must be outside cidr"},

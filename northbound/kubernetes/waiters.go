@@ -131,8 +131,10 @@ func (w *addressWaiters) released(in source.Input, c model.Change) (out []subjec
 		for _, id := range db.AddressSpace(n, func(other *model.Network) bool {
 			return w.has(awaited{network: other.ID, ip: h.Addr}) || w.has(poolIn(other))
 		}) {
-			if pool := poolIn(db.Network(id)); pool.floating || decide.InPool(db.Network(id), h.Addr) {
+			if decide.MayRequest(db.Network(id), model.KindFloatingIP, h.Addr) { // no kind may request more
 				requests = append(requests, awaited{network: id, ip: h.Addr})
+			}
+			if pool := poolIn(db.Network(id)); pool.floating || decide.InPool(db.Network(id), h.Addr) {
 				pools = append(pools, pool)
 			}
 		}

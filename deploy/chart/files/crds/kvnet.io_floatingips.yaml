@@ -90,8 +90,8 @@ spec:
                 maxLength: 15
                 type: string
               externalAddress:
-                description: A free address of the external network's pool or floatingPool.
-                  By default kvnet chooses one.
+                description: A free address of the external network's pool, floatingPool
+                  or grantedAddresses. By default kvnet chooses one.
                 format: ipv4
                 maxLength: 15
                 type: string

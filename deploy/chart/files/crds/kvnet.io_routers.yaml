@@ -83,8 +83,8 @@ spec:
                 type: string
               externalAddress:
                 description: 'The SNAT address: a free one of the external network''s
-                  pool. By default kvnet chooses one. A change ends the VMs'' external
-                  connections.'
+                  pool or grantedAddresses. By default kvnet chooses one. A change
+                  ends the VMs'' external connections.'
                 format: ipv4
                 maxLength: 15
                 type: string

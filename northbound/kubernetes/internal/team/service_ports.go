@@ -25,7 +25,7 @@ func (t Translator) omitTakenPorts(r *Result, o *Object, spec *ServiceSpec, lb, 
 	sharers := slices.Concat(t.vipSharers(lb, old), t.externalSharers(r, o, spec, lb))
 	requested := len(lb.Rules)
 	lb.Rules = slices.DeleteFunc(slices.Clone(lb.Rules), func(rule model.LoadBalancerRule) bool {
-		i := slices.IndexFunc(sharers, func(s sharer) bool { return hasPort(s.LoadBalancer, rule) && !(s.yields && hasPort(old, rule)) })
+		i := slices.IndexFunc(sharers, func(s sharer) bool { return hasPort(s.LoadBalancer, rule) && (!s.yields || !hasPort(old, rule)) })
 		if i < 0 {
 			return false
 		}

@@ -246,7 +246,7 @@ type AvailableNetworkStatus struct {
 	// The ranges, inside which VMs may have allowedMacs, and a vendor's MAC or one of 52:54:00 as their own.
 	// +kubebuilder:validation:MaxItems=64
 	GrantedMACs []MACRange `json:"grantedMacs,omitempty"`
-	// The prefixes, inside which VMs may have allowedAddresses.
+	// The prefixes, inside which VMs may have allowedAddresses, or Routers, FloatingIPs and Services may request an address.
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
