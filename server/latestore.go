@@ -92,6 +92,14 @@ func (l lateStore) PutAllocating(ctx context.Context, w store.Write) (model.Obje
 	return st.PutAllocating(ctx, w)
 }
 
+func (l lateStore) Commit(ctx context.Context, changes []store.Change) ([]model.Object, int64, error) {
+	st, err := l.now()
+	if err != nil {
+		return nil, 0, err
+	}
+	return st.Commit(ctx, changes)
+}
+
 func (l lateStore) Sandbox(ctx context.Context) (*store.Store, *state.DB, error) {
 	st, err := l.now()
 	if err != nil {

@@ -29,6 +29,10 @@ type WriteResult struct {
 	// The object that uses a value for which the write would be refused.
 	Holder   *ObjectRef `json:"holder,omitempty"`
 	Warnings []string   `json:"warnings,omitempty"`
+	// For a transaction that would be refused, the index of the request that is the cause.
+	Request *int `json:"request,omitempty" example:"0"`
+	// For a transaction that would be stored, the responses to its requests.
+	Results []StoredWrite `json:"results,omitempty"`
 } // @name WriteResult
 
 // ObjectRef names a stored object.
@@ -46,8 +50,8 @@ type DryRunReport struct {
 // MaxDryRunRequests is the number of requests that a DryRun may have.
 const MaxDryRunRequests = maxElements
 
-// ReadDryRun returns the requests in a body. Their own bodies are not examined.
-func ReadDryRun(body []byte) ([]WriteRequest, error) {
+// ReadWriteRequests returns the requests of a DryRun or a Transaction. Their own bodies are not examined.
+func ReadWriteRequests(body []byte) ([]WriteRequest, error) {
 	var list struct {
 		Requests json.RawMessage `json:"requests"`
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvnet/internal/quote"
+	"kvnet/northbound/api"
 )
 
 // Client calls one server with one account.
@@ -34,6 +35,10 @@ type Refusal struct {
 	Status int
 	// Message says why, if the server does.
 	Message string
+	// Request is the index of the request for which a Commit was refused, and Holder the object that uses a value which
+	// that request asks for. Either may be nil.
+	Request *int
+	Holder  *api.ObjectRef
 }
 
 // Error implements error.
@@ -84,11 +89,15 @@ func (c Client) open(ctx context.Context, method, path string, body []byte) (*ht
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if to, err := resp.Location(); err == nil && resp.StatusCode < http.StatusBadRequest {
-		return nil, &Refusal{resp.StatusCode, fmt.Sprintf("the redirect of %s to %s was not followed; use that server's URL", method, to.Redacted())}
+		return nil, &Refusal{Status: resp.StatusCode, Message: fmt.Sprintf("the redirect of %s to %s was not followed; use that server's URL", method, to.Redacted())}
 	}
-	var answer struct{ Message string }
+	var answer struct {
+		Message string
+		Request *int
+		Holder  *api.ObjectRef
+	}
 	_ = json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer) // the status says enough
-	return nil, &Refusal{resp.StatusCode, answer.Message}
+	return nil, &Refusal{resp.StatusCode, answer.Message, answer.Request, answer.Holder}
 }
 
 // maxAnswer bounds what is read of an answer.

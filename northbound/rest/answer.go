@@ -23,6 +23,10 @@ type errorJSON struct {
 	Code int `json:"code" validate:"required" example:"404"`
 	// A human-readable description of the error.
 	Message string `json:"message" validate:"required" example:"Network is not found for net-1"`
+	// Only for a transaction: the index of the request that was refused.
+	Request *int `json:"request,omitempty" example:"0"`
+	// Only for a transaction: the object that uses a value which that request asks for.
+	Holder *api.ObjectRef `json:"holder,omitempty"`
 } // @name Error
 
 // answer writes JSON.
@@ -92,7 +96,11 @@ func (s *Server) fail(c *gin.Context, err error) {
 			message += "; " + why
 		}
 	}
-	if err := s.answer(c, e.code, errorJSON{e.code, message}); err != nil {
+	body := errorJSON{Code: e.code, Message: message}
+	if e.request != nil {
+		body.Request, body.Holder = e.request, e.holderRef()
+	}
+	if err := s.answer(c, e.code, body); err != nil {
 		s.log.Error("cannot write a REST response", "error", err)
 	}
 	c.Abort()

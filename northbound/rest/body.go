@@ -41,6 +41,10 @@ func warnOf(c *gin.Context, findings lint.Findings) { warnAll(c, findings.String
 func (s *Server) warnOfWrite(c *gin.Context, w diagnosis.Write) {
 	w.After = s.db.Snapshot()
 	warnOfReadOnly(c, w)
+	if t := trialOf(c); t != nil && t.staged {
+		t.written = &w
+		return
+	}
 	warnOf(c, diagnosis.Written(w))
 }
 

@@ -27,6 +27,8 @@ type Store interface {
 	Put(ctx context.Context, changes []store.Write) (int64, error)
 	// PutAllocating fills in the segment id, MAC or address that an object lacks, and returns the stored object.
 	PutAllocating(ctx context.Context, w store.Write) (model.Object, int64, error)
+	// Commit stores a list of writes, and judges only their result.
+	Commit(ctx context.Context, changes []store.Change) ([]model.Object, int64, error)
 	// Sandbox returns a copy of the store, for dry runs.
 	Sandbox(ctx context.Context) (*store.Store, *state.DB, error)
 	// Get reads from the store itself, not from the tables.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"kvnet/model"
+	"kvnet/northbound/api"
 )
 
 // apiError is an answer that refuses a request. Every refusal has the shape that
@@ -22,6 +23,15 @@ type apiError struct {
 	cause error
 	// holder is the object that uses a value which the request asks for, or nil.
 	holder model.Object
+	// request is the index of the refused request of a transaction, or nil.
+	request *int
+}
+
+func (e *apiError) holderRef() *api.ObjectRef {
+	if e.holder == nil {
+		return nil
+	}
+	return &api.ObjectRef{Kind: string(e.holder.Kind()), Key: e.holder.Key()}
 }
 
 func (e *apiError) Error() string { return e.message }

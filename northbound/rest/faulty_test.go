@@ -49,6 +49,14 @@ func (f *faultyStore) PutAllocating(ctx context.Context, w store.Write) (model.O
 	return w.New, revision, err
 }
 
+func (f *faultyStore) Commit(ctx context.Context, changes []store.Change) (stored []model.Object, revision int64, err error) {
+	for _, c := range changes {
+		stored = append(stored, c.New)
+	}
+	revision, err = f.answer(ctx)
+	return stored, revision, err
+}
+
 func (*faultyStore) Sandbox(context.Context) (*store.Store, *state.DB, error) {
 	return nil, nil, store.ErrUnavailable
 }

@@ -105,7 +105,7 @@ func metricsHandler(r *prometheus.Registry, traffic http.Handler) http.Handler {
 		} else if req.URL.Path == trafficMetricsPath {
 			e = refuse(http.StatusNotFound, "the traffic metrics are off; start the server with --metrics-traffic")
 		}
-		b, err := api.Marshal(errorJSON{e.code, e.message})
+		b, err := api.Marshal(errorJSON{Code: e.code, Message: e.message})
 		if err != nil {
 			b = nil
 		}

@@ -75,6 +75,7 @@ func (s *Server) table() []route {
 		s.apiConfigRoutes(),
 		s.addedRoutes(),
 		s.dryRunRoutes(),
+		s.transactionRoutes(),
 		s.mm5Routes(),
 		s.inspectRoutes(),
 		s.unreadableRoutes(),

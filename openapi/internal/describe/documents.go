@@ -81,6 +81,7 @@ var tags = []spec.Tag{
 	spec.NewTag("loadbalancer", "Virtual IP addresses backed by several VMs", nil),
 	spec.NewTag("floating-ip", "External addresses that forward to a VM or a load balancer", nil),
 	spec.NewTag("firewall-policy", "The administrator's rules, which decide before security groups", nil),
+	spec.NewTag("transaction", "Several writes that are stored together", nil),
 	spec.NewTag("api/mm5/v1", "The interface for MEC orchestrators", nil),
 	spec.NewTag("node", "Hosts with their bridges", nil),
 	spec.NewTag("api-config", "How to reach the Kubernetes API", nil),
