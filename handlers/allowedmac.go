@@ -68,12 +68,23 @@ func WhyNotAllowed(db state.View, p *model.Port, mac model.MAC) string {
 	case mac == p.MAC:
 		return "is the port's own MAC"
 	case n != nil && !n.GrantsMAC(p, mac):
-		return "is not within the grantedMacs of network " + model.Shown(n.ID)
+		return WhyUnavailable(db, p, mac)
 	case db.Port(mac) != nil:
 		return "is in use by another port"
 	case first != nil && first.MAC != p.MAC && (first.NetworkID != p.NetworkID || first.Origin.Namespace != p.Origin.Namespace):
 		return "is in use by another port on this wire, in another namespace or network"
-	case db.HolderOfMAC(mac) != nil || db.MACHeldDown(mac, ""):
+	case db.HolderOfMAC(mac) != nil:
+		return "is in use by a router"
+	}
+	return WhyUnavailable(db, p, mac)
+}
+
+// WhyUnavailable is WhyNotAllowed without the MACs of stored ports and routers.
+func WhyUnavailable(db state.View, p *model.Port, mac model.MAC) string {
+	switch n := db.Network(p.NetworkID); {
+	case n != nil && !n.GrantsMAC(p, mac):
+		return "is not within the grantedMacs of network " + model.Shown(n.ID)
+	case db.MACHeldDown(mac, ""):
 		return "is in use by a router"
 	case db.IsNextHopMAC(mac):
 		return "is in use by a router's next hop"

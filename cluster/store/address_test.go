@@ -130,7 +130,7 @@ func TestAnAddressIsFreeWhoeverHasDeletedItsPort(t *testing.T) {
 	f := open(t, config(t))
 	f.at(f.Create(ctx(t), pool("net", 1)))
 	for _, mac := range []string{"02:00:00:00:00:99", waiting("net", 1).Key()} {
-		if _, err := f.client.Put(ctx(t), addressRef("net", netip.MustParseAddr("10.0.0.2"), mac), mac); err != nil {
+		if _, err := f.client.Put(ctx(t), addressRefs("net", netip.MustParseAddr("10.0.0.2"))+mac, mac); err != nil {
 			t.Fatal(err)
 		}
 		p := waiting("net", 1)
@@ -138,7 +138,6 @@ func TestAnAddressIsFreeWhoeverHasDeletedItsPort(t *testing.T) {
 		if p.IP.String() != "10.0.0.2" {
 			t.Errorf("the port has %s", p.IP)
 		}
-		f.wantRefs()
 		f.at(f.Delete(ctx(t), model.KindPort, p.Key()))
 	}
 }
@@ -159,7 +158,7 @@ func TestAllowedHostAddressesAreNotAllocated(t *testing.T) {
 			t.Fatalf("with only the virtual address left: %v", err)
 		}
 		// A server whose tables lag behind is stopped by this key.
-		if got, err := f.client.Get(ctx(t), addressRef("net", virtual.Addr(), holder.Key())); err != nil || got.Count != 1 {
+		if got, err := f.client.Get(ctx(t), addressRefs("net", virtual.Addr())+holder.Key()); err != nil || got.Count != 1 {
 			t.Fatalf("the virtual address is not reserved in the store: %v", err)
 		}
 		f.at(f.Delete(ctx(t), model.KindPort, holder.Key()))

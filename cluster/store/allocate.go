@@ -6,13 +6,10 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
-
-	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -82,12 +79,25 @@ func (a Allocation) chooseAddress(db state.View, o model.Object, network string,
 				return netip.Prefix{}, false
 			}
 			pool.Use(ip)
-			if !decide.OnlyOnRequest(db.Network(network), o.Kind(), ip) && !a.excludes(db, db.AddressHoldDown(o, network, ip)) {
+			if !decide.OnlyOnRequest(db.Network(network), o.Kind(), ip) && !a.excludes(db, db.AddressHoldDown(o, network, ip)) &&
+				!derivesUsedAddress(db, o, network, ip) {
 				return netip.PrefixFrom(ip, ip.BitLen()), true
 			}
 		}
 	})
 	return value.Addr(), ok
+}
+
+// derivesUsedAddress reports whether another object than o has the IPv6 address that follows from an IPv4 address.
+func derivesUsedAddress(db state.View, o model.Object, network string, ip netip.Addr) bool {
+	if derived := model.WithIPv4(db.Network(network).Addressing6().Prefix, ip); derived.IsValid() {
+		for h := range db.AddressHolders(network, derived) {
+			if model.RefOf(db.HolderObject(h)) != model.RefOf(o) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Allocate is PutUnder for one object, and fills in what the object lacks: the segment id of a tunnel
@@ -98,11 +108,7 @@ func (a Allocation) chooseAddress(db state.View, o model.Object, network string,
 func (s *Store) Allocate(ctx context.Context, t Term, w Write, a Allocation) (int64, error) {
 	doing := fmt.Sprintf("write %s %q under term %d", w.New.Kind(), w.New.Key(), t.Term)
 	return s.op(ctx, OpPut, doing, func(ctx context.Context) (int64, error) {
-		mine, err := encodeValue(t)
-		if err != nil {
-			return 0, err
-		}
-		_, rev, err := s.allocate(ctx, w, w.Old, a, func(p *plan) { p.requireValue(leaderKey, string(mine), notLeader) })
+		_, rev, err := s.write(ctx, &t, Change{Write: w, Allocate: true, Allocation: a})
 		return rev, err
 	})
 }
@@ -110,69 +116,16 @@ func (s *Store) Allocate(ctx context.Context, t Term, w Write, a Allocation) (in
 // PutAllocating is Allocate for a client of any server, and also returns the stored object. The values
 // that w.New already has are stored as Create stores them: they need not be in a pool.
 func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object, revision int64, err error) {
-	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (rev int64, err error) {
-		stored, rev, err = s.allocate(ctx, w, w.New, Allocation{}, func(*plan) {})
+	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (int64, error) {
+		c := single(w)
+		c.Allocate = true
+		objects, rev, err := s.write(ctx, nil, c)
+		if err == nil {
+			stored = objects[0]
+		}
 		return rev, err
 	})
 	return stored, revision, err
-}
-
-// allocate completes and stores w.New. The values that trusted has are not checked. guard adds conditions.
-func (s *Store) allocate(ctx context.Context, w Write, trusted model.Object, a Allocation, guard func(*plan)) (model.Object, int64, error) {
-	a = s.awaitChoice(ctx, a, func(db state.View, a Allocation) (model.Object, error) {
-		return complete(db, Write{Old: trusted, New: w.New}, a)
-	})
-	for attempt := 0; ; attempt++ {
-		next, err := s.completeProbed(ctx, Write{Old: trusted, New: w.New}, a)
-		if err != nil { // the tables may not know yet what was freed
-			if err := s.catchUp(ctx); err != nil {
-				return nil, 0, err
-			}
-			if next, err = s.completeProbed(ctx, Write{Old: trusted, New: w.New}, a); err != nil {
-				return nil, 0, err
-			}
-		}
-		p, err := s.planWithoutConflicts(ctx, []Write{{Old: w.Old, New: next}}, []Write{w})
-		if err != nil {
-			return nil, 0, err
-		}
-		guard(p)
-		if a.Restoring {
-			p.overruleHoldDowns(next)
-		}
-		p.requireExclusive(trusted, next)
-		rev, err := s.commit(ctx, p, clientWrite)
-		var taken *claimedError
-		if !errors.As(err, &taken) && !errors.Is(err, errTablesBehind) {
-			return next, rev, err
-		}
-		if !s.retry(ctx, err, attempt) {
-			return nil, 0, fmt.Errorf("%w; retried until the deadline", err)
-		}
-	}
-}
-
-// requireExclusive demands that no object has a value that next has and old had not.
-func (p *plan) requireExclusive(old, next model.Object) {
-	held := claimsOf(old)
-	for _, c := range claimsOf(next) {
-		switch f, _ := next.(*model.FloatingIP); {
-		case slices.Contains(held, c):
-		case f != nil && joinsAddress(p.db.View, f): // its holders may have gone, and others come
-			for _, network := range append(p.neighbours(c.network, c.ip), c.network) {
-				p.requireNoLaterClaim(addressClaim(network, c.ip))
-			}
-		default:
-			p.requireUnclaimed(c)
-		}
-	}
-	before, _ := old.(*model.Router)
-	if r, ok := next.(*model.Router); ok && (before == nil || before.MAC != r.MAC) {
-		key, _ := objectKey(model.KindPort, r.MAC.String())
-		p.requireAbsent(key, func(*mvccpb.KeyValue) error {
-			return fmt.Errorf("a port has MAC %s: %w", r.MAC, ErrConflict)
-		})
-	}
 }
 
 // complete returns a copy of w.New with the values that it lacks. The search for each starts at a place
@@ -181,7 +134,7 @@ func (p *plan) requireExclusive(old, next model.Object) {
 func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.Object, error) {
 	from := startOf(w.New, "")
 	address := func(network string, ip netip.Addr) (netip.Addr, error) {
-		if ip.IsValid() && slices.Contains(claimsOf(w.Old), addressClaim(network, ip)) {
+		if oldNetwork, oldIP := allocatedAddress(w.Old); ip.IsValid() && ip == oldIP && network == oldNetwork {
 			return ip, nil
 		}
 		return poolAddress(db, w.New, network, ip, from, a, inUse)
@@ -226,6 +179,14 @@ func complete(db state.View, w Write, a Allocation, inUse ...netip.Addr) (model.
 		return &g, nil
 	}
 	return w.New, nil
+}
+
+// allocatedAddress returns the address that complete would allocate if an object lacked it.
+func allocatedAddress(o model.Object) (network string, ip netip.Addr) {
+	if l, ok := o.(*model.LoadBalancer); ok {
+		return l.NetworkID, l.VIP
+	}
+	return externalAddress(o)
 }
 
 // joinsAddress reports whether the address of a floating IP is held by an object that shares it, and by none that does not.

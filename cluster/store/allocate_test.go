@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"kvnet/model"
+	"kvnet/model/held"
+	"kvnet/model/ipam"
 )
 
 // allocating opens a store with a term, and with the network "net" whose pool has n addresses.
@@ -57,16 +59,15 @@ func TestConcurrentAllocationsShareNothing(t *testing.T) {
 	}
 	all.Wait()
 	db := f.at(f.revision(ctx(t)))
-	claims := map[claim]int{}
+	claims := map[held.Value]int{}
 	for _, kind := range model.WantedKinds {
 		for o := range db.Objects(kind) {
-			for _, c := range claimsOf(o) {
-				claims[c]++
+			for _, h := range held.By(db.View, o) {
+				if h.Kind == held.Segment || h.Kind == held.Address && h.Role != ipam.Gateway || h.Field == "mac" && !h.Derived {
+					claims[h.Value]++
+				}
 			}
 		}
-	}
-	for p := range db.Ports() {
-		claims[addressClaim("net", p.IP)]++
 	}
 	const networks, routers = 18, 6
 	if len(claims) != n+networks+routers {
@@ -92,8 +93,8 @@ func TestAnEmptyPoolStoresNothingAndRecovers(t *testing.T) {
 		}
 		f.at(f.Delete(ctx(t), holder.Kind(), holder.Key()))
 		stored := f.at(f.Allocate(ctx(t), term, Write{New: next}, Allocation{})).Get(next.Kind(), next.Key())
-		if claims := claimsOf(stored); claims[len(claims)-1] != addressClaim("net", only) {
-			t.Errorf("the %s has %v", next.Kind(), claims)
+		if _, ip := allocatedAddress(stored); ip != only {
+			t.Errorf("the %s has %v", next.Kind(), ip)
 		}
 		f.at(f.Allocate(ctx(t), term, Write{Old: stored, New: stored}, Allocation{})) // it keeps what it has
 		f.at(f.Delete(ctx(t), next.Kind(), next.Key()))
@@ -156,12 +157,8 @@ func TestTheTransactionRefusesAValueThatIsClaimed(t *testing.T) {
 		{&model.Router{Name: "a", MAC: mac}, &model.Router{Name: "b", MAC: mac}},
 		{&model.Network{ID: "a", Type: model.NetworkGRE, SegmentID: "07"}, &model.Network{ID: "b", Type: model.NetworkVXLAN, SegmentID: "7"}},
 	} {
+		p := f.planned(f.db.Snapshot(), Change{Write: Write{New: pair[1]}, Allocate: true})
 		f.at(f.Create(ctx(t), pair[0]))
-		p, err := f.planWrites([]Write{{New: pair[1]}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		p.requireExclusive(nil, pair[1])
 		if _, err := f.commit(ctx(t), p, clientWrite); !errors.Is(err, ErrConflict) {
 			t.Errorf("a %s beside a %s: %v", pair[1].Kind(), pair[0].Kind(), err)
 		}
@@ -198,11 +195,7 @@ func TestOnlyFloatingIPsOfOneRouterShareAnAddress(t *testing.T) {
 
 	// Another holder comes between the plan and its transaction.
 	w := floating("c", "team/0", other, true)
-	p, err := f.planWrites([]Write{w})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.requireExclusive(nil, w.New)
+	p := f.planned(f.db.Snapshot(), Change{Write: w, Allocate: true})
 	f.at(f.Put(ctx(t), []Write{{New: addressUser(2, other)}}))
 	if _, err := f.commit(ctx(t), p, clientWrite); !errors.Is(err, ErrConflict) {
 		t.Errorf("after another holder: %v", err)

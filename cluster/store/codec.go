@@ -51,6 +51,12 @@ func encodeObject(obj model.Object, max int) ([]byte, error) {
 	return b, nil
 }
 
+// encodesAs reports whether value is the stored form of obj.
+func encodesAs(obj model.Object, value []byte) bool {
+	b, err := encodeVersion(versionOf(obj), obj)
+	return err == nil && bytes.Equal(b, value)
+}
+
 // decodeObject reads the stored form of the object of that kind and key.
 func decodeObject(kind model.Kind, key string, b []byte) (model.Object, error) {
 	if _, stored := segments[kind]; !stored {

@@ -1,29 +1,24 @@
 package store
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"kvnet/model"
-	"kvnet/model/decide"
+	"kvnet/model/held"
 	"kvnet/model/ipam"
 	"kvnet/model/state"
 )
 
-// This file refuses a write that would take what another object uses. Each check finds the holder in the plan's tables,
-// and makes the transaction require that those are up to date. What a stored object already has is never refused.
+// This file compares what objects hold before and after a transaction. It refuses a new duplicate, and claims what is gained.
 
 // TakenError says that a write asks for a value that another object uses. It is an ErrConflict.
 type TakenError struct {
-	// Field and Value are those of the written object.
+	// Field and Value are those of the written object, or of one whose value follows from it.
 	Field, Value string
 	Holder       model.Object
-	// Use is how Holder has an address. It is zero for other values.
+	// Use is how Holder has an address or a MAC. Its Addr is zero for other values than addresses.
 	Use ipam.Holder
 	// Network is where the address was asked for.
 	Network string
@@ -32,7 +27,7 @@ type TakenError struct {
 // Error does not name the holder, because a team may read it.
 func (e *TakenError) Error() string {
 	if e.Use.Addr.IsValid() {
-		return fmt.Sprintf("address %s of network %q is %s", e.Value, e.Network, e.Use.Describe(e.Network))
+		return fmt.Sprintf("address %s of network %q is %s", e.Use.Addr, e.Network, e.Use.Describe(e.Network))
 	}
 	return fmt.Sprintf("%s %s is in use", e.Field, e.Value)
 }
@@ -40,266 +35,179 @@ func (e *TakenError) Error() string {
 // Is makes it an ErrConflict.
 func (e *TakenError) Is(target error) bool { return target == ErrConflict }
 
-// planWithoutConflicts is planWrites for writes that must take nothing from other objects. requested are the same writes
-// without their allocated values, which have conditions of their own.
-func (s *Store) planWithoutConflicts(ctx context.Context, writes, requested []Write) (*plan, error) {
-	for caughtUp := false; ; caughtUp = true {
-		p, err := s.planWrites(writes)
-		if err != nil {
-			return nil, err
+func takenError(db state.View, d held.Duplicate, written model.Ref) *TakenError {
+	e := &TakenError{Field: d.Field, Value: d.Addr.String(), Holder: db.Get(d.Rival.Holder.Kind, d.Rival.Holder.Key)}
+	switch d.Kind {
+	case held.Address:
+		e.Network, e.Use = d.Network, ipam.Holder{Network: d.Rival.Network, Addr: d.Addr, Role: d.Rival.Role, Key: d.Rival.Holder.Key}
+	case held.VIPPorts, held.ForwardedPorts:
+		if e.Field = "rules:"; written.Kind == model.KindFloatingIP {
+			e.Field = "floatingIp:"
 		}
-		err = p.requireNoConflicts(requested)
-		if _, taken := errors.AsType[*TakenError](err); !taken || caughtUp {
-			return p, cmp.Or(err, p.check(s.c.tuning.maxOps))
-		}
-		if err := s.catchUp(ctx); err != nil { // the holder may have just given the value up
-			return nil, err
-		}
+		e.Value = fmt.Sprintf("%s port %d of %s", d.Protocol, d.Port, d.Addr)
+		return e
+	case held.MAC:
+		e.Value, e.Use.Role = d.MAC.String(), d.Rival.Role
+	case held.Segment, held.VLAN:
+		e.Value = fmt.Sprint(d.ID)
+	case held.Attachment:
+		e.Value = "network " + model.Shown(d.Network)
+	case held.Target, held.Prefix:
 	}
+	owner := d.Holder
+	if d.Answered {
+		owner = model.Ref{Kind: model.KindNetwork, Key: d.Network}
+	}
+	if owner != written {
+		e.Value += " of " + owner.String()
+	}
+	return e
 }
 
-func (p *plan) requireNoConflicts(writes []Write) error {
-	had := map[ipam.Holder]bool{} // without keys, because a port may take the place of another
-	for _, w := range writes {
-		if stopsSharing(w) {
-			continue
-		}
-		for _, h := range p.addressesOf(w.Old) {
-			h.Key = ""
-			had[h] = true
-		}
+// affected is an object whose holdings a transaction may change.
+type affected struct {
+	old, next model.Object
+	// cause is the index of the change that writes it, or else of one on which it depends.
+	cause   int
+	written bool
+}
+
+// comparison has the tables before and after a transaction.
+type comparison struct {
+	*plan
+	changes       []Change
+	before, after state.View
+}
+
+// claimGains returns a TakenError if the changes make a new duplicate. Otherwise it makes the transaction
+// fail if a write that the plan's tables lack could alter that.
+func (p *plan) claimGains(changes []Change) error {
+	c := comparison{plan: p, changes: changes}
+	var err error
+	if c.before, err = viewWithOld(p.db, changes); err != nil {
+		return err
 	}
-	for _, w := range writes {
-		for _, h := range p.addressesOf(w.New) {
-			if had[ipam.Holder{Network: h.Network, Addr: h.Addr, Role: h.Role}] {
-				continue
-			}
-			if err := p.requireFreeAddress(w.New, h); err != nil {
-				return err
-			}
-		}
-		// The controller cannot choose the order of its objects' changes, and a refusal would leave an outdated rule in effect.
-		if model.OriginOf(w.New) != (model.Origin{}) {
-			continue
-		}
-		if err := p.requireFreeValues(w); err != nil {
+	objects := c.affectedObjects()
+	// What one object holds does not depend on its own stored version, unless it is a network. That saves most writes a copy of the tables.
+	c.after = p.db.View
+	if len(objects) > 1 || changes[0].Ref().Kind == model.KindNetwork && changes[0].isChecked() {
+		result, err := resultOf(p.db, writesOf(changes))
+		if err != nil {
 			return err
 		}
+		c.after = result.Snapshot().View
+	}
+	for _, o := range objects {
+		if err := c.compare(o); err != nil {
+			return &ChangeError{o.cause, err}
+		}
 	}
 	return nil
 }
 
-// stopsSharing reports whether a floating IP would keep its address from those with which it has shared it.
-func stopsSharing(w Write) bool {
-	old, _ := w.Old.(*model.FloatingIP)
-	next, _ := w.New.(*model.FloatingIP)
-	return old != nil && next != nil && old.ShareAddress && !next.SharesWith(old) && next.Origin == model.Origin{}
-}
-
-// addressesOf returns the addresses that a write of o, which may be nil, asks for. As in ONOS, those of networks and nodes are not checked.
-func (p *plan) addressesOf(o model.Object) []ipam.Holder {
-	if o == nil || o.Kind() == model.KindNetwork || o.Kind() == model.KindNode {
-		return nil
-	}
-	held := p.db.AddressesOf(o)
-	if model.OriginOf(o) != (model.Origin{}) {
-		return slices.DeleteFunc(held, func(h ipam.Holder) bool { return h.Role.IsRouting() })
-	}
-	if derived, ok := decide.IPv6Address(p.db.View, o); ok && !slices.Contains(held, derived) {
-		held = append(held, derived)
-	}
-	return held
-}
-
-// requireFreeAddress demands that nothing keeps o from holding an address.
-func (p *plan) requireFreeAddress(o model.Object, h ipam.Holder) error {
-	if port, ok := o.(*model.Port); ok && port.IPGiven && h.Role == ipam.Port && h.Addr == port.IP {
-		return nil // it must be unclaimed altogether
-	}
-	if other, ok := p.addressConflict(o, h); ok {
-		return &TakenError{Field: state.AddressField(h), Value: h.Addr.String(), Holder: p.db.HolderObject(other), Use: other, Network: h.Network}
-	}
-	if len(p.conditions) > 2*maxAddressRefs {
-		return nil
-	}
-	if h.Addr.Is6() && h.Role != ipam.Allowed { // it has no claim, and a derived one has that of its IPv4 address
-		if slices.Contains(p.db.AddressesOf(o), h) {
-			p.lock(h.Addr.String())
-		}
-		return nil
-	}
-	if h.Role != ipam.Allowed { // which is shared within its network
-		p.requireNoLaterClaim(addressClaim(h.Network, h.Addr))
-	}
-	for _, network := range p.neighbours(h.Network, h.Addr) {
-		p.requireNoLaterClaim(addressClaim(network, h.Addr))
-	}
-	return nil
-}
-
-func (p *plan) addressConflict(o model.Object, h ipam.Holder) (other ipam.Holder, ok bool) {
-	if kind := model.OriginOf(o).Kind; kind != "" && !strings.Contains(kind, ".") { // a VM, or one of ONOS's kinds
-		return decide.AddressRival(p.db.View, h, p.writes)
-	}
-	holders := slices.Collect(p.db.AddressConflicts(h))
-	for _, other := range append(holders, decide.IPv6Holders(p.db.View, h.Network, h.Addr)...) {
-		if h.Conflicts(other) && !p.writes(other) && !mayShare(o, h, p.db.HolderObject(other), other) {
-			return other, true
+// viewWithOld returns the tables with the versions that the changes replace, which may be later than the tables.
+func viewWithOld(db state.Snapshot, changes []Change) (state.View, error) {
+	var missing []state.Event
+	for _, c := range changes {
+		if c.Old != nil && c.Old.Revisions().Modified > db.Revision() {
+			missing = append(missing, state.Event{Kind: c.Old.Kind(), Key: c.Old.Key(), Object: c.Old})
 		}
 	}
-	return other, false
+	if len(missing) == 0 {
+		return db.View, nil
+	}
+	fork := db.Fork()
+	err := fork.Apply(db.Revision(), missing)
+	return fork.Snapshot().View, err
 }
 
-// mayShare reports whether two objects divide the ports of an address between them.
-func mayShare(a model.Object, ofA ipam.Holder, b model.Object, ofB ipam.Holder) bool {
-	if f, ok := a.(*model.FloatingIP); ok {
-		return ofB.Role != ipam.NextHop && f.SharesWith(b)
+func (c comparison) affectedObjects() []affected {
+	objects := make([]affected, len(c.changes))
+	index := map[model.Ref]int{}
+	for i, change := range c.changes {
+		objects[i] = affected{old: change.Old, next: change.Event(c.db.Revision() + 1).Object, cause: i, written: true}
+		index[change.Ref()] = i
 	}
-	if f, ok := b.(*model.FloatingIP); ok {
-		return ofA.Role == ipam.SNAT && f.SharesWith(a)
-	}
-	return ofA.Role == ipam.VIP && ofB.Role == ipam.VIP && ofA.Network == ofB.Network
-}
-
-// requireFreeValues is requireNoConflicts for what is not an object's own address.
-func (p *plan) requireFreeValues(w Write) error {
-	switch next := w.New.(type) {
-	case *model.Network:
-		if old, ok := w.Old.(*model.Network); ok { // ONOS accepts a new network with any segment id, and the older one keeps it
-			return p.requireFreeSegment(old, next)
-		}
-	case *model.Router:
-		old, _ := w.Old.(*model.Router)
-		return cmp.Or(p.requireFreeNetworks(old, next), p.requireFreeMAC(old, next), p.requireFreeFloatingIPs(old, next))
-	case *model.FloatingIP:
-		old, _ := w.Old.(*model.FloatingIP)
-		return cmp.Or(p.requireFreeFixedIP(old, next), p.requireFreeForwardedPorts(old, next))
-	case *model.LoadBalancer:
-		old, _ := w.Old.(*model.LoadBalancer)
-		return p.requireFreePorts(old, next)
-	}
-	return nil
-}
-
-func (p *plan) requireFreeSegment(old, next *model.Network) error {
-	before := p.sharersOfSegment(old)
-	for _, other := range p.sharersOfSegment(next) {
-		if !slices.Contains(before, other) {
-			return &TakenError{Field: "segmentId", Value: next.SegmentID, Holder: p.db.Network(other)}
-		}
-	}
-	had := claimsOf(old)
-	for _, c := range claimsOf(next) {
-		if !slices.Contains(had, c) {
-			p.requireNoLaterClaim(c)
-		}
-	}
-	if next.VLAN() != 0 && subnetRefs(old) != subnetRefs(next) {
-		p.requireNoLaterClaim(vlanClaim(next))
-	}
-	return nil
-}
-
-// sharersOfSegment returns the ids of the other networks with the tunnel key of n, or with its VLAN on its wire.
-func (p *plan) sharersOfSegment(n *model.Network) (ids []string) {
-	if n.VLAN() != 0 {
-		return p.db.AddressSpace(n, func(*model.Network) bool { return true })[1:]
-	}
-	if segment, ok := n.Segment(); ok && n.Type.IsTunnel() {
-		for other := range p.db.NetworksBySegment(segment) {
-			if other.ID != n.ID {
-				ids = append(ids, other.ID)
+	for i, change := range c.changes {
+		for _, o := range held.Dependents(c.before, change.Old, change.New) {
+			if o == nil {
+				continue
+			}
+			if j, known := index[model.RefOf(o)]; !known {
+				index[model.RefOf(o)] = len(objects)
+				objects = append(objects, affected{old: o, next: o, cause: i})
+			} else if !objects[j].written && change.isStrict() {
+				objects[j].cause = i
 			}
 		}
 	}
-	return ids
+	return objects
 }
 
-// requireFreeNetworks demands that no other router has a network that a router gains.
-func (p *plan) requireFreeNetworks(old, next *model.Router) error {
-	for _, id := range next.Internal {
-		if old != nil && slices.Contains(old.Internal, id) {
+func (c comparison) compare(o affected) error {
+	cause := c.changes[o.cause]
+	had, has := held.By(c.before, o.old), held.By(c.after, o.next)
+	former := had
+	if o.old == nil { // a port may take the place of another, with its duplicates
+		former = held.By(c.before, replaced(cause.Write, writesOf(c.changes)))
+	}
+	gained := slices.DeleteFunc(slices.Clone(has), func(h held.Holding) bool { return slices.Contains(had, h) })
+	for _, h := range gained {
+		checked := cause.checks(h, o.written)
+		if checked || cause.Allocate && o.written && (h.Kind == held.Segment || h.Kind == held.Prefix || h.Kind == held.MAC) {
+			c.watchRivals(h, cause)
+			c.watchSources(h)
+		}
+		if !checked {
 			continue
 		}
-		for other := range p.db.RoutersByInternal(id) {
-			if other.Name != next.Name {
-				return &TakenError{Field: "internal", Value: "network " + model.Shown(id), Holder: other}
+		for d := range held.NewDuplicates(c.before, c.after, former, h) {
+			if !cause.tolerates(c.after, d) {
+				return takenError(c.after, d, cause.Ref())
 			}
 		}
-		p.lock(id)
 	}
+	if o.written && cause.isStrict() {
+		c.watchDependents(cause.Write, gained)
+	}
+	c.writeClaims(o, had, has, gained)
 	return nil
 }
 
-// requireFreeMAC keeps a router from taking the MAC of a younger one. A younger router takes nothing: it gets a substitute.
-func (p *plan) requireFreeMAC(old, next *model.Router) error {
-	if old == nil || old.MAC == next.MAC || next.MAC.IsZero() {
-		return nil
-	}
-	if holder := p.db.HolderOfMAC(next.MAC); holder != nil && model.Older(old, holder) {
-		return &TakenError{Field: "mac", Value: next.MAC.String(), Holder: holder}
-	}
-	p.requireNoLaterClaim(macClaim(next.MAC))
-	return nil
+// isChecked is false for a change that is never refused for a duplicate. Nodes are stored as in ONOS.
+func (c Change) isChecked() bool {
+	return !c.unchecked && c.New != nil && c.New.Kind() != model.KindNode
 }
 
-// requireFreeFloatingIPs checks the addresses that a router takes along into another external network.
-func (p *plan) requireFreeFloatingIPs(old, next *model.Router) error {
-	network, _ := externalAddress(next)
-	if network == "" || old != nil && old.External != nil && old.External.NetworkID == network {
-		return nil
-	}
-	for f := range p.db.FloatingIPsByRouter(next.Name) {
-		h := ipam.Holder{Network: network, Addr: f.FloatingIP, Role: ipam.Floating, Key: f.ID}
-		if other, ok := p.addressConflict(f, h); ok && f.NetworkName != network {
-			value := fmt.Sprintf("%s: the address %s of %s", model.Shown(network), f.FloatingIP, model.RefOf(f))
-			return &TakenError{Field: "external.network", Value: value, Holder: p.db.HolderObject(other), Use: other, Network: network}
-		}
-	}
-	return nil
+// isStrict reports whether the values that follow from a change count like its own. They do not for ONOS's kinds in Kubernetes, and
+// not for an object that is restored as it was.
+func (c Change) isStrict() bool {
+	return c.isChecked() && !isONOSKind(c.New) && !c.Allocation.Restoring
 }
 
-// requireFreeFixedIP demands that a VM's address has no other floating IP. A VIP may have several.
-func (p *plan) requireFreeFixedIP(old, next *model.FloatingIP) error {
-	vm := vmOf(next)
-	if vm == "" || !next.FixedIP.IsValid() || old != nil && old.RouterName == next.RouterName && old.FixedIP == next.FixedIP && vmOf(old) == vm {
-		return nil
-	}
-	if len(p.balancersBehind(next)) > 0 {
-		return nil
-	}
-	for other := range p.db.FloatingIPsByFixed(next.FixedIP.String()) {
-		if next.CompetesWith(other) && (vmOf(other) == vm || p.db.PortOfFloatingIP(other) != nil) {
-			return &TakenError{Field: "fixedIp", Value: next.FixedIP.String(), Holder: other}
-		}
-	}
-	p.lock(next.RouterName + next.FixedIP.String())
-	return nil
+func isONOSKind(o model.Object) bool {
+	return model.OriginOf(o) != model.Origin{} && !isTeams(o) && o.Kind() != model.KindPort
 }
 
-func vmOf(f *model.FloatingIP) string {
-	if f.VMName == nil {
-		return ""
+func isTeams(o model.Object) bool { return strings.Contains(model.OriginOf(o).Kind, ".") }
+
+// checks reports whether the change is refused if a holding has a new duplicate. own says that it is one of the written object.
+func (c Change) checks(h held.Holding, own bool) bool {
+	switch {
+	case !c.isChecked():
+		return false
+	case model.OriginOf(c.New) == model.Origin{}:
+		return true
+	// The controller settles the other values itself, and a refusal would leave an outdated rule in effect.
+	case h.Kind != held.Address:
+		return h.Kind == held.Segment && c.Allocate
+	case h.Role.IsRouting() && !h.Answered:
+		return false
 	}
-	return *f.VMName
+	return c.isStrict() || own && !h.Derived
 }
 
-// balancersAt returns the load balancers with a VIP in a network.
-func (p *plan) balancersAt(network string, vip netip.Addr) (out []*model.LoadBalancer) {
-	for h := range p.db.AddressHolders(network, vip) {
-		if h.Role == ipam.VIP && h.Network == network {
-			out = append(out, p.db.LoadBalancer(h.Key))
-		}
-	}
-	return out
-}
-
-// balancersBehind returns the load balancers to which a floating IP forwards.
-func (p *plan) balancersBehind(f *model.FloatingIP) (out []*model.LoadBalancer) {
-	if r := p.db.Router(f.RouterName); r != nil {
-		for _, network := range r.Internal {
-			out = append(out, p.balancersAt(network, f.FixedIP)...)
-		}
-	}
-	return out
+// tolerates reports whether one of ONOS's kinds may have a duplicate, as decide.AddressRival says.
+func (c Change) tolerates(db state.View, d held.Duplicate) bool {
+	return isONOSKind(c.New) && d.Network == d.Rival.Network && d.Rival.Role != ipam.Port && !isTeams(db.Get(d.Rival.Holder.Kind, d.Rival.Holder.Key))
 }

@@ -9,13 +9,20 @@
 //	/kvnet/v1/ref/router/<name>/fip/<id>     floating IP <id> uses router <name>
 //	/kvnet/v1/ref/bridge/<device id>         the host that owns the bridge
 //	/kvnet/v1/ref/address/<net>/<ip>/<who>   an object has that address in that network
+//	/kvnet/v1/ref/address/<net>/router/<who> a router has that network as an internal one
+//	/kvnet/v1/ref/address/<net>/             written for a port that gains no other claim there
 //	/kvnet/v1/ref/vlan/<id>/<physical network>/<cidr>/<who>
 //	                                         a FLAT (id 0) or VLAN network has that subnet
 //	/kvnet/v1/ref/segment/<id>/<who>         a tunnel network has that segment id
-//	/kvnet/v1/ref/mac/<mac>/<who>            a router has that MAC
+//	/kvnet/v1/ref/cidr6/<prefix>/<who>       a network was allocated that IPv6 prefix
+//	/kvnet/v1/ref/mac/<mac>/<who>            a router has that MAC, or an object an IPv6 address formed from it
+//	/kvnet/v1/ref/mac/<mac>/~<space>/<who>   a port has it in its allowedMacs
+//	/kvnet/v1/ref/target/<router>/<ip>/<who> a floating IP forwards to that address
+//	/kvnet/v1/ref/forwarded/<router>/<ip>/<who>
+//	                                         a load balancer has ports at that shared address
 //	/kvnet/v1/note/<name>                    what a leader leaves for its successors
 //	/kvnet/v1/fence/<server>                 written to end its unanswered writes
-//	/kvnet/v1/lock/<number>                  empty; its revision orders the writes of values that have no claim
+//	/kvnet/v1/lock/<number>                  empty; left by v0.11.0, and ignored
 //	/kvnet/v1/leader                         the term that is in force
 //	/kvnet/v1/keeper                         written with each term whose leader
 //	                                         knows all kinds of hold-downs
@@ -30,9 +37,18 @@
 // that they are about; they exist so that a transaction can check a condition
 // over several objects (a router in use, a bridge of another host).
 //
-// Addresses are claimed by network, not by address space: a space changes with
-// networks and nodes. An allocation requires the address to be unclaimed in each
-// network of the space, and the keys under ref/vlan/ prove that it knew all those networks.
+// # Claims
+//
+// Whether writes make a new duplicate is decided from the tables (package
+// model/held), which may lag. So a transaction puts a claim for each value that
+// it gains, and requires that no claim of that value, and no object from which
+// the value follows, was written after its tables. Otherwise it waits for the
+// tables and decides again. Only the revision of a claim counts. One that is
+// missing in an old store, or that an older server has left behind, does no harm.
+//
+// Addresses are claimed by network, not by address space, because a space changes
+// with networks and nodes. A transaction watches the address in each network of
+// the space, and the keys under ref/vlan/ prove that it knew all those networks.
 //
 // # Reading one's own write
 //

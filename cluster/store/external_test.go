@@ -48,6 +48,8 @@ func external(t *testing.T, change func(*embed.Config)) string {
 	return cfg.ListenClientUrls[0].Scheme + "://" + e.Clients[0].Addr().String()
 }
 
+func withoutFsync(c *embed.Config) { c.UnsafeNoFsync = true }
+
 func TestAnExternalClusterIsTheSame(t *testing.T) {
 	t.Parallel()
 	c := Config{Endpoints: []string{external(t, nil)}, Logger: testLog(t)}

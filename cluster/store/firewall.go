@@ -3,9 +3,6 @@ package store
 import (
 	"cmp"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"kvnet/model"
 )
 
@@ -30,23 +27,7 @@ func (p *plan) admitFirewallPolicies(writes []Write) error {
 		return nil
 	}
 	if added > 0 || prefixes > 0 {
-		p.requireNoLaterFirewallPolicy()
+		p.watch(under(kindPrefix(model.KindFirewallPolicy))) // so that concurrent writers cannot exceed a limit
 	}
 	return cmp.Or(p.db.AdmitFirewallPolicies(added), p.db.AdmitFirewallPrefixes(prefixes))
-}
-
-// requireNoLaterFirewallPolicy demands that the plan's tables have the latest policies, so that concurrent writers cannot exceed a limit.
-func (p *plan) requireNoLaterFirewallPolicy() {
-	policies, _ := objectKey(model.KindFirewallPolicy, "")
-	later := p.db.Revision() + 1
-	p.require(condition{
-		cmp:   clientv3.Compare(clientv3.ModRevision(policies), "<", later).WithPrefix(),
-		probe: clientv3.OpGet(policies, clientv3.WithPrefix(), clientv3.WithMinModRev(later), clientv3.WithKeysOnly()),
-		broken: func(kvs []*mvccpb.KeyValue) error {
-			if len(kvs) == 0 {
-				return nil
-			}
-			return errTablesBehind
-		},
-	})
 }

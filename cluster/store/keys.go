@@ -129,14 +129,27 @@ func bridgeRef(id model.DeviceID) string {
 	return refPrefix + "bridge/" + escape(s)
 }
 
-// addressRefs is the prefix of the keys of the ports that have an address in a network.
+// kindPrefix is the prefix of the keys of all objects of a kind.
+func kindPrefix(kind model.Kind) string { return prefix + segments[kind] + "/" }
+
+// networkRefs is the prefix of the claims in a network.
+func networkRefs(network string) string { return refPrefix + "address/" + escape(network) + "/" }
+
+// addressRefs is the prefix of the claims of an address in a network.
 func addressRefs(network string, ip netip.Addr) string {
-	return refPrefix + "address/" + escape(network) + "/" + escape(ip.String()) + "/"
+	return networkRefs(network) + escape(ip.String()) + "/"
 }
 
-func addressRef(network string, ip netip.Addr, mac string) string {
-	return addressRefs(network, ip) + escape(mac)
+// attachmentRefs is the prefix of the claims of the routers that have a network as an internal one.
+func attachmentRefs(network string) string { return networkRefs(network) + "router/" }
+
+// targetRefs is the prefix of the claims of a router's floating IPs that forward to an address.
+func targetRefs(router string, ip netip.Addr) string {
+	return refPrefix + "target/" + escape(router) + "/" + escape(ip.String()) + "/"
 }
+
+// macRefs is the prefix of the claims of a MAC.
+func macRefs(mac model.MAC) string { return refPrefix + "mac/" + mac.String() + "/" }
 
 // vlanRefs is the prefix of the keys of the networks with a VLAN id, which is 0 for FLAT networks.
 func vlanRefs(vlan uint16) string { return fmt.Sprintf("%svlan/%d/", refPrefix, vlan) }

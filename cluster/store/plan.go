@@ -1,13 +1,11 @@
 package store
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -19,6 +17,7 @@ import (
 // to the same transaction, so they show the state that the condition met.
 type plan struct {
 	conditions []condition
+	watched    []span // must not have been written since db
 	ops        []clientv3.Op
 	puts       int             // bytes of keys and values
 	objects    map[string]bool // keys of objects that are written
@@ -26,7 +25,7 @@ type plan struct {
 	// unreadable are the revisions of values that can't be read and may be replaced,
 	// by key.
 	unreadable map[string]int64
-	db         state.Snapshot // says which networks share a wire
+	db         state.Snapshot // from which the plan is made
 }
 
 func (s *Store) newPlan() *plan {
@@ -38,6 +37,8 @@ type condition struct {
 	probe clientv3.Op
 	// broken tells from the probe's answer why cmp doesn't hold; nil: it does.
 	broken func(kvs []*mvccpb.KeyValue) error
+	// change is the index of the Change that needs the condition, or nil.
+	change *int
 }
 
 func (p *plan) require(c condition) { p.conditions = append(p.conditions, c) }
@@ -90,25 +91,48 @@ func (p *plan) requireUnused(router string) {
 			if len(kvs) == 0 {
 				return nil
 			}
-			return fmt.Errorf("%w: floating IP %q uses router %q", ErrInUse, lastSegment(string(kvs[0].Key)), router)
+			return errUsedBy(lastSegment(string(kvs[0].Key)), router)
 		},
 	})
 }
 
-// refs adds what the writes mean for the keys under ref/.
+// requireUnusedAfter is requireUnused for the result of writes, which may delete or move the router's floating IPs.
+func (p *plan) requireUnusedAfter(router string, writes []Write) error {
+	users := map[string]bool{}
+	for _, w := range writes {
+		old, next := model.OldNew[*model.FloatingIP](model.Change{Old: w.Old, New: w.New})
+		if next != nil && next.RouterName == router {
+			return errUsedBy(next.ID, router)
+		}
+		if old != nil && old.RouterName == router {
+			users[old.ID] = true
+		}
+	}
+	if len(users) == 0 {
+		p.requireUnused(router)
+		return nil
+	}
+	for f := range p.db.FloatingIPsByRouter(router) {
+		if !users[f.ID] {
+			return errUsedBy(f.ID, router)
+		}
+	}
+	p.watch(under(routerRefs(router)))
+	return nil
+}
+
+func errUsedBy(floatingIP, router string) error {
+	return fmt.Errorf("%w: floating IP %q uses router %q", ErrInUse, floatingIP, router)
+}
+
+// refs adds what the writes mean for the keys under ref/ that are no claims.
 func (p *plan) refs(writes []Write) error {
 	if err := p.checkGatewayBridges(writes); err != nil {
 		return err
 	}
-	left := map[string]bool{}             // addresses that ports of the transaction had before
 	held := map[string]string{}           // key: value that a write gives up
 	wanted := map[string]string{}         // key: value that a write brings
 	bridge := map[string]model.DeviceID{} // key: bridge, for messages
-	for _, w := range writes {
-		if port, ok := w.Old.(*model.Port); ok && port.IP.IsValid() {
-			left[addressRefs(port.NetworkID, port.IP)] = true
-		}
-	}
 	for _, w := range writes {
 		for _, r := range refsOf(w.Old) {
 			held[r.key] = r.value
@@ -120,22 +144,11 @@ func (p *plan) refs(writes []Write) error {
 			wanted[r.key] = r.value
 			bridge[r.key] = r.bridge
 		}
-		if r, ok := w.Old.(*model.Router); ok && w.New == nil {
-			p.requireUnused(r.Name)
-		}
-		if port, ok := w.New.(*model.Port); ok && port.IPGiven {
-			if !port.IP.IsValid() {
-				return fmt.Errorf("port %s has no address yet: only Create, Update and PutUnder give it one", port.MAC)
-			}
-			if !left[addressRefs(port.NetworkID, port.IP)] {
-				p.requireUnclaimed(addressClaim(port.NetworkID, port.IP))
-			}
-		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		value := wanted[key]
 		old, had := held[key]
-		if had && old == value {
+		if had && old == value && bridge[key] != "" { // a floating IP writes its key again, for the writers of its router
 			continue
 		}
 		if id := bridge[key]; id != "" {
@@ -197,15 +210,10 @@ type ref struct {
 
 func refsOf(obj model.Object) []ref {
 	switch o := obj.(type) {
-	case *model.Network, *model.Router, *model.LoadBalancer:
-		return claimRefs(o)
 	case *model.FloatingIP:
 		if o.RouterName != "" {
-			return append(claimRefs(o), ref{key: routerRef(o.RouterName, o.ID), value: o.ID})
+			return []ref{{key: routerRef(o.RouterName, o.ID), value: o.ID}}
 		}
-		return claimRefs(o)
-	case *model.Port:
-		return addressRefsOf(o)
 	case *model.Node:
 		var out []ref
 		for _, b := range []model.DeviceID{o.IntegrationBridge, o.TunnelBridge} {
@@ -218,27 +226,12 @@ func refsOf(obj model.Object) []ref {
 	return nil
 }
 
-// writesOnly reports whether the plan does nothing but store the value that kv has
-// already.
-func (p *plan) writesOnly(kv *mvccpb.KeyValue) bool {
-	return len(p.ops) == 1 && p.ops[0].IsPut() &&
-		bytes.Equal(p.ops[0].KeyBytes(), kv.Key) && bytes.Equal(p.ops[0].ValueBytes(), kv.Value)
-}
-
 // check refuses a plan that is over the engine's limit of operations.
 func (p *plan) check(maxOps int) error {
 	if n := max(len(p.conditions), len(p.ops)); n > maxOps {
 		return fmt.Errorf("%w: %d operations in one transaction, the limit is %d", ErrTooLarge, n, maxOps)
 	}
 	return nil
-}
-
-func (p *plan) cmps() []clientv3.Cmp {
-	out := make([]clientv3.Cmp, len(p.conditions))
-	for i, c := range p.conditions {
-		out[i] = c.cmp
-	}
-	return out
 }
 
 func (p *plan) probes() []clientv3.Op {
@@ -250,14 +243,17 @@ func (p *plan) probes() []clientv3.Op {
 }
 
 // refusal tells from the answers to the probes which condition didn't hold.
-func (p *plan) refusal(answers []*etcdserverpb.ResponseOp) error {
-	for i, a := range answers {
-		if i >= len(p.conditions) {
-			break
-		}
-		if err := p.conditions[i].broken(a.GetResponseRange().GetKvs()); err != nil {
+func (p *plan) refusal(resp *clientv3.TxnResponse) error {
+	for i, a := range resp.Responses[:min(len(resp.Responses), len(p.conditions))] {
+		c := p.conditions[i]
+		if err := c.broken(a.GetResponseRange().GetKvs()); err != nil && c.change != nil {
+			return &ChangeError{*c.change, err}
+		} else if err != nil {
 			return err
 		}
+	}
+	if len(p.watched) > 0 {
+		return &behindError{resp.Header.Revision}
 	}
 	return errors.New("the store refused a transaction whose conditions hold")
 }

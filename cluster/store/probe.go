@@ -6,13 +6,14 @@ import (
 	"net/netip"
 
 	"kvnet/model"
+	"kvnet/model/state"
 )
 
 // maxProbes bounds the addresses in use that one allocation passes.
 const maxProbes = 256
 
 // completeProbed is complete, but passes over external addresses that hosts of the physical network have.
-func (s *Store) completeProbed(ctx context.Context, w Write, a Allocation) (model.Object, error) {
+func (s *Store) completeProbed(ctx context.Context, db state.View, w Write, a Allocation) (model.Object, error) {
 	var (
 		first   model.Object
 		inUse   []netip.Addr
@@ -20,7 +21,7 @@ func (s *Store) completeProbed(ctx context.Context, w Write, a Allocation) (mode
 		several bool // hosts have responded
 	)
 	for len(inUse) < maxProbes {
-		next, err := complete(s.db.Snapshot().View, w, a, inUse...)
+		next, err := complete(db, w, a, inUse...)
 		if err != nil && first == nil {
 			return nil, err
 		}
@@ -32,7 +33,7 @@ func (s *Store) completeProbed(ctx context.Context, w Write, a Allocation) (mode
 		if written.IsValid() || !ip.IsValid() || s.c.AddressHolder == nil {
 			return next, nil
 		}
-		if n := s.db.Snapshot().Network(network); n != nil && n.FloatingPool.Contains(ip) {
+		if n := db.Network(network); n != nil && n.FloatingPool.Contains(ip) {
 			return next, nil // it is not on the link, so only proxy ARP would respond
 		}
 		mac := s.c.AddressHolder(ctx, network, ip)

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"kvnet/model"
+	"kvnet/model/held"
 )
 
 func TestARouterWithAFloatingIPCannotBeDeleted(t *testing.T) {
@@ -173,6 +174,7 @@ func (f *fixture) wantRefs() {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+	db := f.at(resp.Header.Revision, nil)
 	got, want := map[string]string{}, map[string]string{}
 	for _, kv := range resp.Kvs {
 		c, kind, id, err := parseKey(string(kv.Key))
@@ -181,7 +183,9 @@ func (f *fixture) wantRefs() {
 		}
 		switch c {
 		case classRef:
-			got[string(kv.Key)] = string(kv.Value)
+			if !strings.HasSuffix(string(kv.Key), "/") || !strings.HasPrefix(string(kv.Key), refPrefix+"address/") {
+				got[string(kv.Key)] = string(kv.Value)
+			}
 		case classObject:
 			obj, err := objectOf(kind, id, kv)
 			if err != nil {
@@ -189,6 +193,9 @@ func (f *fixture) wantRefs() {
 			}
 			for _, r := range refsOf(obj) {
 				want[r.key] = r.value
+			}
+			for _, key := range claimKeys(db.View, obj, held.By(db.View, obj)) {
+				want[key] = claimant(kind, id)
 			}
 		}
 	}

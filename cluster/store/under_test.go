@@ -54,8 +54,8 @@ func TestAPortThatTakesThePlaceOfAnotherKeepsItsAddress(t *testing.T) {
 	if p := snap.PortByKey(next.Key()); p == nil || p.IP != old.IP || snap.PortByKey(old.Key()) != nil {
 		t.Errorf("port %+v, want %s at the address %s", p, next.Key(), old.IP)
 	}
-	_, err = f.PutUnder(ctx(t), term, []Write{{New: waiting("net", 3)}, {New: waiting("net", 4)}}, Allocation{})
-	if err == nil {
-		t.Error("two ports got addresses in one transaction")
+	_, err = f.PutUnder(ctx(t), term, []Write{{Old: snap.PortByKey(next.Key())}, {New: waiting("net", 3)}, {New: waiting("net", 4)}}, Allocation{})
+	if !errors.As(err, &none) {
+		t.Errorf("two ports for the only address: %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -112,6 +113,26 @@ func (s *Store) unreadableRevisions() map[string]int64 {
 		out[key] = v.revision
 	}
 	return out
+}
+
+// avoidingUnreadable returns an allocation that also passes over the addresses of objects that the tables lack because
+// they cannot be read.
+func (s *Store) avoidingUnreadable(ctx context.Context, a Allocation) Allocation {
+	unknown := s.Unknown()
+	if len(unknown) == 0 {
+		return a
+	}
+	reserved := a.Reserved
+	a.Reserved = func(network string, value netip.Prefix) bool {
+		resp, err := s.client.Get(ctx, addressRefs(network, value.Addr()), clientv3.WithPrefix())
+		if err != nil { // the transaction will fail as well
+			return false
+		}
+		return reserved != nil && reserved(network, value) || slices.ContainsFunc(resp.Kvs, func(kv *mvccpb.KeyValue) bool {
+			return slices.ContainsFunc(unknown, func(u Unreadable) bool { return string(kv.Value) == claimant(u.Kind, u.Name) })
+		})
+	}
+	return a
 }
 
 // planDeleteUnreadable deletes an object whose value can't be read, together with

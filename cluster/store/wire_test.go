@@ -112,20 +112,10 @@ func TestATransactionSeesClaimsInOtherNetworksOfTheWire(t *testing.T) {
 	f.at(f.Create(ctx(t), pool("twin", 1)))
 	for _, rival := range holdersOf("twin", 1, only) {
 		f.at(f.Create(ctx(t), rival))
-		p := f.newPlan()
-		p.db = late
-		p.requireUnclaimed(addressClaim("net", only))
-		_, err := f.commit(ctx(t), p, clientWrite)
-		wantErr(t, err, ErrConflict)
 		for _, o := range holdersOf("net", 2, only) {
 			_, err := f.PutUnder(ctx(t), term, []Write{{New: o}}, Allocation{})
 			wantErr(t, err, ErrConflict)
-			p := f.newPlan()
-			p.db = late
-			if err := p.requireNoConflicts([]Write{{New: o}}); err != nil {
-				t.Fatal(err)
-			}
-			_, err = f.commit(ctx(t), p, clientWrite)
+			_, err = f.commit(ctx(t), f.planned(late, Change{Write: Write{New: o}}), clientWrite)
 			wantErr(t, err, ErrConflict)
 		}
 		late = f.at(f.Delete(ctx(t), rival.Kind(), rival.Key()))

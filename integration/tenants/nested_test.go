@@ -28,12 +28,12 @@ func (s *site) addNested(vm *host, n *testsite.Network, mac net.HardwareAddr, la
 	return h
 }
 
-func (s *site) expectRefusedPort(vm *host, fields object, text string) {
+func (s *site) expectRefusedPort(vm *host, fields object, status int, text string) {
 	s.T.Helper()
 	body := maps.Clone(vm.Port)
 	maps.Copy(body, fields)
-	if r := s.Request(http.MethodPut, server.ObjectPath("port", vm.MAC.String()), body); r.Status != http.StatusBadRequest || !strings.Contains(r.Body, text) {
-		s.T.Errorf("%v: %d %s, want 400 and %q", fields, r.Status, r.Body, text)
+	if r := s.Request(http.MethodPut, server.ObjectPath("port", vm.MAC.String()), body); r.Status != status || !strings.Contains(r.Body, text) {
+		s.T.Errorf("%v: %d %s, want %d and %q", fields, r.Status, r.Body, status, text)
 	}
 }
 
@@ -96,10 +96,10 @@ func nestedMachinesIn(s *site, l layoutPair) {
 
 	peer, err := net.ParseMAC(lab.PeerMAC)
 	s.NoError(err)
-	s.expectRefusedPort(stranger, allowedMACs(far.MAC), "is in use by another port")
-	s.expectRefusedPort(stranger, allowedMACs(red.MAC), "is in use by a router")
-	s.expectRefusedPort(stranger, allowedMACs(peer), "is in use by a router's next hop")
-	s.expectRefusedPort(stranger, allowedMACs(testsite.MulticastMAC), "is not a unicast address")
+	s.expectRefusedPort(stranger, allowedMACs(far.MAC), http.StatusConflict, "is in use by port "+far.MAC.String())
+	s.expectRefusedPort(stranger, allowedMACs(red.MAC), http.StatusConflict, "is in use by router")
+	s.expectRefusedPort(stranger, allowedMACs(peer), http.StatusBadRequest, "is in use by a router's next hop")
+	s.expectRefusedPort(stranger, allowedMACs(testsite.MulticastMAC), http.StatusBadRequest, "is not a unicast address")
 	if r := s.Request(http.MethodPost, server.NetworkingPath+"/port", testsite.PortBody("clone", blue.Second, nested.MAC, blue.Second.Address4(30))); r.Status != http.StatusConflict {
 		s.T.Errorf("a port with the nested machine's MAC: %d %s", r.Status, r.Body)
 	}
@@ -113,7 +113,7 @@ func nestedMachinesIn(s *site, l layoutPair) {
 		s.UpdatePort(hypervisor, allowedMACs())
 	} else {
 		s.updateNetwork(n, object{"grantedMacs": []object{{"start": unlisted.MAC.String(), "end": unlisted.MAC.String()}}})
-		s.expectRefusedPort(near, allowedMACs(s.NewMAC()), "is not within the grantedMacs")
+		s.expectRefusedPort(near, allowedMACs(s.NewMAC()), http.StatusBadRequest, "is not within the grantedMacs")
 	}
 	s.Settle()
 	s.ExpectDrop("from a MAC that is no longer allowed", nested.UDPTo(far.Endpoint()), far)

@@ -102,6 +102,19 @@ func HoldersUpTo(x *Index, space []string, ip netip.Addr, last Role) iter.Seq[Ho
 	}
 }
 
+// HoldersIn iterates over the holders of all addresses in a network. It is no method for the reason of HoldersUpTo.
+//
+//go:noinline
+func HoldersIn(x *Index, network string) iter.Seq[Holder] {
+	return func(yield func(Holder) bool) {
+		for h := range treesOf(x).holders.Ascend(Holder{Network: network}) {
+			if h.Network != network || !yield(h) {
+				return
+			}
+		}
+	}
+}
+
 // NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
 func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
 	for h := range treesOf(x).byAddress.Ascend(Holder{Addr: ip}) {

@@ -148,7 +148,7 @@ func (v View) spaceAt(networkID string, ip netip.Addr, last ipam.Role, reads sou
 	}
 	v.record.read(reads, addressKey("", ip))
 	for _, id := range ipam.NetworksAt(v.addresses, ip, last) {
-		if other := v.Network(id); other != nil && id != n.ID && isPhysical(other) && other.VLAN() == n.VLAN() && v.shareUplink(n, other) {
+		if other := v.Network(id); id != n.ID && v.ShareWire(n, other) {
 			space = append(space, id)
 		}
 	}
@@ -159,6 +159,12 @@ func (v View) spaceAt(networkID string, ip netip.Addr, last ipam.Role, reads sou
 // with those in the network itself, which need not exist.
 func (v View) AddressHolders(networkID string, ip netip.Addr) iter.Seq[ipam.Holder] {
 	return v.addresses.Holders(v.spaceAt(networkID, ip, ipam.Node, holderReads), ip)
+}
+
+// AddressHoldersIn iterates over the holders of all addresses in one network.
+func (v View) AddressHoldersIn(networkID string) iter.Seq[ipam.Holder] {
+	v.record.read(holderReads, networkID)
+	return ipam.HoldersIn(v.addresses, networkID)
 }
 
 // AddressConflicts iterates over the holders that exclude h, which need not be stored.

@@ -25,6 +25,11 @@ func (v View) AddressSpace(n *model.Network, filter func(*model.Network) bool) [
 	return space
 }
 
+// ShareWire reports whether two networks, which may be nil, are FLAT or VLAN networks of one address space.
+func (v View) ShareWire(a, b *model.Network) bool {
+	return a != nil && b != nil && isPhysical(a) && isPhysical(b) && a.VLAN() == b.VLAN() && v.shareUplink(a, b)
+}
+
 func isPhysical(n *model.Network) bool {
 	return n.Type == model.NetworkFLAT || n.Type == model.NetworkVLAN
 }

@@ -13,11 +13,9 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/decide"
-	"kvnet/model/ipam"
 	"kvnet/northbound/api"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/diagnosis"
-	"kvnet/northbound/diagnosis/reserved"
 	"kvnet/northbound/rest/internal/view"
 )
 
@@ -170,7 +168,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	obj := o.Apply(nil)
-	if err := cmp.Or(s.checkRoutes(obj, nil), s.checkAddresses(obj, nil), s.checkMACs(obj, nil)); err != nil {
+	if err := cmp.Or(s.checkRoutes(obj, nil), s.checkAllowedMACs(obj, nil)); err != nil {
 		return err
 	}
 	before := s.db.Snapshot()
@@ -199,44 +197,19 @@ func (s *Server) checkRoutes(o, stored model.Object) error {
 	return nil
 }
 
-// checkAddresses refuses a port with a new address that is the gateway of a router. The store refuses those of other holders. stored may be nil.
-func (s *Server) checkAddresses(o, stored model.Object) error {
-	p, ok := o.(*model.Port)
-	if !ok {
-		return nil
-	}
-	db := s.db.Snapshot()
-	old, _ := stored.(*model.Port)
-	for _, c := range reserved.OfPort(db.View, p, old) {
-		// Until there are nodes, other networks may turn out to be on other physical networks.
-		if !c.Stored && c.Role == ipam.Gateway && (c.Network == p.NetworkID || db.Len(model.KindNode) > 0) {
-			return badRequest("%s %s is %s, and kvnet responds for it: choose another address", c.Field, c.Addr, c.Describe(p.NetworkID))
-		}
-	}
-	return nil
-}
-
-// checkMACs refuses a port or router with a new MAC that belongs to something else, or that its network does not grant. stored may be nil.
-func (s *Server) checkMACs(o, stored model.Object) error {
-	db := s.db.Snapshot().View
-	if r, ok := o.(*model.Router); ok {
-		old, _ := stored.(*model.Router)
-		if holder := db.PortWithMAC(r.MAC); holder != nil && holder.MAC != r.MAC && (old == nil || old.MAC != r.MAC) {
-			return refuse(http.StatusConflict, "mac %s is in the allowedMacs of port %s", r.MAC, holder.MAC)
-		}
-	}
+// checkAllowedMACs refuses a new allowed MAC that a port's network does not grant, or that a host outside the store has.
+// The store refuses those of its objects. stored may be nil.
+func (s *Server) checkAllowedMACs(o, stored model.Object) error {
 	p, ok := o.(*model.Port)
 	if !ok {
 		return nil
 	}
 	old, _ := stored.(*model.Port)
-	if holder := db.PortWithMAC(p.MAC); holder != nil && holder.MAC != p.MAC {
-		return refuse(http.StatusConflict, "macAddress %s is in the allowedMacs of port %s", p.MAC, holder.MAC)
-	}
 	for i, mac := range p.AllowedMACs {
-		// A port that changes its network must not take the MAC from a younger one there.
-		isStored := old != nil && slices.Contains(old.AllowedMACs, mac) && (old.NetworkID == p.NetworkID || db.FirstToAllowMAC(p.NetworkID, mac) == nil)
-		if why := handlers.WhyNotAllowed(db, p, mac); why != "" && !isStored {
+		if old != nil && slices.Contains(old.AllowedMACs, mac) {
+			continue
+		}
+		if why := handlers.WhyUnavailable(s.db.Snapshot().View, p, mac); why != "" {
 			return badRequest("allowedMacs[%d] %s %s", i, mac, why)
 		}
 	}
@@ -275,7 +248,7 @@ func (s *Server) updateAdded(c *gin.Context, r *resource) error {
 			takeover = p.TakeoverWarning(api.PortOf(old.(*model.Port)))
 		}
 		former = old
-		return cmp.Or(check(old), checkPolicyUnnamed(before, old), checkStillWorks(next, old), s.checkRoutes(next, old), s.checkAddresses(next, old), s.checkMACs(next, old))
+		return cmp.Or(check(old), checkPolicyUnnamed(before, old), checkStillWorks(next, old), s.checkRoutes(next, old), s.checkAllowedMACs(next, old))
 	})
 	if errors.Is(err, store.ErrNotFound) {
 		return r.absent(key)

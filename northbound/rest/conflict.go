@@ -19,7 +19,12 @@ func conflict(e *store.TakenError) *apiError {
 	if p, ok := e.Holder.(*model.Port); ok {
 		holder += " of " + model.Workload(model.Shown(p.QualifiedVMName()))
 	}
-	if e.Use.Role.IsRouting() || e.Use.Role == ipam.Allowed {
+	switch role := e.Use.Role; {
+	case role == ipam.Gateway && e.Holder.Kind() == model.KindRouter:
+		holder += ", as the gateway of network " + model.Shown(e.Use.Network)
+	case role == ipam.Allowed && !e.Use.Addr.IsValid():
+		holder += ", in its allowedMacs"
+	case role.IsRouting() || role == ipam.Allowed:
 		holder += ", in its " + state.AddressField(e.Use)
 	}
 	if e.Use.Network != e.Network && e.Use.Role != ipam.Node {

@@ -151,6 +151,12 @@ var takingEdits = []edit{
 	{"POST", "/router/red", `"name":"a","mac":"02:00:00:00:01:09","external":null`, "internal network red is in use by router red"},
 	{"PUT", "/network/red", `"segmentId":"2"`, "segmentId 2 is in use by network blue"},
 	{"PUT", "/network/v1", `"segmentId":"2"`, "segmentId 2 is in use by network v2"},
+	{"PUT", "/router/far", `"internal":["office"]`, "gatewayIp 192.0.2.1 of network office is in use by network out, in its gatewayIp"},
+	{"PUT", "/network/red", `"gatewayIp":"10.0.0.11"`, "gatewayIp 10.0.0.11 is in use by port 02:00:00:00:00:01 of VM a"},
+	{"PUT", "/network/far", `"physicalNetwork":"lan"`, "floatingIp 192.0.2.11 of floating IP far is in use by floating IP a"},
+	{"PUT", portA, `"ipAddress":"10.0.0.1"`, "ipAddress 10.0.0.1 is in use by router red, as the gateway of network red"},
+	{"PUT", portA, `"allowedMacs":["02:00:00:00:00:02"]`, "allowedMacs 02:00:00:00:00:02 is in use by port 02:00:00:00:00:02"},
+	{"POST", portA, `"macAddress":"02:00:00:00:01:01","ipAddress":"10.0.0.13"`, "macAddress 02:00:00:00:01:01 is in use by router red"},
 }
 
 func TestNoWriteTakesWhatAnotherObjectUses(t *testing.T) {
@@ -172,6 +178,22 @@ func TestNoWriteTakesWhatAnotherObjectUses(t *testing.T) {
 	} {
 		l.expectStored(e)
 	}
+}
+
+func TestNoWriteTakesWhatFollowsFromOtherObjects(t *testing.T) {
+	t.Parallel()
+	l := newTwoTenants(t)
+	l.expectStored(edit{"PUT", "/loadbalancer/www", `"vip6":"fd00::20"`, ""})
+	l.expectRefused(409, edit{"PUT", "/loadbalancer/web", `"vip6":"fd00::20"`, "TCP port 80 of fd00::20 is in use by load balancer www"})
+
+	l.expectStored(edit{"POST", portA, newPort + `"networkId":"out","ipAddress":"192.0.2.60","allowedMacs":["02:00:00:00:00:77"]`, ""})
+	l.expectRefused(409, edit{"POST", portA, `"macAddress":"02:00:00:00:00:77","ipAddress":"10.0.0.77"`, "is in use by port 02:00:00:00:00:09 of VM a, in its allowedMacs"})
+	l.expectStored(edit{"PUT", "/network/office", `"gatewayIp":"192.0.2.60"`, ""}) // without a router, a VM may be the gateway
+	l.expectRefused(409, edit{"PUT", "/router/far", `"internal":["office"]`, "gatewayIp 192.0.2.60 of network office is in use by port 02:00:00:00:00:09"})
+
+	l.must(204, "DELETE", networkingPath+"/floating-ip/far", "")
+	l.expectStored(edit{"POST", portA, `"macAddress":"02:00:00:00:00:0a","networkId":"far","ipAddress":"192.0.2.50"`, ""})
+	l.expectRefused(409, edit{"PUT", "/network/far", `"physicalNetwork":"lan"`, "ipAddress 192.0.2.50 of port 02:00:00:00:00:0a is in use by port 02:00:00:00:00:03"})
 }
 
 func TestAStoredConflictCanBeWrittenBack(t *testing.T) {

@@ -39,6 +39,49 @@ var floatingIPSwap = []edit{
 	{"PUT", "/floating-ip/b", `"floatingIp":"192.0.2.11"`, ""},
 }
 
+func TestTwoObjectsSwapTheirValuesInATransaction(t *testing.T) {
+	t.Parallel()
+	l := newTwoTenants(t)
+	const portB = "/port/02:00:00:00:00:02"
+	for _, swap := range [][]edit{
+		floatingIPSwap,
+		{{"PUT", "/floating-ip/a", `"vmName":"b","fixedIp":"10.0.0.12"`, ""}, {"PUT", "/floating-ip/b", `"vmName":"a","fixedIp":"10.0.0.11"`, ""}},
+		{{"PUT", portA, `"ipAddress":"10.0.0.12"`, ""}, {"PUT", portB, `"ipAddress":"10.0.0.11"`, ""}},
+		{{"PUT", "/loadbalancer/web", `"vip":"10.0.0.22"`, ""}, {"PUT", "/loadbalancer/www", `"vip":"10.0.0.20"`, ""}},
+		{{"PUT", "/loadbalancer/web", tcpPorts(443, 443), ""}, {"PUT", "/loadbalancer/tls", tcpPorts(80, 80), ""}},
+		{{"PUT", "/network/red", `"segmentId":"2"`, ""}, {"PUT", "/network/blue", `"segmentId":"1"`, ""}},
+		{{"PUT", "/network/v1", `"segmentId":"2"`, ""}, {"PUT", "/network/v2", `"segmentId":"1"`, ""}},
+		{{"PUT", "/router/red", `"internal":["blue"]`, ""}, {"PUT", "/router/blue", `"internal":["red"]`, ""}},
+		{{"PUT", "/router/red", `"mac":"02:00:00:00:01:02"`, ""}, {"PUT", "/router/blue", `"mac":"02:00:00:00:01:01"`, ""}},
+	} {
+		half := decoded[errorJSON](t, l.must(409, "POST", transactionPath, listOf(requestsOf(swap[0])...)))
+		if half.Holder == nil || !strings.HasSuffix(swap[1].path, "/"+half.Holder.Key) || half.Request == nil {
+			t.Errorf("only %v: %+v", swap[0], half)
+		}
+		before := l.db.Snapshot().Revision()
+		for _, r := range decoded[api.TransactionReport](t, l.must(200, "POST", transactionPath, listOf(requestsOf(swap...)...))).Results {
+			if r.Status != 200 || strings.Contains(strings.Join(r.Warnings, ""), "older") {
+				t.Errorf("%v: %+v", swap, r)
+			}
+		}
+		l.expectRefused(409, edit{"PUT", swap[0].path, "", "is in use by"})
+		if written := l.db.Snapshot().Revision() - before; written != 1 {
+			t.Errorf("%v took %d revisions", swap, written)
+		}
+		l.must(200, "POST", transactionPath, listOf(requestsOf(edit{"PUT", swap[1].path, "", ""}, edit{"PUT", swap[0].path, "", ""})...))
+	}
+}
+
+func TestATransactionThatChangesNothingKeepsTheETags(t *testing.T) {
+	t.Parallel()
+	l := newTwoTenants(t)
+	same := requestsOf(edit{"PUT", portA, "", ""})[0]
+	same.IfMatch = l.must(200, "GET", same.Path, "").header.Get("ETag")
+	for range 2 {
+		l.must(200, "POST", transactionPath, listOf(same))
+	}
+}
+
 func TestADryRunTriesATransaction(t *testing.T) {
 	t.Parallel()
 	l := newTwoTenants(t)
@@ -62,6 +105,8 @@ func TestARefusedTransactionStoresNothing(t *testing.T) {
 		want    string
 	}{
 		{outdated, 412, "has changed since it was read"},
+		{requestsOf(edit{"POST", "/network/red", `"networkId":"copy"`, ""})[0], 409, "segmentId 1 is in use by network red"},
+		{api.WriteRequest{Method: "DELETE", Path: networkingPath + "/router/red"}, 409, "router red is still in use"},
 		{harmless, 400, "security group g is written twice"},
 		{requestsOf(edit{"POST", "/router/far", "", ""})[0], 409, "far already exists"},
 		{requestsOf(edit{"PUT", "/router/far", `"mac":"x"`, ""})[0], 400, "mac"},
