@@ -190,6 +190,7 @@ func allocatedAddress(o model.Object) (network string, ip netip.Addr) {
 }
 
 // joinsAddress reports whether the address of a floating IP is held by an object that shares it, and by none that does not.
+// One with a ShareKey joins only its router, or a floating IP with that key.
 func joinsAddress(db state.View, f *model.FloatingIP) (joins bool) {
 	if !f.ShareAddress || !f.FloatingIP.IsValid() {
 		return false
@@ -198,7 +199,8 @@ func joinsAddress(db state.View, f *model.FloatingIP) (joins bool) {
 		switch holder := db.HolderObject(h); {
 		case model.RefOf(holder) == model.RefOf(f):
 		case f.SharesWith(holder):
-			joins = true
+			other, isFloating := holder.(*model.FloatingIP)
+			joins = joins || !isFloating || f.ShareKey == "" || other.ShareKey == f.ShareKey
 		default:
 			return false
 		}

@@ -16,6 +16,8 @@
 //
 // internal/firewall adds the FirewallPolicies to each port, and orders the writes of a policy and its ports.
 //
+// swap.go stores objects that ask for each other's values in one transaction.
+//
 // consent.go ends the peerings of a stored router that outlasts its object, or an edit of it.
 //
 // A reconciliation returns its findings as an error. journal.go makes events of them, and the subject is retried.

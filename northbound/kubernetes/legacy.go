@@ -39,6 +39,11 @@ func (l *legacyReconciler) reconcile(ctx context.Context, x subject) error {
 	if deletes { // that needs a question to the API server, which must not be asked during a run
 		write, findings = legacy.Plan(in, x.ref(), func(k *source.Kind) error { return l.crds.Defined(ctx, k) })
 	}
+	if findings != nil && write.Old != nil {
+		if done, err := l.writer.swap(ctx, in, write.Old); done {
+			return errors.Join(err, l.writer.withdraw(ctx, withdrawal))
+		}
+	}
 	err := l.writer.replace(ctx, write.Old, write.New)
 	findings = errors.Join(findings, l.writer.withdraw(ctx, withdrawal))
 	var refusal error

@@ -57,6 +57,11 @@ func (p *portReconciler) complete(ctx context.Context, task vmport.Task, decide 
 	task.Failed = map[vmport.WriteID]error{}
 	for range maxPlans {
 		plan, in := decide(task)
+		if done, err := p.writer.swap(ctx, in, plan.Waiting...); err != nil {
+			return err
+		} else if done {
+			continue
+		}
 		if len(plan.Writes) == 0 {
 			p.reportLost(plan.Lost)
 			return errors.Join(plan.Findings...)

@@ -134,6 +134,9 @@ func (t *teamReconciler) followReserved(in source.Input, o *source.Object, r tea
 // store writes a translation, keeps its outcome for the status, and returns its findings.
 func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.Object, result team.Result) error {
 	ref := o.Spec.Ref
+	if done, err := t.writer.swap(ctx, in, waitingObjects(in, ref, result)...); done {
+		return err
+	}
 	starved, err := t.apply(ctx, in, o, &result)
 	if err != nil {
 		return o.Finding(err)
@@ -153,6 +156,16 @@ func (t *teamReconciler) store(ctx context.Context, in source.Input, o *source.O
 		errs = append(errs, o.Finding(source.Transient(w)))
 	}
 	return errors.Join(errs...)
+}
+
+// waitingObjects returns the stored objects for which a translation asks for values that others have.
+func waitingObjects(in source.Input, ref team.Ref, r team.Result) (out []model.Object) {
+	for _, key := range ref.Keys() {
+		if stored := in.DB.Get(key.Kind, key.ID); stored != nil && len(holdersFor(in.DB.View, r, stored)) > 0 {
+			out = append(out, stored)
+		}
+	}
+	return out
 }
 
 // apply writes a translation, and adds to its problems what could not be allocated. starved is the

@@ -35,6 +35,15 @@ func (c *cluster) Allocate(ctx context.Context, t store.Term, w store.Write, a s
 	return revision, err
 }
 
+// CommitUnder implements Store.
+func (c *cluster) CommitUnder(ctx context.Context, t store.Term, changes []store.Change) (int64, error) {
+	revision, err := engine.CommitUnder(ctx, t, changes)
+	if err == nil {
+		c.countWrite()
+	}
+	return revision, err
+}
+
 // teamLab runs a session's queue in the test's goroutine. Unlike cluster.settle it reconciles only what
 // changes have queued, and retries nothing, so a missing dependency fails the test.
 type teamLab struct {

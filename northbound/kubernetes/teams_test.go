@@ -155,7 +155,7 @@ func TestARouterLeavesOutNetworksThatOverlapOrAreTaken(t *testing.T) {
 	edge := l.db.Snapshot().Router("blue/edge")
 	wantEqual(t, "edge", fmt.Sprint(edge.Internal, edge.Routes), "[blue/app blue/db] [{10.9.0.0/16 10.20.0.9 false}]")
 	l.wantStatus(team.KindRouter, "blue/edge", "Conflict", "overlaps 10.10.0.0/24 of network blue/app", "overlaps 203.0.113.0/24", "routes[1]")
-	l.wantStatus(team.KindRouter, "blue/another", "belongs to the older Router edge")
+	l.wantStatus(team.KindRouter, "blue/another", "belongs to router blue/edge")
 	l.delete(source.TeamKinds[team.KindRouter], "blue/edge")
 	wantEqual(t, "another", l.db.Snapshot().Router("blue/another").Internal, "[blue/app]")
 	l.wantStatus(team.KindService, "blue/web", fmt.Sprintf(`"ip":"%s"`, l.db.Snapshot().LoadBalancer("blue/web").VIP))

@@ -19,6 +19,7 @@ import (
 type Store interface {
 	PutUnder(ctx context.Context, t store.Term, changes []store.Write, a store.Allocation) (int64, error)
 	Allocate(ctx context.Context, t store.Term, w store.Write, a store.Allocation) (int64, error)
+	CommitUnder(ctx context.Context, t store.Term, changes []store.Change) (int64, error)
 	Decide(ctx context.Context, t store.Term, d []store.Decision) (int64, error)
 	Notes(ctx context.Context) (map[string]json.RawMessage, error)
 	PutNote(ctx context.Context, t store.Term, name string, value any) error

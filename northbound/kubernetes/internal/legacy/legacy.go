@@ -29,10 +29,17 @@ func KindOf(stored model.Kind) *source.Kind {
 	return nil
 }
 
+// Wanted returns what Plan would store in place of an object if its addresses were free, or nil.
+func Wanted(in source.Input, stored model.Object) model.Object {
+	keep := func(*source.Kind) error { return source.ErrUnsynced }
+	next, _ := wantedOf(in, keep, KindOf(stored.Kind()), stored.Key(), stored, func(state.View, model.Object, model.Object) error { return nil })
+	return next
+}
+
 // Plan returns what is stored under a key and what must be, and the findings. The write holds in spite of those.
 func Plan(in source.Input, ref model.Ref, mayDelete MayDelete) (w store.Write, findings error) {
 	w.Old = in.DB.Get(ref.Kind, ref.Key)
-	w.New, findings = wantedOf(in, mayDelete, KindOf(ref.Kind), ref.Key, w.Old)
+	w.New, findings = wantedOf(in, mayDelete, KindOf(ref.Kind), ref.Key, w.Old, checkAddresses)
 	var more error
 	switch next := w.New.(type) {
 	case *model.SecurityGroup:
@@ -54,7 +61,7 @@ func Plan(in source.Input, ref model.Ref, mayDelete MayDelete) (w store.Write, f
 // wantedOf is what the objects of a kind want to be stored in the place of old, which is nil if
 // there is nothing under the key yet; nil: nothing. Beside an error it is what may be stored all
 // the same.
-func wantedOf(in source.Input, mayDelete MayDelete, k *source.Kind, key string, old model.Object) (model.Object, error) {
+func wantedOf(in source.Input, mayDelete MayDelete, k *source.Kind, key string, old model.Object, check addressCheck) (model.Object, error) {
 	if !in.Listed(k) {
 		return old, nil
 	}
@@ -85,7 +92,7 @@ func wantedOf(in source.Input, mayDelete MayDelete, k *source.Kind, key string, 
 				return old, errors.Join(append(errs, err)...)
 			}
 		}
-		if err := checkAddresses(in.DB.View, old, next); err != nil {
+		if err := check(in.DB.View, old, next); err != nil {
 			next, errs = old, append(errs, winner.Finding(fmt.Errorf("spec: %w", err)))
 		}
 		return next, errors.Join(errs...)
@@ -102,6 +109,8 @@ func wantedOf(in source.Input, mayDelete MayDelete, k *source.Kind, key string, 
 	}
 	return nil, errors.Join(errs...)
 }
+
+type addressCheck func(db state.View, old, next model.Object) error
 
 // checkAddresses refuses a new address of an ONOS-style object that has a rival.
 func checkAddresses(db state.View, old, next model.Object) error {

@@ -107,6 +107,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 	mayKeep := t.mayKeep(namespace, old.NetworkName)
 	if next.RouterName == "" {
 		if holder != nil {
+			r.waitForHolder(Key{model.KindFloatingIP, id}, holder)
 			r.fail(model.CodeConflict, "%s has the floating IP %s (%s) already, and can have only one", holder.FixedIP, holder.ID, holder.FloatingIP)
 		} else if len(targets) > 0 {
 			r.fail(model.CodeWaiting, "a Router with an external address to attach Network %s", targets[0].network)

@@ -89,7 +89,7 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 			lb.VIP = old.VIP
 			targets = []target{{network: network.ID, address: lb.VIP}}
 		}
-		t.omitTakenPorts(r, o, spec, lb, old)
+		t.omitTakenPorts(r, o, spec, requested, lb, old)
 		// A Service that an earlier release stored is checked only if its annotation says so.
 		lb.CheckedByDefault = old.CheckedByDefault || old.Origin.UID != string(o.UID)
 		if old.Name == "" && o.Allocated.VIP.HasValue() {

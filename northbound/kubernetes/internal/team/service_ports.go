@@ -21,19 +21,24 @@ type sharer struct {
 }
 
 // omitTakenPorts removes the rules whose ports other load balancers have, at an address that the Service has or is about to get.
-func (t Translator) omitTakenPorts(r *Result, o *Object, spec *ServiceSpec, lb, old *model.LoadBalancer) {
-	sharers := slices.Concat(t.vipSharers(lb, old), t.externalSharers(r, o, spec, lb))
-	requested := len(lb.Rules)
+func (t Translator) omitTakenPorts(r *Result, o *Object, spec *ServiceSpec, requested netip.Addr, lb, old *model.LoadBalancer) {
+	vip := lb.VIP
+	if t.Swapping && r.Internal && requested.IsValid() { // another one gets its present VIP
+		vip = requested
+	}
+	sharers := slices.Concat(t.vipSharers(vip, lb, old), t.externalSharers(r, o, spec, requested, lb))
+	listed := len(lb.Rules)
 	lb.Rules = slices.DeleteFunc(slices.Clone(lb.Rules), func(rule model.LoadBalancerRule) bool {
 		i := slices.IndexFunc(sharers, func(s sharer) bool { return hasPort(s.LoadBalancer, rule) && (!s.yields || !hasPort(old, rule)) })
 		if i < 0 {
 			return false
 		}
 		holder := sharers[i].LoadBalancer
+		r.waitForHolder(Key{model.KindLoadBalancer, lb.Name}, holder)
 		r.Warnings.Add(diagnosis.NotServed, "%s port %d is not served: %s has it at the same address", rule.Protocol, *rule.PortRangeMin, sharerName(holder))
 		return true
 	})
-	if requested > 0 && len(lb.Rules) == 0 {
+	if listed > 0 && len(lb.Rules) == 0 {
 		r.fail(model.CodeConflict, "all its ports are in use")
 	}
 }
@@ -55,8 +60,8 @@ func hasPort(lb *model.LoadBalancer, rule model.LoadBalancerRule) bool {
 }
 
 // vipSharers returns the other load balancers with the VIP of a Service. Only REST and ONOS's kinds can write one.
-func (t Translator) vipSharers(lb, old *model.LoadBalancer) (out []sharer) {
-	for _, other := range t.balancersAt(lb.VIP, lb.NetworkID) {
+func (t Translator) vipSharers(vip netip.Addr, lb, old *model.LoadBalancer) (out []sharer) {
+	for _, other := range t.balancersAt(vip, lb.NetworkID) {
 		if other.Name != lb.Name {
 			out = append(out, sharer{other, model.Older(old, other)})
 		}
@@ -65,7 +70,7 @@ func (t Translator) vipSharers(lb, old *model.LoadBalancer) (out []sharer) {
 }
 
 // externalSharers returns the load balancers of the floating IPs that share an address with one of the Service, or will.
-func (t Translator) externalSharers(r *Result, o *Object, spec *ServiceSpec, lb *model.LoadBalancer) (out []sharer) {
+func (t Translator) externalSharers(r *Result, o *Object, spec *ServiceSpec, requested netip.Addr, lb *model.LoadBalancer) (out []sharer) {
 	id := defaults.ServiceAddressID(o.ID())
 	var frontends []*model.FloatingIP
 	own := stored[*model.FloatingIP](t.DB, id)
@@ -77,6 +82,9 @@ func (t Translator) externalSharers(r *Result, o *Object, spec *ServiceSpec, lb 
 		if spec.ShareKey != "" && r.HasFloatingIP() {
 			next := &model.FloatingIP{ID: id, RouterName: router.Name, NetworkName: externalOf(router), ShareAddress: true, ShareKey: spec.ShareKey}
 			next.FloatingIP = t.sharedAddress(next, next)
+			if requested.IsValid() && requested == router.SNATIP() {
+				next.FloatingIP = requested
+			}
 			frontends = append(frontends, next)
 		}
 	}

@@ -50,6 +50,8 @@ type Plan struct {
 	Lost []Lost
 	// Responses are for the plugins that wait for the addresses of a pod.
 	Responses []Response
+	// Waiting are the stored ports whose interfaces ask for values that other objects have.
+	Waiting []model.Object
 	// Exists says that there is a VM or a port.
 	Exists bool
 }
@@ -223,6 +225,9 @@ func (p *planner) unplug(ports []*model.Port) {
 // update plans the port of an interface.
 func (p *planner) update(r *request) {
 	next, refusal := r.decide()
+	if r.old != nil && !p.task.Restore && len(r.holders(next)) > 0 {
+		p.Waiting = append(p.Waiting, r.old)
+	}
 	r.noteRenumbering(next)
 	failure := p.add(toUpdate, Write{Old: r.old, New: next, Lost: r.lost})
 	switch {

@@ -46,6 +46,8 @@ type request struct {
 	// notes say what the VM asks for and does not get, although it has a port.
 	notes []error
 	lost  []Lost
+	// refused says that it does not get the MAC or the address that it asks for.
+	refused bool
 }
 
 // newRequest resolves an interface of a VM. old is its stored port, or nil.
@@ -105,6 +107,7 @@ func (r *request) decide() (*model.Port, error) {
 	}
 	switch ok, inherited, err := r.claimMAC(); {
 	case !ok:
+		r.refused = true
 		return r.old, err
 	case inherited != nil && r.old != nil:
 		return nil, nil // its own port makes way first
@@ -151,16 +154,24 @@ func (r *request) decide() (*model.Port, error) {
 func noPort(why error) error { return fmt.Errorf("%w, so the interface has no port", why) }
 
 // settleAddress checks the address of a port. If that is refused, a running VM keeps the one that it has.
+// So does a stopped one until it starts, because the holder may be about to ask for that in exchange.
 func (r *request) settleAddress(next *model.Port) error {
 	err := r.checkAddress(next)
 	if err == nil {
 		err = r.checkReserved(r.in.DB.View, next)
 	}
+	r.refused = err != nil
 	current := r.current()
-	if err == nil || current == nil || !current.IP.IsValid() || current.IP == next.IP || !r.vm.VM.Running {
+	switch {
+	case err == nil || current == nil || !current.IP.IsValid() || current.IP == next.IP:
+		return err
+	case !r.vm.IsStarted():
+		r.warn(diagnosis.RequestRefused, "%v; unless that changes, the interface has no port after the next start", err)
+	case r.vm.VM.Running && r.vm.VM.Phase == source.PhaseRunning:
+		r.warn(diagnosis.RequestRefused, "%v; the running instance keeps %s", err, current.IP)
+	default:
 		return err
 	}
-	r.warn(diagnosis.RequestRefused, "%v; the running instance keeps %s", err, current.IP)
 	next.IP = current.IP
 	next.IPGiven = current.IPGiven
 	return nil
