@@ -262,6 +262,18 @@ func TestStoredDuplicatesMayMoveToAnotherWire(t *testing.T) {
 	f.commitAll(subnet("far", "lan", "192.0.2"))
 }
 
+func TestATeamsRouterTakesTheGatewayAddressOnlyFromAVMThatTheControllerWarns(t *testing.T) {
+	t.Parallel()
+	f := open(t, config(t))
+	r := edited(routerOf("team/r", "", "", "free"), func(r *model.Router) { r.Origin.Kind = "Router.kvnet.io" })
+	for origin, refused := range map[string]bool{"": true, "VirtualMachine": false} {
+		f.reset(true, append(site(), edited(portAt(1, "free", "10.9.0.1"), func(p *model.Port) { p.Origin.Kind = origin }))...)
+		if _, err := f.Create(ctx(t), r); errors.As(err, new(*TakenError)) != refused {
+			t.Errorf("beside a port from %q: %v", origin, err)
+		}
+	}
+}
+
 func TestARouterAndItsFloatingIPsAreDeletedTogether(t *testing.T) {
 	t.Parallel()
 	f := open(t, config(t))

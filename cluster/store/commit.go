@@ -71,21 +71,10 @@ func (s *Store) write(ctx context.Context, t *Term, changes ...Change) ([]model.
 		revision, err := s.revision(ctx)
 		return nil, revision, err
 	}
-	changes = slices.Clone(changes)
-	for i, c := range changes {
-		if c.Old == nil && c.New == nil {
-			return nil, 0, errEmptyWrite
-		}
-		if t == nil && !c.Allocate {
-			s.awaitHoldDowns(ctx, s.newClaimants(c.Write)...)
-		}
-		if c.allocates() {
-			changes[i].Allocation = s.awaitChoice(ctx, c.Allocation, func(db state.View, a Allocation) (model.Object, error) {
-				c.Allocation = a
-				return c.completed(db, t, func(w Write) (model.Object, error) { return complete(db, w, a) })
-			})
-		}
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Old == nil && c.New == nil }) {
+		return nil, 0, errEmptyWrite
 	}
+	changes = s.awaitHeldDownValues(ctx, t, slices.Clone(changes))
 	for attempt, caughtUp := 0, false; ; attempt++ {
 		p := s.newPlan()
 		stored, err := s.planChanges(ctx, p, t, slices.Clone(changes))
@@ -112,6 +101,29 @@ func (s *Store) write(ctx context.Context, t *Term, changes ...Change) ([]model.
 			return nil, 0, fmt.Errorf("%w; retried until the deadline", err)
 		}
 	}
+}
+
+// awaitHeldDownValues gives the hold-downs against the changes time to end, and returns the changes to go on with.
+func (s *Store) awaitHeldDownValues(ctx context.Context, t *Term, changes []Change) []Change {
+	if deadline, ok := ctx.Deadline(); ok && len(changes) > 1 { // their waits must leave time for the transaction
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	for i, c := range changes {
+		if t == nil && !c.Allocate {
+			if claimants := s.newClaimants(c.Write); len(claimants) > 0 {
+				s.awaitHoldDowns(ctx, claimants...)
+			}
+		}
+		if c.allocates() {
+			changes[i].Allocation = s.awaitChoice(ctx, c.Allocation, func(db state.View, a Allocation) (model.Object, error) {
+				c.Allocation = a
+				return c.completed(db, t, func(w Write) (model.Object, error) { return complete(db, w, a) })
+			})
+		}
+	}
+	return changes
 }
 
 // dependsOnTables reports whether later tables may give another result than err.

@@ -151,8 +151,12 @@ func (c comparison) compare(o affected) error {
 	if o.old == nil { // a port may take the place of another, with its duplicates
 		former = held.By(c.before, replaced(cause.Write, writesOf(c.changes)))
 	}
-	gained := slices.DeleteFunc(slices.Clone(has), func(h held.Holding) bool { return slices.Contains(had, h) })
-	for _, h := range gained {
+	var gained []held.Holding
+	for _, h := range has {
+		if slices.Contains(had, h) {
+			continue
+		}
+		gained = append(gained, h)
 		checked := cause.checks(h, o.written)
 		if checked || cause.Allocate && o.written && (h.Kind == held.Segment || h.Kind == held.Prefix || h.Kind == held.MAC) {
 			c.watchRivals(h, cause)
@@ -207,7 +211,12 @@ func (c Change) checks(h held.Holding, own bool) bool {
 	return c.isStrict() || own && !h.Derived
 }
 
-// tolerates reports whether one of ONOS's kinds may have a duplicate, as decide.AddressRival says.
+// tolerates reports whether a change from Kubernetes may have a duplicate within one network. ONOS's kinds may, as decide.AddressRival
+// says. So may a gateway address, because the controller then gives its rival another address, or warns it.
 func (c Change) tolerates(db state.View, d held.Duplicate) bool {
-	return isONOSKind(c.New) && d.Network == d.Rival.Network && d.Rival.Role != ipam.Port && !isTeams(db.Get(d.Rival.Holder.Kind, d.Rival.Holder.Key))
+	if d.Network != d.Rival.Network || model.OriginOf(c.New) == (model.Origin{}) {
+		return false
+	}
+	rival := db.Get(d.Rival.Holder.Kind, d.Rival.Holder.Key)
+	return d.Answered && model.OriginOf(rival) != model.Origin{} || isONOSKind(c.New) && d.Rival.Role != ipam.Port && !isTeams(rival)
 }

@@ -73,7 +73,7 @@ func sameValue(a, b Holding) bool {
 
 // excludes reports whether another holding keeps an object from gaining h.
 func excludes(db state.View, h, other Holding) bool {
-	if h.Holder == other.Holder || !sameValue(h, other) || h.Shared() && h.group == other.group {
+	if h.Holder == other.Holder || !sameValue(h, other) || h.group != "" && h.group == other.group {
 		return false
 	}
 	switch h.Kind {

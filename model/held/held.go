@@ -62,9 +62,6 @@ type Holding struct {
 	subnet      subnet // of a VLAN
 }
 
-// Shared reports whether the holding may share its value with those of other objects on purpose.
-func (h Holding) Shared() bool { return h.group != "" }
-
 // wire is what decides with which other networks a network shares its addresses. It is zero for a tunnel network.
 type wire struct {
 	physical bool
@@ -104,12 +101,12 @@ func By(db state.View, o model.Object) []Holding {
 	if o == nil {
 		return nil
 	}
-	out := make([]Holding, 0, 4)
+	var out []Holding
 	switch o := o.(type) {
 	case *model.Network:
 		out = byNetwork(o)
 	case *model.Port:
-		out = byPort(db, o, out)
+		out = byPort(db, o)
 	case *model.Router:
 		out = byRouter(db, o)
 	case *model.FloatingIP:
@@ -117,11 +114,12 @@ func By(db state.View, o model.Object) []Holding {
 	case *model.LoadBalancer:
 		out = byLoadBalancer(db, o)
 	case *model.Node:
-		out = addresses(db, o, "", out)
+		out = addresses(db, o, "", nil)
 	}
+	holder := model.RefOf(o)
 	for i := range out {
 		h := &out[i]
-		h.Holder = model.RefOf(o)
+		h.Holder = holder
 		if n, ok := o.(*model.Network); ok {
 			h.wire = wireOf(n)
 		} else if h.Network != "" {
@@ -180,7 +178,8 @@ func gateways(n *model.Network, answerer string, out []Holding, ips ...netip.Add
 	return out
 }
 
-func byPort(db state.View, p *model.Port, out []Holding) []Holding {
+func byPort(db state.View, p *model.Port) []Holding {
+	out := make([]Holding, 0, 2) // its MAC and its address
 	out = append(out, Holding{Kind: MAC, Network: p.NetworkID, MAC: p.MAC, Role: ipam.Port, Field: "macAddress"})
 	for _, mac := range p.AllowedMACs {
 		out = append(out, Holding{

@@ -19,7 +19,7 @@ type stagingStore struct {
 
 func (s *stagingStore) keys() (keys []string) {
 	for _, c := range s.changes {
-		keys = append(keys, c.Event(0).Key)
+		keys = append(keys, c.Ref().Key)
 	}
 	return keys
 }

@@ -44,6 +44,9 @@ func (s *Server) transaction(c *gin.Context) error {
 	if len(requests) > api.MaxTransactionRequests {
 		return badRequest("requests has %d elements, but the limit is %d", len(requests), api.MaxTransactionRequests)
 	}
+	if isConditional(c) {
+		return badRequest("If-Match is about one object: give it as ifMatch of a request")
+	}
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
