@@ -10,6 +10,7 @@ import (
 	"kvnet/internal/document"
 	"kvnet/internal/spelling"
 	"kvnet/model"
+	"kvnet/model/relation"
 	"kvnet/northbound/api"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/client"
@@ -97,11 +98,21 @@ func checkFirewallField(object *document.Node, member document.Field, path strin
 func withoutPlannedPorts(warnings []string, later []change) []string {
 	for _, c := range later {
 		if c.kind == ports && c.result == created && len(warnings) > 0 {
-			missing := lint.Absent(lint.Reference{Field: "ports", Kind: model.KindPort, Key: c.key}).Strings()
+			missing := lint.Absent(relation.Reference{Field: "ports", Kind: model.KindPort, Key: c.key}).Strings()
 			warnings = slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(missing, w) })
 		}
 	}
 	return warnings
+}
+
+// withoutDeletedPolicy drops the warning that a deletion affects a policy which the command deletes too. Policies go after
+// their ports, so that no port is ever without them.
+func withoutDeletedPolicy(warnings []string, deletedToo map[objectID]bool) []string {
+	return slices.DeleteFunc(warnings, func(w string) bool {
+		rest, ok := strings.CutPrefix(w, "this affects firewall policy ")
+		name, _, _ := strings.Cut(rest, ": ")
+		return ok && deletedToo[objectID{firewallPolicies, name}]
+	})
 }
 
 // firewallRows is the table of a port's policies in describe.

@@ -24,16 +24,28 @@ func (k *Kind) Namespaced() bool {
 func (r row) namespace() string {
 	switch v := r.value.(type) {
 	case api.Port:
-		return portNamespace(v)
+		return namespaceOf(nil, &v)
 	case address:
 		return defaults.Namespace(v.Network)
 	case api.PastEvent:
 		if v.Kind != model.KindPort {
 			return cmp.Or(defaults.Namespace(v.Key), r.inherited)
 		}
-		return portNamespace(objectOf[api.Port](v))
+		return namespaceOf(nil, new(objectOf[api.Port](v)))
 	}
 	return cmp.Or(defaults.Namespace(r.key), r.inherited)
+}
+
+// namespaceOf is defaults.NamespaceOf for an object of a file or a response, which may be nil. Only a floating IP needs db.
+func namespaceOf(db defaults.Objects, body any) string {
+	if body == nil {
+		return ""
+	}
+	o := modelOf(body)
+	if p, ok := body.(*api.Port); ok {
+		model.SetOrigin(o, model.Origin{Namespace: text(p.VMNamespace)})
+	}
+	return defaults.NamespaceOf(db, o)
 }
 
 // objectOf returns the object that an event is about.
@@ -117,10 +129,6 @@ func firstNames(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-func portNamespace(p api.Port) string {
-	return cmp.Or(text(p.VMNamespace), defaults.Namespace(text(p.NetworkID)))
-}
-
 // inNamespace returns the rows of the session's namespace. They also get their names without it as aliases.
 func (s Session) inNamespace(k *Kind, rows []row) []row {
 	if s.Namespace == "" || !k.Namespaced() {
@@ -131,6 +139,9 @@ func (s Session) inNamespace(k *Kind, rows []row) []row {
 		if name, ok := strings.CutPrefix(r.key, s.Namespace+"/"); ok {
 			rows[i].aliases = slices.Concat([]string{name}, r.aliases)
 			rows[i].local = name
+		}
+		if p, ok := r.value.(api.Port); ok && defaults.Namespace(text(p.VMName)) == s.Namespace {
+			rows[i].aliases = append(rows[i].aliases, strings.TrimPrefix(text(p.VMName), s.Namespace+"/"))
 		}
 	}
 	return rows

@@ -87,7 +87,7 @@ func (p *planner) checkScope(changes []change) error {
 	}
 	others := map[string]bool{}
 	for _, c := range changes {
-		if namespace := p.objectNamespace(c.after); namespace == p.namespace {
+		if namespace := namespaceOf(p, c.after); namespace == p.namespace {
 			return nil
 		} else if namespace != "" {
 			others[printable(model.Shown(namespace))] = true

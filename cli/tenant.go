@@ -66,7 +66,7 @@ func (p *planner) checkNamespace(c change) error {
 	if p.namespace == "" || c.result == unchanged {
 		return nil
 	}
-	for _, namespace := range []string{p.stored.objectNamespace(c.before), p.objectNamespace(c.after)} {
+	for _, namespace := range []string{namespaceOf(p.stored, c.before), namespaceOf(p, c.after)} {
 		// The ports of all tenants may be in a provider network.
 		shared := namespace == "" || namespace == model.ProviderScope && c.kind == ports
 		if !shared && namespace != p.namespace {
@@ -75,17 +75,6 @@ func (p *planner) checkNamespace(c change) error {
 		}
 	}
 	return nil
-}
-
-// objectNamespace returns the namespace of an object, which may be nil. The caller checks x.err afterwards.
-func (x *catalog) objectNamespace(o any) string {
-	switch o := o.(type) {
-	case nil:
-		return ""
-	case *api.Port:
-		return portNamespace(*o)
-	}
-	return defaults.NamespaceOf(x, modelOf(o))
 }
 
 func (p *planner) checkTenant(c change) error {

@@ -52,7 +52,7 @@ func (s Session) carryOut(ctx context.Context, changes []change, verb string) er
 		if c.kind == firewallPolicies {
 			warnings = withoutPlannedPorts(warnings, changes[i:])
 		}
-		warnings = c.withFinalPeerings(warnings)
+		warnings = withoutDeletedPolicy(c.withFinalPeerings(warnings), c.deletedToo)
 		progress.clear()
 		if err := s.report(c.object, c.result, warnings); err != nil {
 			return err

@@ -14,17 +14,11 @@ import (
 type AddressPool struct{ pool ipam.Pool }
 
 // AddressPoolOf is the pool of a network. No address is free that has a holder in the network, or in
-// another one of its address space, or that is one of the network's DNS servers.
+// another one of its address space. Nor is one that an object names there, because its next holder would get that
+// object's traffic.
 func AddressPoolOf(db state.View, n *model.Network) AddressPool {
 	p := AddressPool{db.FreeIn(n, emptyPool(n))}
 	p.Use(n.GatewayIP) // n need not be stored
-	return p.without(n.DNSes)
-}
-
-func (p AddressPool) without(addresses []netip.Addr) AddressPool {
-	for _, ip := range addresses {
-		p.Use(ip)
-	}
 	return p
 }
 
@@ -34,7 +28,7 @@ func FloatingPoolOf(db state.View, n *model.Network) AddressPool {
 		return AddressPoolOf(db, n)
 	}
 	everywhere := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
-	return AddressPool{db.FreeIn(n, ipam.NewPool(everywhere, n.FloatingPool.Start, n.FloatingPool.End))}.without(n.DNSes)
+	return AddressPool{db.FreeIn(n, ipam.NewPool(everywhere, n.FloatingPool.Start, n.FloatingPool.End))}
 }
 
 // emptyPool is the pool of a network in which nobody has an address. The rules serve only IPv4.

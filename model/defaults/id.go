@@ -48,9 +48,12 @@ func Namespace(id string) string {
 	return ""
 }
 
-// VMPath returns namespace/name for the VM of a port, or the name alone. A VM without a namespace of its own,
-// as in a file, is in that of its network.
+// VMPath returns namespace/name for the VM of a port, or the name alone. A VM without a namespace of its own
+// is in that of its network.
 func VMPath(namespace, name, network string) string {
+	if namespace == "" && Namespace(name) != "" {
+		return name
+	}
 	if namespace = cmp.Or(namespace, Namespace(network)); namespace == "" {
 		return name
 	}

@@ -14,13 +14,14 @@ type Objects interface {
 	Router(name string) *model.Router
 }
 
-// NamespaceOf returns the namespace that commands put an object in, or "". A floating IP whose id has none is in that of its
-// router, and such a load balancer in that of its network. A router inherits none, because tenants may share it.
+// NamespaceOf returns the namespace of an object, or "". A port is in that of its VM. Without one of its own, a port or
+// load balancer is in that of its network, and a floating IP in that of its router. A router inherits none, because tenants
+// may share it.
 func NamespaceOf(db Objects, o model.Object) string {
 	inherits := !strings.Contains(o.Key(), "/")
 	switch o := o.(type) {
 	case *model.Port:
-		return cmp.Or(o.Origin.Namespace, Namespace(o.NetworkID))
+		return cmp.Or(o.Origin.Namespace, Namespace(o.VMName), Namespace(o.NetworkID))
 	case *model.LoadBalancer:
 		if inherits {
 			return Namespace(o.NetworkID)

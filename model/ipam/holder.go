@@ -20,6 +20,7 @@ const (
 	Gateway              // the gateway address of a network
 	NextHop              // the upstream router of a router
 	Node                 // the management or data address of a node
+	Named                // an address that an object sends traffic to, and does not hold; it conflicts with nothing
 )
 
 // Underlay is the network of the holders with the role Node. No stored network can have this name. It is part
@@ -37,6 +38,7 @@ func (r Role) String() string {
 		Gateway:  "reserved for a gateway",
 		NextHop:  "reserved for the next hop of a router",
 		Node:     "the address of a node",
+		Named:    "named by an object",
 	}[r]
 }
 

@@ -115,6 +115,19 @@ func HoldersIn(x *Index, network string) iter.Seq[Holder] {
 	}
 }
 
+// HoldersInRange returns the holders of a range's addresses in a network, by address.
+//
+//go:noinline
+func HoldersInRange(x *Index, network string, r netipx.IPRange) (out []Holder) {
+	for h := range treesOf(x).holders.Ascend(Holder{Network: network, Addr: r.From()}) {
+		if h.Network != network || !r.Contains(h.Addr) {
+			break
+		}
+		out = append(out, h)
+	}
+	return out
+}
+
 // NetworksAt returns the networks in which an address has a holder with a role up to last, ascending.
 func NetworksAt(x *Index, ip netip.Addr, last Role) (ids []string) {
 	for h := range treesOf(x).byAddress.Ascend(Holder{Addr: ip}) {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/bits"
 	"net/netip"
+	"slices"
 
 	"go4.org/netipx"
 
@@ -29,8 +30,10 @@ func Hosts(p netip.Prefix) netipx.IPRange {
 type Pool struct {
 	span  netipx.IPRange // as configured, within the prefix; it decides where a search starts
 	hosts netipx.IPRange // the part of span that can be allocated
-	index *Index
-	space []string
+	// prefix6 is set by WithIPv6.
+	prefix6 netip.Prefix
+	index   *Index
+	space   []string
 	// excluded has the bitmaps of further addresses that are not free, by the base of their block.
 	excluded map[netip.Addr]uint64
 }
@@ -64,6 +67,37 @@ func (p Pool) In(x *Index, space []string) Pool {
 	return p
 }
 
+// WithIPv6 returns an IPv4 pool in which an address is free only if it is also free as the last 32 bits of a prefix, which
+// may be invalid.
+func (p Pool) WithIPv6(prefix netip.Prefix) Pool {
+	p.prefix6 = prefix
+	return p
+}
+
+// forms returns an address of the pool, followed by its IPv6 form if it has one.
+func (p Pool) forms(ip netip.Addr) []netip.Addr {
+	if !p.prefix6.IsValid() || !ip.Is4() {
+		return []netip.Addr{ip}
+	}
+	hi, _ := halves(p.prefix6.Addr())
+	_, lo := halves(ip)
+	return []netip.Addr{ip, join(hi, lo&math.MaxUint32, false)}
+}
+
+// ranges returns the pool's Range in each of its forms.
+func (p Pool) ranges() (out []netipx.IPRange) {
+	last := p.forms(p.hosts.To())
+	for i, first := range p.forms(p.hosts.From()) {
+		out = append(out, netipx.IPRangeFrom(first, last[i]))
+	}
+	return out
+}
+
+// IsUsedIn reports whether an address of the pool has a holder in a network.
+func (p Pool) IsUsedIn(x *Index, network string) bool {
+	return slices.ContainsFunc(p.ranges(), func(r netipx.IPRange) bool { return x.Uses(network, r) })
+}
+
 // Range returns the addresses that the pool can allocate, free or not. It is invalid if there are none.
 func (p Pool) Range() netipx.IPRange { return p.hosts }
 
@@ -89,13 +123,20 @@ func (p Pool) Free() uint64 {
 		return 0
 	}
 	used := maps.Clone(p.excluded)
-	first, _ := split(p.hosts.From())
-	for _, network := range p.space {
-		for b := range treesOf(p.index).blocks.Ascend(block{network: network, base: first}) {
-			if b.network != network || p.hosts.To().Less(b.base) {
-				break
+	start, _ := split(p.hosts.From())
+	for _, r := range p.ranges() {
+		first, _ := split(r.From())
+		for _, network := range p.space {
+			for b := range treesOf(p.index).blocks.Ascend(block{network: network, base: first}) {
+				if b.network != network || r.To().Less(b.base) {
+					break
+				}
+				base := b.base
+				if r != p.hosts { // the IPv6 form
+					base = add(start, count(first, base)-1)
+				}
+				used[base] |= b.used & mask(b.base, r)
 			}
-			used[b.base] |= b.used & mask(b.base, p.hosts)
 		}
 	}
 	free := count(p.hosts.From(), p.hosts.To())
@@ -125,8 +166,10 @@ func (p Pool) firstFree(r netipx.IPRange) (netip.Addr, bool) {
 	last, _ := split(r.To())
 	for base, _ := split(r.From()); ; base = add(base, blockSize) {
 		free := mask(base, r) &^ p.excluded[base]
-		for _, network := range p.space {
-			free &^= treesOf(p.index).blocks.Get(block{network: network, base: base}).used
+		for _, form := range p.forms(base) {
+			for _, network := range p.space {
+				free &^= treesOf(p.index).blocks.Get(block{network: network, base: form}).used
+			}
 		}
 		if free != 0 {
 			return add(base, uint64(bits.TrailingZeros64(free))), true

@@ -5,8 +5,11 @@ import (
 	"net/netip"
 	"slices"
 
+	"go4.org/netipx"
+
 	"kvnet/model"
 	"kvnet/model/ipam"
+	"kvnet/model/relation"
 )
 
 // This file feeds the address index, and answers from it who holds an address.
@@ -110,6 +113,8 @@ func addressChanges(before, after View, changes ...model.Change) (released, adde
 			continue
 		}
 		compare(c.Kind, c.Key)
+		was, is := Changed(namedAddresses(before.Get(c.Kind, c.Key)), namedAddresses(after.Get(c.Kind, c.Key)))
+		released, added = append(released, was...), append(added, is...)
 		if old, next := model.OldNew[*model.Router](c); externalOf(old) != externalOf(next) {
 			for f := range after.FloatingIPsByRouter(c.Key) {
 				compare(f.Kind(), f.ID)
@@ -128,6 +133,10 @@ var (
 // touchAddresses tells a graph of the reads of the index that a change may have altered.
 func (g *graph) touchAddresses(c model.Change) {
 	for _, h := range slices.Concat(addressChanges(g.previous, g.view, c)) {
+		if h.Role == ipam.Named {
+			g.changed(holderReads, h.Network)
+			continue
+		}
 		for _, network := range []string{h.Network, ""} {
 			g.changed(holderReads, network)
 			g.changed(holderReads, addressKey(network, h.Addr))
@@ -189,13 +198,41 @@ func (v View) AddressConflicts(h ipam.Holder) iter.Seq[ipam.Holder] {
 // HolderObject returns the object of a holder, or nil if it is not stored.
 func (v View) HolderObject(h ipam.Holder) model.Object { return v.Get(addressKinds[h.Role], h.Key) }
 
-// FreeIn returns a pool of a network without the addresses that have a holder in its address space.
+// FreeIn returns a pool of a network without the addresses that an object holds or names in its address space. An address
+// is also left out if that is true of the IPv6 address which would follow from it.
 func (v View) FreeIn(n *model.Network, pool ipam.Pool) ipam.Pool {
-	space := v.AddressSpace(n, func(other *model.Network) bool { return v.addresses.Uses(other.ID, pool.Range()) })
-	v.record.read(holderReads, n.ID)
+	pool = pool.WithIPv6(n.CIDR6)
+	used := func(networks ...string) bool {
+		return slices.ContainsFunc(networks, func(network string) bool { return pool.IsUsedIn(v.addresses, network) })
+	}
+	var space []string
+	for _, id := range v.AddressSpace(n, func(other *model.Network) bool { return used(v.withScopes(other, pool)...) }) {
+		other := n // which need not be stored
+		if id != n.ID {
+			other = v.Network(id)
+		}
+		space = append(space, v.withScopes(other, pool)...)
+	}
 	if isPhysical(n) {
 		v.record.read(holderReads, "")
 		space = append(space, ipam.Underlay)
 	}
-	return pool.In(v.addresses, space)
+	return pool.In(v.addresses, slices.DeleteFunc(space, func(network string) bool { return !used(network) }))
+}
+
+// withScopes returns the networks under which the index has the held and the named addresses of a network. Outside its prefix
+// only its own servers count. Otherwise a tenant's next hops could use up the pools of its external network's wire.
+func (v View) withScopes(n *model.Network, pool ipam.Pool) []string {
+	scopes := []relation.Scope{{Reach: relation.RoutedFrom, Key: n.ID}}
+	if pool.Range().Overlaps(netipx.RangeOfPrefix(n.Prefix())) {
+		scopes = relation.ScopesOf(v, n.ID)
+	}
+	networks := []string{n.ID}
+	for _, scope := range scopes {
+		networks = append(networks, scopeNetwork(scope))
+	}
+	for _, network := range networks {
+		v.record.read(holderReads, network)
+	}
+	return networks
 }

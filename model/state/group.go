@@ -51,7 +51,7 @@ func (v View) NetworksByDevice(d model.DPID) []string {
 	v.record.read(portByPlace.groups, device)
 	v.record.read(portStatusByPlace.groups, device)
 	ids := map[string]bool{}
-	for p := range t.ports.List(reading(v.txn), portByDevice.Query(device)) {
+	for p := range t.ports.List(reading(v.txn), portByReference.Query(referenceKey(model.KindSwitch, device))) {
 		ids[p.NetworkID] = true
 	}
 	for s := range t.portStatuses.List(reading(v.txn), portStatusByDevice.Query(device)) {

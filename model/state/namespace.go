@@ -13,33 +13,30 @@ import (
 // or router begins with the namespace and a slash, and the floating IPs of a router with such a network.
 func (s Snapshot) NamespaceCandidates(kind model.Kind, namespace string) (found []model.Object) {
 	t, txn, prefix := typed(s.t), reading(s.txn), namespace+"/"
+	inNetwork, ofRouter := referenceKey(model.KindNetwork, prefix), referenceKey(model.KindRouter, prefix)
 	switch kind {
 	case model.KindNetwork:
-		found = withPrefix(txn, t.networks, prefix, t.networks.primary)
+		found = withPrefix(txn, t.networks, t.networks.primary.Query(prefix))
 	case model.KindSecurityGroup:
-		found = withPrefix(txn, t.securityGroups, prefix, t.securityGroups.primary)
+		found = withPrefix(txn, t.securityGroups, t.securityGroups.primary.Query(prefix))
 	case model.KindRouter:
-		found = withPrefix(txn, t.routers, prefix, t.routers.primary)
+		found = withPrefix(txn, t.routers, t.routers.primary.Query(prefix))
 	case model.KindPort:
-		found = withPrefix(txn, t.ports, prefix, portByQualifiedVM.Index, portByNetwork.Index)
+		found = withPrefix(txn, t.ports, portByQualifiedVM.Query(prefix), portByReference.Query(inNetwork))
 	case model.KindLoadBalancer:
-		found = withPrefix(txn, t.loadBalancers, prefix, t.loadBalancers.primary, loadBalancerByNetwork.Index)
+		found = withPrefix(txn, t.loadBalancers, t.loadBalancers.primary.Query(prefix), loadBalancerByReference.Query(inNetwork))
 	case model.KindFloatingIP:
-		found = withPrefix(txn, t.floatingIPs, prefix, t.floatingIPs.primary, floatingIPByRouter.Index)
-		for _, r := range sortedByKey(withPrefix(txn, t.routers, prefix, routerByInternal.Index)) {
-			for f := range s.FloatingIPsByRouter(r.Key()) {
-				found = append(found, f)
-			}
+		found = withPrefix(txn, t.floatingIPs, t.floatingIPs.primary.Query(prefix), floatingIPByReference.Query(ofRouter))
+		for _, r := range sortedByKey(withPrefix(txn, t.routers, routerByInternal.Query(prefix))) {
+			found = appendObjects(found, s.FloatingIPsByRouter(r.Key()))
 		}
 	}
 	return sortedByKey(found)
 }
 
-func withPrefix[T model.Object](txn statedb.ReadTxn, t table[T], prefix string, indexes ...statedb.Index[T, string]) (found []model.Object) {
-	for _, index := range indexes {
-		for o := range t.Prefix(txn, index.Query(prefix)) {
-			found = append(found, o)
-		}
+func withPrefix[T model.Object](txn statedb.ReadTxn, t table[T], prefixes ...statedb.Query[T]) (found []model.Object) {
+	for _, prefix := range prefixes {
+		found = appendObjects(found, statedb.ToSeq(t.Prefix(txn, prefix)))
 	}
 	return found
 }

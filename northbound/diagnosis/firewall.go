@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api/lint"
 )
@@ -20,18 +21,13 @@ func denyWithoutPortSecurity(db state.Snapshot, p *model.FirewallPolicy) lint.Fi
 	return nil
 }
 
-// missingTargets warns of what a policy is meant to select, and does not.
-func missingTargets(db state.Snapshot, p *model.FirewallPolicy) (out lint.Findings) {
-	for _, id := range p.Networks {
-		if db.Network(id) == nil {
-			out = append(out, lint.Absent(lint.Reference{Field: "networks", Kind: model.KindNetwork, Key: id})...)
-		} else if exists(db.RoutersByExternal(id)) && !exists(db.PortsByNetwork(id)) {
-			out.Add("{networks} has %s, an external network, which selects no VM: name the VMs' own networks, and write peers as {remoteIpPrefix}", model.Shown(id))
-		}
-	}
-	for _, mac := range p.Ports {
-		if db.Port(mac) == nil {
-			out = append(out, lint.Absent(lint.Reference{Field: "ports", Kind: model.KindPort, Key: mac.String()})...)
+// idleSelectors warns of what a policy is meant to select, and does not.
+func idleSelectors(db state.Snapshot, p *model.FirewallPolicy) (out lint.Findings) {
+	for _, r := range relation.Of(p) {
+		if db.Get(r.Kind, r.Key) == nil {
+			out = append(out, lint.Absent(r)...)
+		} else if r.Kind == model.KindNetwork && exists(db.RoutersByExternal(r.Key)) && !exists(db.PortsByNetwork(r.Key)) {
+			out.Add("{networks} has %s, an external network, which selects no VM: name the VMs' own networks, and write peers as {remoteIpPrefix}", model.Shown(r.Key))
 		}
 	}
 	if p.NamedByPorts && p.Origin == (model.Origin{}) {

@@ -1,11 +1,11 @@
 package diagnosis
 
 import (
-	"iter"
 	"slices"
 
 	"kvnet/internal/dedup"
 	"kvnet/model"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api/lint"
 )
@@ -53,8 +53,8 @@ func harmed(before, after state.Snapshot, objects []model.Object, reported lint.
 
 // newFindings compares by check and field, because a text may change with a value that it quotes.
 func newFindings(before, after state.Snapshot, o model.Object) lint.Findings {
-	old := before.Get(o.Kind(), o.Key())
-	if old == nil || old.Revisions().Modified != o.Revisions().Modified { // somebody else has written it meanwhile
+	old, now := before.Get(o.Kind(), o.Key()), after.Get(o.Kind(), o.Key())
+	if old == nil || now == nil || old.Revisions().Modified != now.Revisions().Modified { // somebody else has written it meanwhile
 		return nil
 	}
 	found := Findings(after, o, lint.Advisory)
@@ -68,106 +68,20 @@ func newFindings(before, after state.Snapshot, o model.Object) lint.Findings {
 }
 
 // dependents returns the objects whose findings a write may change, some of them twice.
-func dependents(w Write) []model.Object {
-	c := collector{db: w.After}
-	if r, ok := w.New.(*model.Router); ok { // it takes their gateway addresses
-		for _, id := range r.Internal {
-			c.add(model.KindNetwork, id)
-		}
+func dependents(w Write) (out []model.Object) {
+	if w.Old != nil {
+		out = relation.Dependents(w.Before, w.Old)
 	}
-	if policy, ok := w.New.(*model.FirewallPolicy); ok && mayAllowEgress(policy) { // it may lift quarantines
-		for other := range c.db.FirewallPolicies() {
+	if w.New != nil {
+		out = append(out, relation.Dependents(w.After, w.New)...)
+	}
+	// Policies do not use each other, but form one list, in which this one may lift quarantines.
+	if policy, ok := w.New.(*model.FirewallPolicy); ok && mayAllowEgress(policy) {
+		for other := range w.After.FirewallPolicies() {
 			if other.DeniesAllEgress(model.IPv4) {
-				c.objects = append(c.objects, other)
+				out = append(out, other)
 			}
 		}
 	}
-	switch old := w.Old.(type) {
-	case *model.Network:
-		c.usersOfNetwork(old.ID)
-	case *model.Router:
-		collect(&c, c.db.FloatingIPsByRouter(old.Name))
-		for _, id := range old.Internal {
-			collect(&c, c.db.LoadBalancersByNetwork(id))
-		}
-		c.peersOf(old)
-	case *model.Port:
-		c.usersOfPort(old)
-	case *model.LoadBalancer:
-		collect(&c, c.db.FloatingIPsByFixed(old.VIP.String()))
-	case *model.SecurityGroup:
-		collect(&c, c.db.SecurityGroupsByRemote(old.ID))
-		for p := range c.db.PortsByGroup(old.ID) {
-			c.objects = append(c.objects, p)
-			c.usersOfPort(p)
-		}
-	case *model.Node:
-		if n, ok := w.New.(*model.Node); !ok || n.IntegrationBridge != old.IntegrationBridge || !slices.Equal(n.PhysIntfs, old.PhysIntfs) {
-			c.usersOfNode(w.Before, old)
-		}
-	}
-	return c.objects
-}
-
-// collector gathers stored objects.
-type collector struct {
-	db      state.Snapshot
-	objects []model.Object
-}
-
-func collect[T model.Object](c *collector, objects iter.Seq[T]) {
-	for o := range objects {
-		c.objects = append(c.objects, o)
-	}
-}
-
-func (c *collector) add(kind model.Kind, key string) {
-	if o := c.db.Get(kind, key); o != nil {
-		c.objects = append(c.objects, o)
-	}
-}
-
-func (c *collector) peersOf(r *model.Router) {
-	for _, entry := range r.Peerings {
-		c.add(model.KindRouter, entry.Router)
-	}
-}
-
-func (c *collector) usersOfNetwork(id string) {
-	for r := range c.db.RoutersByInternal(id) {
-		c.objects = append(c.objects, r)
-		c.peersOf(r)
-	}
-	for r := range c.db.RoutersByExternal(id) {
-		c.objects = append(c.objects, r)
-		collect(c, c.db.FloatingIPsByRouter(r.Name))
-	}
-	collect(c, c.db.LoadBalancersByNetwork(id))
-	collect(c, c.db.PortsByNetwork(id))
-}
-
-func (c *collector) usersOfPort(p *model.Port) {
-	for _, h := range c.db.AddressesOf(p) {
-		for r := range c.db.RoutersByInternal(h.Network) { // other tenants may have the same address
-			collect(c, c.db.FloatingIPsByTarget(r.Name, h.Addr))
-		}
-		for name := range c.db.LoadBalancersByMember(h.Network, h.Addr) {
-			c.add(model.KindLoadBalancer, name)
-		}
-	}
-}
-
-func (c *collector) usersOfNode(before state.Snapshot, node *model.Node) {
-	for n := range c.db.Networks() {
-		if !n.Type.IsTunnel() {
-			c.objects = append(c.objects, n)
-		}
-	}
-	for name := range before.RoutersByGateway(node.Hostname) {
-		c.add(model.KindRouter, name)
-	}
-	collect(c, c.db.PortsByDevice(node.IntegrationDPID()))
-	for key := range before.PortStatusesByDevice(node.IntegrationDPID()) {
-		c.add(model.KindPort, key)
-	}
+	return out
 }

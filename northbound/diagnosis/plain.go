@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvnet/model"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api/lint"
 )
@@ -77,10 +78,10 @@ func crowdedOut(w Write) lint.Findings {
 
 // plainReferences warns of a router or load balancer that names a plain network.
 func plainReferences(db state.Snapshot, o model.Object) (out lint.Findings) {
-	for _, r := range lint.References(o) {
-		if r.Kind == model.KindNetwork && db.Network(r.Key).IsPlain() {
+	for _, r := range relation.Of(o) {
+		if o.Kind() != model.KindPort && r.Role.Required() && r.Kind == model.KindNetwork && db.Network(r.Key).IsPlain() {
 			found := lint.Found("{%s}: network %s is left out, because it is plain and so has no addresses", r.Field, model.Shown(r.Key))
-			out = append(out, found.CausedBy(model.Ref{Kind: r.Kind, Key: r.Key}, "plain")...)
+			out = append(out, found.CausedBy(r.Ref, "plain")...)
 		}
 	}
 	return out

@@ -130,7 +130,7 @@ var stateChecks = lint.Table{
 
 	// Firewall policies
 	{
-		Name: "MissingPolicyTarget", Severity: lint.Advisory, Field: "networks", Run: lint.For(missingTargets),
+		Name: "MissingPolicyTarget", Severity: lint.Advisory, Field: "networks", Run: lint.For(idleSelectors),
 		Summary:         "A firewall policy selects a network or port that does not exist, or an external network without VMs.",
 		Example:         "firewall-policy/p {priority: 1, action: Deny, networks: [db], rules: [{direction: egress}]}",
 		NotInKubernetes: lint.NoSuchField,

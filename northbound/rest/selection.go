@@ -58,6 +58,7 @@ func (s selection) candidates(kind model.Kind) (found []model.Object) {
 	case kind == model.KindPort && s.names != nil && len(s.addresses) == 0:
 		for name := range s.names {
 			ports = s.appendPorts(ports, name)
+			ports = slices.AppendSeq(ports, s.db.PortsByVM(defaults.ID(s.namespace, name)))
 		}
 	case kind == model.KindPort && s.network != "":
 		ports = slices.Collect(s.db.PortsByNetwork(s.network))

@@ -3,65 +3,28 @@ package lint
 import (
 	"kvnet/model"
 	"kvnet/model/defaults"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 )
 
-// Reference is a field of one object that names another.
-type Reference struct {
-	Field string // as in REST
-	Kind  model.Kind
-	Key   string
-}
-
-// References returns the networks and routers that a router, floating IP or load balancer names.
-func References(o model.Object) (out []Reference) {
-	switch x := o.(type) {
-	case *model.Router:
-		for _, id := range x.Internal {
-			out = append(out, Reference{"internal", model.KindNetwork, id})
-		}
-		if x.External != nil {
-			out = append(out, Reference{"external.network", model.KindNetwork, x.External.NetworkID})
-		}
-	case *model.FloatingIP:
-		out = append(out, Reference{"routerName", model.KindRouter, x.RouterName})
-	case *model.LoadBalancer:
-		out = append(out, Reference{"networkId", model.KindNetwork, x.NetworkID})
-	}
-	return out
-}
-
-// missing warns if the object that a field names does not exist.
-func missing(db state.Snapshot, r Reference) Findings {
-	if db.Get(r.Kind, r.Key) != nil {
-		return nil
-	}
-	return Absent(r)
-}
-
 // Absent returns the finding for a reference to an object that does not exist.
-func Absent(r Reference) Findings {
-	target := model.Ref{Kind: r.Kind, Key: r.Key}
-	return Found("{%s}: there is no %s yet", r.Field, target).CausedBy(target, "")
+func Absent(r relation.Reference) Findings {
+	return Found("{%s}: there is no %s yet", r.Field, r.Ref).CausedBy(r.Ref, "")
 }
 
-func missingReferences(db state.Snapshot, o model.Object) (out Findings) {
-	for _, r := range References(o) {
-		out = append(out, missing(db, r)...)
+// missing warns of the objects that one of a kind requires, and that do not exist.
+func missing[T model.Object](db state.Snapshot, o model.Object) (out Findings) {
+	if _, ok := o.(T); ok {
+		for _, r := range relation.Missing(db, o) {
+			out = append(out, Absent(r)...)
+		}
 	}
 	return out
-}
-
-func missingForPort(db state.Snapshot, p *model.Port) (out Findings) {
-	for _, id := range p.SecurityGroups {
-		out = append(out, missing(db, Reference{"securityGroups", model.KindSecurityGroup, id})...)
-	}
-	return append(out, missing(db, Reference{"networkId", model.KindNetwork, p.NetworkID})...)
 }
 
 // groupsOfOtherNamespaces finds a name that was missed in the copy of another tenant's file.
-func groupsOfOtherNamespaces(p *model.Port) (out Findings) {
-	own := defaults.Namespace(p.NetworkID)
+func groupsOfOtherNamespaces(db state.Snapshot, p *model.Port) (out Findings) {
+	own := defaults.NamespaceOf(db, p)
 	if own == "" || p.Origin != (model.Origin{}) {
 		return nil
 	}
@@ -75,10 +38,8 @@ func groupsOfOtherNamespaces(p *model.Port) (out Findings) {
 }
 
 func missingRemoteGroups(db state.Snapshot, g *model.SecurityGroup) (out Findings) {
-	for _, l := range g.Lists() {
-		if l.Group != "" && l.Group != g.ID && db.SecurityGroup(l.Group) == nil {
-			out.Add("{remoteGroupId}: there is no security group %s yet", model.Shown(l.Group))
-		}
+	for _, r := range relation.Missing(db, g) {
+		out.Add("{%s}: there is no %s yet", r.Field, r.Ref)
 	}
 	return out.At("rules")
 }

@@ -76,13 +76,13 @@ var Checks = Table{
 		NotInKubernetes: "a node's role follows from its fields",
 	},
 	{
-		Name: "MissingPortReference", Severity: Degraded, Field: "securityGroups", Run: For(missingForPort), FindsMissing: true,
+		Name: "MissingPortReference", Severity: Degraded, Field: "securityGroups", Run: missing[*model.Port], FindsMissing: true,
 		Summary:         "A port's network or security group does not exist.",
 		Example:         "port/web {securityGroups: [ssh]}",
 		NotInKubernetes: "the VM waits for the object, with an event of its own",
 	},
 	{
-		Name: "GroupOfOtherNamespace", Severity: Advisory, Field: "securityGroups", Run: single(groupsOfOtherNamespaces),
+		Name: "GroupOfOtherNamespace", Severity: Advisory, Field: "securityGroups", Run: For(groupsOfOtherNamespaces),
 		Summary:         "A port has a security group of another namespace, whose changes then open or close it.",
 		Example:         "network/blue/app {cidr: 10.7.0.0/24, segmentId: 707}; security-group/red/web {}; port/web {networkId: blue/app, ipAddress: 10.7.0.5, securityGroups: [red/web]}",
 		NotInKubernetes: "a team's VM gets only the groups of its own namespace",
@@ -218,7 +218,7 @@ var Checks = Table{
 		NotInKubernetes: Refused,
 	},
 	{
-		Name: "MissingReference", Severity: OnWrite, Field: "internal", Run: missingReferences, FindsMissing: true,
+		Name: "MissingReference", Severity: OnWrite, Field: "internal", Run: Join(missing[*model.Router], missing[*model.LoadBalancer], missing[*model.FloatingIP]), FindsMissing: true,
 		Summary:         "A network or router that the object names does not exist.",
 		Example:         "router/edge {internal: [app, db]}",
 		NotInKubernetes: NoWriter,

@@ -11,6 +11,7 @@ import (
 	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/diagnosis"
@@ -49,7 +50,7 @@ func WithFindings(db state.Snapshot, o model.Object, waits []*model.Problem, fin
 	if p := noEffect(db, o); p != nil {
 		return Result{Blocking: []*model.Problem{p}}
 	}
-	if missing := missingDependencies(db, o); len(missing) > 0 {
+	if missing := append(missingNetworks(db, o), targetProblems(db, o)...); len(missing) > 0 {
 		return Result{Blocking: missing}
 	}
 	if p := missingUplink(db, o); p != nil {
@@ -110,36 +111,33 @@ func noEffect(db state.Snapshot, o model.Object) *model.Problem {
 	return &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(o), Message: why}
 }
 
-// missingDependencies returns the objects that a stored object needs and that do not exist. The handlers do
+// missingNetworks returns the networks that a stored object needs and that do not exist. The handlers do
 // not wait for these, because what is left still has rules.
-func missingDependencies(db state.Snapshot, o model.Object) (out []*model.Problem) {
-	network := func(id string) {
-		if db.Network(id) == nil {
-			out = append(out, model.NotFound(model.KindNetwork, id))
+func missingNetworks(db state.Snapshot, o model.Object) (out []*model.Problem) {
+	for _, r := range relation.Missing(db, o) {
+		if r.Kind == model.KindNetwork {
+			out = append(out, model.NotFound(r.Kind, r.Key))
 		}
 	}
-	switch x := o.(type) {
-	case *model.Router:
-		for _, id := range x.Internal {
-			network(id)
+	return out
+}
+
+// targetProblems says why the port or load balancer to which a floating IP forwards does not work. It is empty for other kinds.
+func targetProblems(db state.Snapshot, o model.Object) (out []*model.Problem) {
+	f, ok := o.(*model.FloatingIP)
+	if !ok {
+		return nil
+	}
+	if p := db.PortOfFloatingIP(f); p != nil {
+		out = missingNetworks(db, p)
+		for _, id := range MissingGroups(db, p) {
+			group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
+			out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, model.Workload(p.QualifiedVMName())))
 		}
-		if x.External != nil {
-			network(x.External.NetworkID)
-		}
-	case *model.LoadBalancer:
-		network(x.NetworkID)
-	case *model.FloatingIP:
-		if p := db.PortOfFloatingIP(x); p != nil {
-			network(p.NetworkID)
-			for _, id := range MissingGroups(db, p) {
-				group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
-				out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, model.Workload(p.QualifiedVMName())))
-			}
-		} else if names := diagnosis.BalancersBehind(db, x); len(names) > 0 {
-			b := db.LoadBalancer(names[0])
-			if network(b.NetworkID); !hasWorkingMember(db, b, idleMembers(db, b)) {
-				out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a healthy member of %s", model.RefOf(b)))
-			}
+	} else if names := diagnosis.BalancersBehind(db, f); len(names) > 0 {
+		b := db.LoadBalancer(names[0])
+		if out = missingNetworks(db, b); !hasWorkingMember(db, b, idleMembers(db, b)) {
+			out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a healthy member of %s", model.RefOf(b)))
 		}
 	}
 	return out

@@ -22,7 +22,7 @@ import (
 func describe(log *slog.Logger, prev, next state.Snapshot, changes []model.Change) []event {
 	seen := map[subject]bool{}
 	var out []event
-	for _, c := range slices.Concat(changes, peeringChanges(prev, next, changes), distributionChanges(prev, next, changes)) {
+	for _, c := range changes {
 		x := subject{c.Kind, c.Key}
 		switch c.Kind {
 		case model.KindRouterStatus:

@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -115,6 +116,7 @@ func (f *Feed) Run(ctx context.Context) {
 		prev = next
 	}
 	f.revision, f.floor = prev.Revision(), prev.Revision()
+	derived := trackDerived(prev)
 	close(f.begun)
 	for {
 		next, changes, err := sub.Next(ctx)
@@ -122,6 +124,7 @@ func (f *Feed) Run(ctx context.Context) {
 			return
 		}
 		f.changed(changes)
+		changes = slices.Concat(changes, derived.update(next, changes))
 		if events := describe(f.log, prev, next, changes); len(events) > 0 || next.Revision() != prev.Revision() {
 			f.add(next.Revision(), events)
 		}

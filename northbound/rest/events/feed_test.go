@@ -118,7 +118,7 @@ func TestTheEndOfAHoldDownIsAnEventOfThePeer(t *testing.T) {
 	h := &model.HoldDown{Meta: model.Meta{Created: 2, Modified: 2}, Identifier: netid.Segment(7).String(), Holder: "gone", Life: 1}
 	prev := complete(t, 5, append(slices.Clone(objects), h)...).Snapshot()
 	next := complete(t, 6, objects...).Snapshot()
-	got := describe(slog.New(slog.DiscardHandler), prev, next, []model.Change{{Kind: h.Kind(), Key: h.Key()}})
+	got := describe(slog.New(slog.DiscardHandler), prev, next, trackDerived(prev).update(next, []model.Change{{Kind: h.Kind(), Key: h.Key(), Old: h}}))
 	if len(got) != 1 || !strings.Contains(string(got[0].data), `"key":"edge"`) || strings.Count(string(got[0].data), "10.2.0.0/24") != 1 {
 		t.Errorf("the events are %+v", got)
 	}

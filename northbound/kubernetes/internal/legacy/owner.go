@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"kvnet/model"
-	"kvnet/northbound/api/lint"
+	"kvnet/model/relation"
 	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/kubernetes/internal/source"
 )
@@ -197,7 +197,10 @@ func NetworkConflicts(in source.Input, id string) error {
 // could not see why its addresses are taken, or why its router cannot be deleted.
 func teamReference(in source.Input, o model.Object) error {
 	var errs []error
-	for _, r := range lint.References(o) {
+	for _, r := range relation.Of(o) {
+		if !r.Role.Required() || r.Kind == model.KindSecurityGroup {
+			continue
+		}
 		if target := in.DB.Get(r.Kind, r.Key); target != nil && source.IsTeams(target) && model.OriginOf(target).Namespace != "" {
 			errs = append(errs, fmt.Errorf("spec: %s: %s %s belongs to namespace %s, and only objects of kvnet.io can refer to it", r.Field, r.Kind, r.Key, model.OriginOf(target).Namespace))
 		}

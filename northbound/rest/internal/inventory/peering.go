@@ -20,14 +20,16 @@ func (g *graph) peeringsOf(routers []model.Object) []peering {
 		return peering{r, peer, handlers.PeerOf(g.db.View, r.Name, peer.Name).Active}
 	}
 	var own, others []peering
-	for r := range g.db.Routers() {
+	for _, o := range routers {
+		r := o.(*model.Router)
 		for _, entry := range r.Peerings {
-			switch peer := g.db.Router(entry.Router); {
-			case peer == nil:
-			case slices.Contains(routers, model.Object(r)):
+			if peer := g.db.Router(entry.Router); peer != nil {
 				own = append(own, between(r, peer))
-			case slices.Contains(routers, model.Object(peer)):
-				others = append(others, between(r, peer))
+			}
+		}
+		for _, user := range g.db.ObjectsNaming(model.RefOf(r)) {
+			if peer, ok := user.(*model.Router); ok && !slices.Contains(routers, user) {
+				others = append(others, between(peer, r))
 			}
 		}
 	}

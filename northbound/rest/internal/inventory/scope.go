@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/defaults"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 )
@@ -27,86 +27,36 @@ func Count(db state.Snapshot) api.Inventory {
 	for _, k := range kinds {
 		counts[string(k)] = db.Len(k)
 		for o := range db.Objects(k) {
-			namespaces[namespaceOf(db, o)] = true
+			namespaces[defaults.NamespaceOf(db, o)] = true
 		}
 	}
 	delete(namespaces, "")
 	return api.Inventory{Counts: counts, Namespaces: append([]string{}, slices.Sorted(maps.Keys(namespaces))...)}
 }
 
-// namespaceOf returns the namespace that an object came from, or else the one in its id. A port or a
-// load balancer that has neither is in the namespace of its network.
-func namespaceOf(db state.Snapshot, o model.Object) string {
-	if namespace := model.NamespaceOf(o); namespace != "" {
-		return namespace
-	}
-	if namespace := defaults.Namespace(o.Key()); namespace != "" {
-		return namespace
-	}
-	if id := networkOf(o); id != "" {
-		if n := db.Network(id); n != nil {
-			return namespaceOf(db, n)
-		}
-	}
-	return ""
-}
-
-// networkOf returns the network of a port or a load balancer.
-func networkOf(o model.Object) string {
-	switch x := o.(type) {
-	case *model.Port:
-		return x.NetworkID
-	case *model.LoadBalancer:
-		return x.NetworkID
-	}
-	return ""
-}
-
-// candidates returns at least the objects of a kind that are in a scope. Only ports are so many that they need an index.
+// candidates returns at least the objects of a kind that are in a scope.
 func candidates(db state.Snapshot, k model.Kind, s api.Scope) iter.Seq[model.Object] {
-	if k != model.KindPort || s.Namespace == "" {
+	if s.Namespace == "" {
 		return db.Objects(k)
 	}
-	ports := db.NamespaceCandidates(k, s.Namespace)
-	for n := range db.Networks() {
-		if n.Origin.Namespace == s.Namespace && defaults.Namespace(n.ID) != s.Namespace { // the index goes by ids
-			for p := range db.PortsByNetwork(n.ID) {
-				ports = append(ports, p)
-			}
-		}
-	}
-	return slices.Values(dedup.List(ports))
+	return slices.Values(db.NamespaceCandidates(k, s.Namespace))
 }
 
 func inScope(db state.Snapshot, o model.Object, s api.Scope) bool {
 	return (s.Network == "" || inNetwork(o, s.Network)) &&
 		(s.Router == "" || behindRouter(o, db.Router(s.Router))) &&
-		(s.Namespace == "" || namespaceOf(db, o) == s.Namespace)
+		(s.Namespace == "" || defaults.NamespaceOf(db, o) == s.Namespace)
 }
 
+// inNetwork reports whether an object is a network, or names it.
 func inNetwork(o model.Object, id string) bool {
-	switch x := o.(type) {
-	case *model.Network:
-		return x.ID == id
-	case *model.Router:
-		return slices.Contains(x.Internal, id) || x.External != nil && x.External.NetworkID == id
-	case *model.FloatingIP:
-		return x.NetworkName == id
-	}
-	return networkOf(o) == id
+	network := model.Ref{Kind: model.KindNetwork, Key: id}
+	return model.RefOf(o) == network || relation.Names(o, network)
 }
 
+// behindRouter reports whether an object or its parent is a router, or one of its internal networks. r may be nil.
 func behindRouter(o model.Object, r *model.Router) bool {
-	if r == nil {
-		return false
-	}
-	switch x := o.(type) {
-	case *model.Router:
-		return x.Name == r.Name
-	case *model.Network:
-		return slices.Contains(r.Internal, x.ID)
-	case *model.FloatingIP:
-		return x.RouterName == r.Name
-	}
-	return slices.Contains(r.Internal, networkOf(o))
+	return r != nil && slices.ContainsFunc([]model.Ref{model.RefOf(o), relation.ParentOf(o).Ref}, func(ref model.Ref) bool {
+		return ref == model.RefOf(r) || ref.Kind == model.KindNetwork && slices.Contains(r.Internal, ref.Key)
+	})
 }

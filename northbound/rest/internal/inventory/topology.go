@@ -7,6 +7,8 @@ import (
 	"sort"
 
 	"kvnet/model"
+	"kvnet/model/defaults"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/diagnosis"
@@ -69,7 +71,7 @@ func (g *graph) networksInScope() []entry {
 		for _, k := range []model.Kind{model.KindPort, model.KindLoadBalancer} {
 			for o := range candidates(g.db.Snapshot, k, g.scope) {
 				if inScope(g.db.Snapshot, o, g.scope) {
-					used[networkOf(o)] = true
+					used[relation.ParentOf(o).Key] = true
 				}
 			}
 		}
@@ -165,14 +167,13 @@ func (g *graph) fillNetworks(networks []model.Object) {
 	scopes, balancers, ports := make([]api.Scope, len(networks)), make([][]entry, len(networks)), make([][]entry, len(networks))
 	for i, n := range networks {
 		scopes[i].Network = n.Key()
-		if namespaceOf(g.db.Snapshot, n) != g.scope.Namespace { // other namespaces use it too
+		if defaults.NamespaceOf(g.db, n) != g.scope.Namespace { // other namespaces use it too
 			scopes[i].Namespace = g.scope.Namespace
 		}
 		balancers[i] = entries(g.db, g.db.LoadBalancersByNetwork(n.Key()), func(lb *model.LoadBalancer) bool { return inScope(g.db.Snapshot, lb, scopes[i]) })
 		ports[i] = entries(g.db, g.db.PortsByNetwork(n.Key()), func(p *model.Port) bool { return inScope(g.db.Snapshot, p, scopes[i]) })
 		for j, e := range ports[i] { // those with more to show go first
-			ip := e.object.(*model.Port).IP
-			if isEmpty(g.db.LoadBalancersByMember(n.Key(), ip)) && isEmpty(g.db.FloatingIPsByFixed(ip.String())) {
+			if len(relation.Users(g.db, e.object)) == 0 {
 				ports[i][j].rank = 1
 			}
 		}
@@ -211,13 +212,6 @@ func (g *graph) connectMembers(lb *model.LoadBalancer) {
 			g.Edges = append(g.Edges, api.Edge{From: g.index[lb], To: i, Member: g.db.LoadBalancerStatus(lb.Name).HealthOf(ip).State})
 		}
 	}
-}
-
-func isEmpty[T any](s iter.Seq[T]) bool {
-	for range s {
-		return false
-	}
-	return true
 }
 
 // addFloatingIPs notes floating IPs at their targets. Those without a target get vertices.
