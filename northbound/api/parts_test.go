@@ -3,8 +3,10 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -14,7 +16,7 @@ func TestPartsAreThoseOfTheStandardLibrary(t *testing.T) {
 	same := func(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
 	for _, text := range []string{
 		`{}`, ` { } `, `{"a":1}`, "{\r\n\t\"a\" : -1.5e3 , \"b\" : null }", `{"a":1,"a":{"a":2}}`,
-		`{"a":"}\",{[","b\\":[1,[2,{"c":"]"}],"\\"],"\u00e4\"":true,"":false}`, `{"x":{"y":{}},"z":[]}`,
+		`{"a":"}\",{[","b\\":[1,[2,{"c":"]"}],"\\"],"\u00e4\"":true,"":false}`, `{"x":{"y":{}},"z":[]}`, `{"\ud800":"\udc00","b":1}`,
 		`[]`, ` [ ] `, `[1]`, `[ 1 , "a,]" , [ [ ] , 2 ] , { "a" : [ "}" ] } , null ,true]`, `["\\","\"","\\\""]`,
 	} {
 		raw := json.RawMessage(text)
@@ -38,5 +40,23 @@ func TestPartsAreThoseOfTheStandardLibrary(t *testing.T) {
 		if !maps.EqualFunc(got, want, same) {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
+	}
+}
+
+func BenchmarkRead(b *testing.B) {
+	for _, rules := range []int{1, 100} {
+		var list []string
+		for i := range rules {
+			list = append(list, fmt.Sprintf(`{"id":"r%d","securityGroupId":"g","direction":"ingress","protocol":"TCP","portRangeMin":80,"portRangeMax":80}`, i))
+		}
+		body := []byte(`{"id":"g","name":"web","rules":[` + strings.Join(list, ",") + "]}")
+		b.Run(fmt.Sprint(rules), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, err := Decode[SecurityGroup](body); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }
