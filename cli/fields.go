@@ -210,6 +210,9 @@ func (r *fieldReader) value(n *document.Node, v reflect.Value, f field, path str
 		}
 		v.SetInt(i)
 	default:
+		if why := n.WhyNoScalar(); why != "" {
+			return document.Errorf(n.Line, "%s: %s", path, why)
+		}
 		if n.Kind != document.Scalar {
 			return mismatch("a string")
 		}

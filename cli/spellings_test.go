@@ -172,3 +172,13 @@ func TestARefusalShowsTheFormToWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestAListItemThatEndsInAColonIsToldToUseQuotes(t *testing.T) {
+	t.Parallel()
+	for _, list := range []string{" [2001:db8::, 192.0.2.1]", "\n- 2001:db8::"} {
+		_, err := ReadManifest([]string{"-"}, strings.NewReader("name: n\ncidr: 10.0.0.0/24\ndnses:"+list), nil)
+		if want := `dnses[0]: a value that ends in a colon needs quotes: write "2001:db8::"`; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", list, err)
+		}
+	}
+}

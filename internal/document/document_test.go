@@ -80,8 +80,13 @@ var refused = map[string]string{
 	"a:\u00a01\nb: 2":              "line 1: the line has a no-break space",
 	"{\n // why\n \"a\": 1\n}":     "line 2: JSON has no comments",
 	"// exported\n{\n \"nodes\": [\n  {\"hostname\": \"w\"}]}": "line 1: JSON has no comments",
-	"a: 1\nb: && true": "line 2: a string that starts with & needs quotes",
-	"<<: 1":            "line 1: << needs an object",
+	"a: 1\nb: && true":                   "line 2: a string that starts with & needs quotes",
+	"a: &x 1\n---\nb: *x":                "line 3: the anchor of *x is in an earlier document, and an anchor ends with its document",
+	"a: 1\nb: 2001:db8::\nc: 2":          `line 2: a value that ends in a colon needs quotes: write "2001:db8::"`,
+	"a: {b: 1,\n  c: fd00::, d: fd01::}": `line 2: a value that ends in a colon needs quotes: write "fd00::"`,
+	"a: b: c\nd: 'e: fd00:: f'":          "line 1: invalid YAML: mapping values are not allowed",
+	"a: 1\n!b c: 2":                      `line 2: the tag "!b" is not supported`,
+	"<<: 1":                              "line 1: << needs an object",
 }
 
 func TestAnErrorNamesLineAndCause(t *testing.T) {

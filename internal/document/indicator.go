@@ -3,6 +3,7 @@ package document
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -78,6 +79,37 @@ func missingSpace(text []byte, line int, cause failure) error {
 		start += len(l)
 	}
 	return nil
+}
+
+// openAddress matches a value that ends in a colon, as an IPv6 address may. The group is the value.
+var openAddress = regexp.MustCompile(`:[ \t]+([[:xdigit:]:]*::)(?:[\s,\]}]|$)`)
+
+// finalColon returns an error if the parser failed with cause because of such a value, at line from or later.
+func finalColon(text []byte, from int, cause failure) error {
+	at, start := 0, 0
+	for line := range bytes.Lines(text) {
+		if at++; at >= from && openAddress.Match(line) {
+			if !failsWith(slices.Concat(text[:start], bytes.ReplaceAll(text[start:], []byte("::"), []byte("::0"))), cause) {
+				return Errorf(at, "%s", endsInColon(string(openAddress.FindSubmatch(line)[1])))
+			}
+			break
+		}
+		start += len(line)
+	}
+	return nil
+}
+
+func endsInColon(text string) string {
+	return fmt.Sprintf("a value that ends in a colon needs quotes: write %q", quote.Short(text))
+}
+
+// WhyNoScalar explains an object that YAML has made of a list item such as 2001:db8::, which ends in a colon. It is empty for
+// other nodes.
+func (n *Node) WhyNoScalar() string {
+	if len(n.Fields) != 1 || n.Fields[0].Value.Kind != Blank {
+		return ""
+	}
+	return endsInColon(n.Fields[0].Name + ":")
 }
 
 func failsWith(text []byte, cause failure) bool {

@@ -34,13 +34,16 @@ func parseYAML(text []byte) (documents []*Node, err error) {
 	if err := scan(text); err != nil {
 		return nil, err
 	}
-	c := converter{anchors: map[*yaml.Node]anchor{}}
+	c, tags := converter{anchors: map[*yaml.Node]anchor{}}, newTagFinder(text)
 	for d := newDecoder(text); ; {
 		var tree yaml.Node
 		if err := d.Decode(&tree); errors.Is(err, io.EOF) {
 			return documents, nil
 		} else if err != nil {
-			return nil, &syntaxError{error: explain(text, failureOf(err))}
+			return nil, &syntaxError{error: c.explain(text, failureOf(err))}
+		}
+		if err := tags.check(tree.Content[0]); err != nil {
+			return nil, err
 		}
 		n, err := c.convert(tree.Content[0], 0)
 		if err != nil {
@@ -101,11 +104,16 @@ func failureOf(err error) failure {
 }
 
 // explain adds the likely cause to an error of the parser.
-func explain(text []byte, cause failure) error {
+func (c *converter) explain(text []byte, cause failure) error {
 	line, message := cause.line, quote.Short(cause.message)
 	if name := undefined.FindStringSubmatch(cause.message); name != nil {
 		if !anchorName.MatchString(name[1]) {
 			return needsQuotes(line, '*')
+		}
+		for y := range c.anchors { // those of the earlier documents
+			if y.Anchor == name[1] {
+				return Errorf(line, "the anchor of *%s is in an earlier document, and an anchor ends with its document: repeat it after the ---, or join the documents", quote.Short(name[1]))
+			}
 		}
 		return Errorf(line, "*%s is an alias without an anchor: quote a string that starts with *", quote.Short(name[1]))
 	}
@@ -132,6 +140,9 @@ func explain(text []byte, cause failure) error {
 		}
 	}
 	if err := unquoted(text, line-1, cause); err != nil {
+		return err
+	}
+	if err := finalColon(text, line, cause); err != nil {
 		return err
 	}
 	if err := missingSpace(text, line, cause); err != nil {
@@ -234,8 +245,6 @@ func (c *converter) value(y *yaml.Node, depth int) (*Node, error) {
 	}
 	n, tag := &Node{Line: y.Line}, y.ShortTag()
 	switch {
-	case !strings.HasPrefix(tag, "!!"):
-		return nil, Errorf(y.Line, "the tag %q is not supported: quote a string that starts with !", quote.Short(tag))
 	case y.Kind != yaml.ScalarNode && depth == MaxDepth:
 		return nil, tooDeep(y.Line)
 	case y.Kind == yaml.MappingNode:

@@ -94,6 +94,9 @@ func decode(raw []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !isWholeUTF16(raw, text) {
+		return nil, errors.New("its UTF-16 has half of a character, so it was cut off or damaged")
+	}
 	if bytes.IndexByte(text, 0) >= 0 {
 		return nil, errors.New("it has NUL bytes; if it is a text file, save it as UTF-8")
 	}
@@ -104,4 +107,15 @@ func decode(raw []byte) ([]byte, error) {
 		}
 	}
 	return text, nil
+}
+
+// isWholeUTF16 is false for a UTF-16 file of which the decoder has replaced a part by U+FFFD. It reports no error for that.
+func isWholeUTF16(raw, decoded []byte) bool {
+	for mark, order := range map[string]unicode.Endianness{"\xff\xfe": unicode.LittleEndian, "\xfe\xff": unicode.BigEndian} {
+		if units, ok := bytes.CutPrefix(raw, []byte(mark)); ok {
+			again, err := unicode.UTF16(order, unicode.IgnoreBOM).NewEncoder().Bytes(decoded)
+			return err == nil && bytes.Equal(again, units)
+		}
+	}
+	return true
 }

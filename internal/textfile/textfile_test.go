@@ -45,6 +45,18 @@ func TestWhatIsNoTextIsRefused(t *testing.T) {
 	}
 }
 
+func TestUTF16ThatIsCutInsideACharacterIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, whole := range []string{"\xff\xfea\x00\x3d\xd8\x00\xde", "\xfe\xff\x00a\xd8\x3d\xde\x00"} { // a😀
+		for length, want := range map[int]string{3: "", 4: "a", 5: "", 6: "", 7: "", 8: "a😀"} {
+			got, err := textfile.ReadAll(strings.NewReader(whole[:length]))
+			if string(got) != want || (err != nil) != (want == "") {
+				t.Errorf("%q: %q, %v", whole[:length], got, err)
+			}
+		}
+	}
+}
+
 func TestLatin1IsNotReplacedSilently(t *testing.T) {
 	t.Parallel()
 	const text = "name: Zo\xeb\n"
