@@ -18,6 +18,7 @@ import (
 // would refuse one.
 func (s Session) Apply(ctx context.Context, m Manifest) error {
 	s.Client.Consistent = true
+	s.IgnoreNotFound = true // somebody else may delete what it prunes
 	if len(m.objects) == 0 && !s.Prune {
 		fmt.Fprintln(s.Err, "The manifest lists no objects.")
 	}

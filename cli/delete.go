@@ -1,14 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/client"
 )
 
 // Delete deletes the objects that some names mean. It deletes none unless each name means exactly one.
@@ -37,7 +38,7 @@ func (s Session) Delete(ctx context.Context, k *Kind, names []string) error {
 	for _, w := range warnings {
 		s.notef("Warning: %s\n", w)
 	}
-	return s.deleteEach(ctx, ids)
+	return s.deleteSelected(ctx, ids)
 }
 
 // DeleteKinds deletes all objects of some kinds, those that refer to others first. Objects in a namespace
@@ -66,7 +67,30 @@ func (s Session) DeleteKinds(ctx context.Context, kinds []*Kind) error {
 		s.notef("No objects found.\n")
 	}
 	s.IgnoreNotFound = true
-	return s.deleteEach(ctx, ids)
+	return s.deleteSelected(ctx, ids)
+}
+
+// deleteSelected deletes objects in order, if they are still in the session's namespace.
+func (s Session) deleteSelected(ctx context.Context, ids []objectID) error {
+	stored, err := s.readVersions(ctx, ids)
+	if err != nil {
+		return err
+	}
+	db := onServer(ctx, s.Client)
+	var present []version
+	for _, id := range ids {
+		v, ok := stored[id]
+		switch {
+		case !ok && s.IgnoreNotFound:
+			continue
+		case !ok:
+			return nothingChanged(notFound(id.kind, id.key))
+		case s.scope(id.kind) != "" && namespaceOf(db, v.body) != s.Namespace:
+			return nothingChanged(cmp.Or(db.err, fmt.Errorf("%s has just left namespace %s", id, printable(s.Namespace))))
+		}
+		present = append(present, v)
+	}
+	return s.carryOut(ctx, deletions(present), "Deleted")
 }
 
 // maxNamed bounds how many objects an error names.
@@ -79,26 +103,28 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	if m.objects, err = p.withIDs(m.objects); err != nil {
 		return err
 	}
-	if err := p.stored.loadPorts(m.objects); err != nil {
+	var ids []objectID
+	for _, o := range m.objects {
+		ids = append(ids, o.objectID)
+	}
+	stored, err := s.readVersions(ctx, ids)
+	if err != nil {
 		return err
 	}
-	var present []objectID
+	var present []version
 	var absent []error
 	for _, o := range slices.Backward(m.objects) {
-		stored, err := p.stored.one(o.kind, o.key)
-		if err != nil {
-			return err
-		}
-		if err := o.checkOwner(stored); err != nil {
-			return o.invalid(err)
-		}
-		if stored != nil {
-			present = append(present, o.objectID)
+		if v, ok := stored[o.objectID]; ok {
+			if err := p.stored.checkOwner(o, v.body, s.Namespace); err != nil {
+				return o.invalid(err)
+			}
+			present = append(present, v)
 		} else if !s.IgnoreNotFound {
 			absent = append(absent, notFound(o.kind, o.key))
 		}
 	}
-	if err := s.deleteEach(ctx, present); err != nil {
+	s.IgnoreNotFound = true // from here on, somebody else has deleted it
+	if err := s.carryOut(ctx, deletions(present), "Deleted"); err != nil {
 		return err
 	}
 	if more := len(absent) - maxNamed; more > 1 {
@@ -107,46 +133,54 @@ func (s Session) DeleteAll(ctx context.Context, m Manifest) (err error) {
 	return errors.Join(absent...)
 }
 
-// deleteEach deletes objects in order. It deletes none if the server says in advance that it would refuse one.
-func (s Session) deleteEach(ctx context.Context, ids []objectID) error {
-	return s.carryOut(ctx, deletions(ids), "Deleted")
+// version is a stored object as a command has read it.
+type version struct {
+	objectID
+	body any
+	etag string
 }
 
-// deletions returns a change for each distinct object.
-func deletions(ids []objectID) (changes []change) {
-	all := map[objectID]bool{}
+// readVersions returns those of some objects that exist, and perhaps others.
+func (s Session) readVersions(ctx context.Context, ids []objectID) (map[objectID]version, error) {
+	versions, keys := map[objectID]version{}, map[*Kind][]string{}
 	for _, id := range ids {
-		if !all[id] {
-			request := func() (api.WriteRequest, error) { return id.kind.store.DeleteRequest(id.key), nil }
-			changes = append(changes, change{objectID: id, result: deleted, request: request, deletedToo: all})
-			all[id] = true
+		if id.kind != nodes { // no list has their ETags
+			keys[id.kind] = append(keys[id.kind], id.key)
+		} else if body, etag, err := nodes.store.getWithETag(ctx, s.Client, id.key); err != nil {
+			return nil, fmt.Errorf("get %s: %w", id, err)
+		} else if body != nil {
+			versions[id] = version{id, body, etag}
+		}
+	}
+	for k, names := range keys {
+		list, err := s.Client.SelectObjects(ctx, model.Kind(k.Singular), client.Selection{Names: names})
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", k.Plural, err)
+		}
+		for _, o := range list {
+			id := objectID{k, o.Key}
+			body, err := k.store.parse(o.Object)
+			if err != nil {
+				return nil, fmt.Errorf("read %s: %w", id, err)
+			}
+			versions[id] = version{id, body, o.ETag}
+		}
+	}
+	return versions, nil
+}
+
+// deletions returns a change for each distinct object. The server refuses it if the object was written after it was read,
+// because it may be another tenant's then.
+func deletions(versions []version) (changes []change) {
+	all := map[objectID]bool{}
+	for _, v := range versions {
+		if !all[v.objectID] {
+			r := v.kind.store.DeleteRequest(v.key)
+			r.IfMatch = v.etag
+			request := func() (api.WriteRequest, error) { return r, nil }
+			changes = append(changes, change{objectID: v.objectID, result: deleted, before: v.body, request: request, deletedToo: all})
+			all[v.objectID] = true
 		}
 	}
 	return changes
-}
-
-// checkOwner refuses to delete a stored object, which may be nil, that has the key of a file's object, but another VM, router or
-// network. It may be another tenant's then, because names are global.
-func (o object) checkOwner(stored any) error {
-	var field, noun, present string
-	switch x := stored.(type) {
-	case *api.Port:
-		written, err := ports.store.model(o.node)
-		if err != nil || api.PortOf(written.(*model.Port)).SameVM(x) {
-			return err
-		}
-		return fmt.Errorf("macAddress %s belongs to VM %q in network %q; if that port is meant, run: kvnet delete port %[1]s",
-			o.key, model.Shown(x.QualifiedVMName()), model.Shown(text(x.NetworkID)))
-	case *api.FloatingIP:
-		field, noun, present = "routerName", "router", text(x.RouterName)
-	case *api.LoadBalancer:
-		field, noun, present = "networkId", "network", text(x.NetworkID)
-	default:
-		return nil
-	}
-	if written := o.node.Get(field); written == nil || written.Text == present {
-		return nil
-	}
-	return fmt.Errorf("the stored %s of this name belongs to %s %q; if that one is meant, run: kvnet delete %[1]s %[4]s",
-		o.kind.Singular, noun, model.Shown(present), quote.Operand(o.key))
 }

@@ -14,7 +14,7 @@ import (
 // Diff prints what Apply would change, as a unified diff of YAML, and reports whether that is anything.
 func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error) {
 	s.Client.Consistent = true
-	s.DryRun = DryRunServer
+	s.DryRun, s.IgnoreNotFound = DryRunServer, true
 	changes, err := s.plan(ctx, m)
 	if err != nil {
 		return false, err
@@ -23,7 +23,7 @@ func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error)
 		return false, err
 	}
 	for _, c := range changes {
-		if s.warn(c.object, c.withFinalPeerings(c.expected)); c.result == unchanged {
+		if s.warn(c.object, withoutDeletedPolicy(c.withFinalPeerings(c.expected), c.deletedToo)); c.result == unchanged {
 			continue
 		}
 		differs = true

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/northbound/api"
 	"kvnet/northbound/client"
 )
@@ -24,11 +26,12 @@ func (s Session) try(ctx context.Context, changes []change) error {
 			return err
 		}
 		if requests = append(requests, repetitions...); len(requests) > api.MaxDryRunRequests {
-			s.warnUntried(fmt.Errorf("there are more than %d", api.MaxDryRunRequests))
-			return nil
+			return s.tooLargeToTry(changes, fmt.Errorf("there are more than %d", api.MaxDryRunRequests))
 		}
-		results, err := s.Client.DryRun(ctx, requests)
-		if err != nil {
+		results, err := s.dryRun(ctx, requests)
+		if client.Refused(err, http.StatusRequestEntityTooLarge) {
+			return s.tooLargeToTry(changes, err)
+		} else if err != nil {
 			return s.untried(err)
 		}
 		if noteHolders(tried, results) {
@@ -94,25 +97,38 @@ func waitsForLater(c *change, later []*change) bool {
 	return slices.ContainsFunc(later, func(other *change) bool { return slices.Contains(c.needs, other.objectID) })
 }
 
-// untried decides whether a command goes on although the server has not tried its writes.
-func (s Session) untried(err error) error {
-	r, ok := errors.AsType[*client.Refusal](err)
-	if !ok {
-		return nothingChanged(fmt.Errorf("check the changes: %w", err))
+const (
+	maxDryRuns = 6
+	// maxRetryAfter bounds the wait that a response asks for.
+	maxRetryAfter = 10 * time.Second
+)
+
+// dryRun repeats a dry run while the server is busy, and says when to come back.
+func (s Session) dryRun(ctx context.Context, requests []api.WriteRequest) ([]api.WriteResult, error) {
+	for attempt := 1; ; attempt++ {
+		results, err := s.Client.DryRun(ctx, requests)
+		r, ok := errors.AsType[*client.Refusal](err)
+		if !ok || r.Status != http.StatusServiceUnavailable || attempt == maxDryRuns || !pause.For(ctx, min(r.RetryAfter, maxRetryAfter)) {
+			return results, err
+		}
 	}
-	switch {
-	case r.Status == http.StatusRequestEntityTooLarge, r.Status == http.StatusServiceUnavailable && s.DryRun == "":
-		s.warnUntried(err)
-	case r.Status == http.StatusForbidden:
-		return nothingChanged(fmt.Errorf("account %q may only read, as get and diff do: %w", s.Client.User, err))
-	default:
-		return nothingChanged(fmt.Errorf("check the changes: %w", err))
-	}
-	return nil
 }
 
-func (s Session) warnUntried(why error) {
+// untried returns the error of a command whose writes the server has not tried.
+func (s Session) untried(err error) error {
+	if client.Refused(err, http.StatusForbidden) {
+		return nothingChanged(fmt.Errorf("account %q may only read, as get and diff do: %w", s.Client.User, err))
+	}
+	return nothingChanged(fmt.Errorf("check the changes: %w", err))
+}
+
+// tooLargeToTry lets a command go on unchecked, unless it deletes. A later refusal could not bring the deleted objects back.
+func (s Session) tooLargeToTry(changes []change, why error) error {
+	if slices.ContainsFunc(changes, func(c change) bool { return c.result == deleted }) {
+		return nothingChanged(fmt.Errorf("the server cannot check so many changes, so nothing may be deleted: %w; apply without --prune first, or delete in parts", why))
+	}
 	s.notef("Warning: the server did not check the changes, and may refuse one: %v\n", why)
+	return nil
 }
 
 // ignores reports whether an error of a change only says that somebody else has deleted the object first.

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"net/url"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -171,6 +173,16 @@ func randomFile(r *rand.Rand) string {
 	return cmp.Or(b.String(), "[]")
 }
 
+// passEachDryRun responds to a dry run that each of its writes would succeed.
+func passEachDryRun(w http.ResponseWriter, r *http.Request) bool {
+	var tried api.DryRun
+	if r.URL.Path != dryRunPath || json.NewDecoder(r.Body).Decode(&tried) != nil {
+		return false
+	}
+	results := slices.Repeat([]api.WriteResult{{Status: http.StatusNoContent}}, len(tried.Requests))
+	return json.NewEncoder(w).Encode(api.DryRunReport{Results: results}) == nil
+}
+
 // The real run that decides is one without any check in advance.
 func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 	t.Parallel()
@@ -178,13 +190,16 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 	causes := map[string]int{
 		"still in use": 0, "is inside network": 0, "pool": 0, "but the limit is": 0, "is a bridge of node": 0, "insufficient privilege": 0,
 	}
+	var cmd command
+	unchecked := l.through(passEachDryRun, func(s Session) error { return cmd(s) })
 	steps := 1000
 	if testing.Short() {
 		steps = 200
 	}
 	for range steps {
 		file := randomFile(r)
-		cmd, admin, unchecked := l.apply(file), l.admin, l.unchecked
+		admin := l.admin
+		cmd = l.apply(file)
 		switch r.IntN(10) {
 		case 0, 1:
 			cmd = l.withFile(file, Session.DeleteAll)
@@ -192,7 +207,7 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 			file = "delete router r0 r1"
 			cmd = func(s Session) error { return s.Delete(t.Context(), routers, []string{"r0", "r1"}) }
 		case 3:
-			admin.User, admin.Password, unchecked.User, unchecked.Password = "guest", "guest", "guest", "guest"
+			admin.User, admin.Password = "guest", "guest"
 		case 4:
 			l.giveToKubernetes(r)
 		}
@@ -210,8 +225,7 @@ func TestADryRunFailsExactlyWhenTheRealRunDoes(t *testing.T) {
 				}
 			}
 		}
-		got, _, err := l.run(unchecked, "", cmd)
-		got = uncheckedWarning.ReplaceAllString(got, "")
+		got, _, err := l.run(admin, "", unchecked)
 		if (err == nil) != (dryErr == nil) || err == nil && got != strings.ReplaceAll(predicted, " (dry run)", "") {
 			t.Fatalf("%s\ndry run: %v\n%s\nreal run: %v\n%s", file, dryErr, predicted, err, got)
 		}

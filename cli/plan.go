@@ -90,9 +90,10 @@ type planner struct {
 	// stored are the objects without those changes.
 	stored *catalog
 	// namespace is set if stored has all objects of that one.
-	namespace string
-	prunable  []objectID
-	byVM      map[string][]*api.Port // nil until a floating IP needs it
+	namespace  string
+	prunable   []version
+	isPrunable map[objectID]bool
+	byVM       map[string][]*api.Port // nil until a floating IP needs it
 	// searched are the VMs whose ports the server was asked for.
 	searched []string
 	// defaults asks the server. It is nil without one.

@@ -14,6 +14,8 @@ import (
 
 	"kvnet/internal/quote"
 	"kvnet/model"
+	"kvnet/model/relation"
+	"kvnet/model/state"
 	"kvnet/northbound/api"
 )
 
@@ -74,7 +76,7 @@ func (m Manifest) checkName(file string) error {
 
 // checkKept returns an error if an object exists, and --prune would delete it.
 func (p *planner) checkKept(k *Kind, key string) error {
-	if p.objects[k][key] != nil || !slices.Contains(p.prunable, objectID{k, key}) {
+	if p.objects[k][key] != nil || !p.isPrunable[objectID{k, key}] {
 		return nil
 	}
 	return fmt.Errorf("%s is not in the files, so --prune would delete it; add it to them", objectID{k, key})
@@ -110,13 +112,14 @@ func (s Session) loadPrunable(ctx context.Context, p *planner) error {
 	if err != nil {
 		return fmt.Errorf("list the objects to prune: %w", err)
 	}
-	p.namespace = s.Namespace
+	p.namespace, p.isPrunable = s.Namespace, map[objectID]bool{}
 	for _, k := range WritableKinds() {
 		p.stored.complete[k] = s.Namespace == "" && k != nodes
 	}
 	for _, o := range list {
 		if k := kindNamed(o.Kind); k != nil && !o.FromKubernetes {
-			p.prunable = append(p.prunable, objectID{k, o.Key})
+			id := objectID{k, o.Key}
+			p.prunable, p.isPrunable[id] = append(p.prunable, version{id, p.stored.objects[k][o.Key], o.ETag}), true
 			p.set(k, o.Key, nil)
 		}
 	}
@@ -133,12 +136,14 @@ func (p *planner) withDeletions(changes []change) ([]change, error) {
 			users[text(f.RouterName)] = append(users[text(f.RouterName)], c.objectID)
 		}
 	}
-	prunable := slices.DeleteFunc(slices.Clone(p.prunable), func(id objectID) bool { return listed[id] })
-	slices.SortStableFunc(prunable, func(a, b objectID) int { return slices.Index(Kinds, b.kind) - slices.Index(Kinds, a.kind) })
+	prunable := slices.DeleteFunc(slices.Clone(p.prunable), func(v version) bool { return listed[v.objectID] })
+	if err := p.checkUnused(prunable, changes); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(prunable, func(a, b version) int { return slices.Index(Kinds, b.kind) - slices.Index(Kinds, a.kind) })
 	// What holds an address goes first, so that a full pool has room. What others refer to goes last, after its replacement.
 	var first, last []change
 	for _, c := range deletions(prunable) {
-		c.before = p.stored.objects[c.kind][c.key]
 		switch c.kind {
 		case ports, loadBalancers, floatingIPs:
 			first = append(first, c)
@@ -150,4 +155,73 @@ func (p *planner) withDeletions(changes []change) ([]change, error) {
 		}
 	}
 	return slices.Concat(first, changes, last), p.err
+}
+
+// checkUnused refuses to prune an object that one of the files' objects names, by its name or by an address that none of them takes over.
+func (p *planner) checkUnused(pruned []version, changes []change) error {
+	if len(pruned) == 0 {
+		return nil
+	}
+	written := make(map[model.Ref]*change, len(changes))
+	kinds := map[model.Kind]*Kind{}
+	for _, k := range WritableKinds() {
+		kinds[model.Kind(k.Singular)] = k
+	}
+	var objects []model.Object
+	for i, c := range changes {
+		o := modelOf(c.after)
+		for _, r := range relation.Of(o) {
+			if err := p.checkKept(kinds[r.Kind], r.Key); err != nil {
+				return c.invalid(fmt.Errorf("%s: %w", r.Field, err))
+			}
+		}
+		written[model.RefOf(o)], objects = &changes[i], append(objects, o)
+	}
+	db, err := p.addressScopes(objects)
+	if err != nil {
+		return err
+	}
+	takenOver := map[relation.Endpoint]bool{}
+	for _, o := range objects {
+		for _, e := range relation.EndpointsOf(db, o) {
+			takenOver[e] = true
+		}
+	}
+	for _, v := range pruned {
+		for _, e := range relation.EndpointsOf(db, modelOf(v.body)) {
+			if takenOver[e] || !e.Prefix.IsSingleIP() {
+				continue
+			}
+			for _, user := range relation.UsersOfEndpoint(db, e) {
+				if c := written[model.RefOf(user)]; c != nil {
+					named := relation.AddressesNamedBy(user)
+					a := named[slices.IndexFunc(named, func(a relation.NamedAddress) bool { return a.Addr == e.Prefix.Addr() })]
+					return c.invalid(fmt.Errorf("%s: %s is the address of %s, which is not in the files, so --prune would delete it; add it to them, or remove the address",
+						a.Field, a.Addr, v.objectID))
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// addressScopes returns a state with those of some objects that name addresses, and with the networks and routers that say
+// whose addresses those are.
+func (p *planner) addressScopes(objects []model.Object) (state.Snapshot, error) {
+	needed := map[model.Ref]model.Object{}
+	for _, o := range objects {
+		if o.Kind() == model.KindPort {
+			continue
+		}
+		needed[model.RefOf(o)] = o
+		if parent := relation.ParentOf(o); parent.Key != "" && needed[parent.Ref] == nil {
+			needed[parent.Ref] = p.model(kindNamed(string(parent.Kind)), parent.Key)
+		}
+	}
+	maps.DeleteFunc(needed, func(_ model.Ref, o model.Object) bool { return o == nil })
+	db := state.New()
+	if err := db.Replace(1, slices.Collect(maps.Values(needed))); err != nil {
+		return state.Snapshot{}, fmt.Errorf("index the planned objects: %w", err)
+	}
+	return db.Snapshot(), p.err
 }

@@ -77,7 +77,7 @@ func TestPruneDeletesWhatTheFilesLackInOneNamespace(t *testing.T) {
 func TestPruneDeletesNothingIfTheServerWouldRefuseAWrite(t *testing.T) {
 	t.Parallel()
 	l := startRedAndBlue(t)
-	l.expectRefusal(pruning("red", l.apply("routers: [{name: red/edge, internal: [red/app, blue/app]}]")), "is in use by router blue/edge")
+	l.expectRefusal(pruning("red", l.apply("networks: [{name: red/app, cidr: 10.0.0.0/24}]\nrouters: [{name: red/edge, internal: [red/app, blue/app]}]")), "is in use by router blue/edge")
 }
 
 func TestFilesThatWereNotReadDeleteNothing(t *testing.T) {

@@ -56,7 +56,7 @@ func selectAll(t *testing.T, w http.ResponseWriter, r *http.Request) {
 	}
 	var objects []map[string]any
 	for _, key := range slices.Sorted(maps.Keys(listed)) {
-		objects = append(objects, map[string]any{"kind": kind, "key": key, "object": listed[key]})
+		objects = append(objects, map[string]any{"kind": kind, "key": key, "etag": `"1"`, "object": listed[key]})
 	}
 	if err := json.NewEncoder(w).Encode(map[string]any{"objects": objects}); err != nil {
 		t.Error(err)

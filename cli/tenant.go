@@ -6,12 +6,14 @@ import (
 	"maps"
 	"slices"
 
+	"kvnet/internal/quote"
 	"kvnet/model"
 	"kvnet/model/defaults"
+	"kvnet/model/relation"
 	"kvnet/northbound/api"
 )
 
-// This file keeps a file from changing another tenant's object. Names are global, so a copy of a tenant's file may name one.
+// This file keeps a file from changing or deleting another tenant's object. Names are global, so a copy of a tenant's file may name one.
 
 // tenant is a namespace, or else a router without one. The zero value is nobody.
 type tenant struct{ namespace, router string }
@@ -81,26 +83,86 @@ func (p *planner) checkTenant(c change) error {
 	if c.result != configured {
 		return nil
 	}
-	var owner tenant
-	var foreign bool
-	var err error
-	what := "the stored one"
-	switch old := modelOf(c.before).(type) {
-	case *model.Port:
-		what = "its macAddress is that of " + model.Workload(fmt.Sprintf("%q", model.Shown(old.VMName))) + ", which"
-		owner, foreign, err = p.leavesNetwork(old.NetworkID, text(c.after.(*api.Port).NetworkID))
-	case *model.LoadBalancer:
-		owner, foreign, err = p.leavesNetwork(old.NetworkID, text(c.after.(*api.LoadBalancer).NetworkID))
-	case *model.Router:
-		owner, foreign = replacedNamespace(old.Internal, c.after.(*api.Router).Internal)
-	case *model.FloatingIP:
-		owner, foreign = p.leavesRouter(old, modelOf(c.after).(*model.FloatingIP))
-		err = cmp.Or(p.stored.err, p.err)
-	}
-	if err != nil || !foreign {
+	old := modelOf(c.before)
+	owner, foreign, err := p.leavesTenant(old, modelOf(c.after))
+	if err := cmp.Or(err, p.stored.err, p.err); err != nil || !foreign {
 		return err
 	}
+	what := "the stored one"
+	if port, ok := old.(*model.Port); ok {
+		what = "its macAddress is that of " + model.Workload(fmt.Sprintf("%q", model.Shown(port.VMName))) + ", which"
+	}
 	return fmt.Errorf("%s belongs to %s; give yours another %s, or move that one with --force", what, owner, keyField(c.kind))
+}
+
+// leavesTenant reports whether a write takes an object from its tenant, and returns that.
+func (p *planner) leavesTenant(old, next model.Object) (owner tenant, leaves bool, err error) {
+	from, to := relation.ParentOf(old), relation.ParentOf(next)
+	switch from.Kind {
+	case model.KindRouter:
+		owner, leaves = p.leavesRouter(old.(*model.FloatingIP), next.(*model.FloatingIP))
+	case model.KindNetwork:
+		namespace := defaults.NamespaceOf(p.stored, old)
+		if namespace != "" && namespace != defaults.NamespaceOf(p, next) {
+			return tenant{namespace: namespace}, true, nil
+		}
+		if namespace == "" || namespace != defaults.Namespace(to.Key) { // it may always move into a network of its own namespace
+			return p.leavesNetwork(from.Key, to.Key)
+		}
+	default:
+		// Tenants may share a router, so one may join or leave it. But none may take another's place.
+		owner, leaves = lostTenant(old, next)
+		_, gains := lostTenant(next, old)
+		leaves = leaves && gains
+	}
+	return owner, leaves, nil
+}
+
+// lostTenant returns a namespace, or the lack of one, whose objects are attached to old and not to next.
+func lostTenant(old, next model.Object) (tenant, bool) {
+	kept := attachedNamespaces(next)
+	lost := slices.DeleteFunc(attachedNamespaces(old), func(namespace string) bool { return slices.Contains(kept, namespace) })
+	if len(lost) == 0 {
+		return tenant{}, false
+	}
+	return tenant{namespace: slices.Max(lost)}, true
+}
+
+func attachedNamespaces(o model.Object) (namespaces []string) {
+	for _, r := range relation.Of(o) {
+		if r.Role == relation.Attached {
+			namespaces = append(namespaces, defaults.Namespace(r.Key))
+		}
+	}
+	return namespaces
+}
+
+// checkOwner refuses to delete a stored object that has the key of a file's object, but may be another tenant's. namespace is
+// that of the command, if it has one.
+func (x *catalog) checkOwner(o object, stored any, namespace string) error {
+	written, err := o.kind.store.model(o.node)
+	if err != nil {
+		return err
+	}
+	if port, ok := stored.(*api.Port); ok && !api.PortOf(written.(*model.Port)).SameVM(port) {
+		return fmt.Errorf("macAddress %s belongs to VM %q in network %q; if that port is meant, run: kvnet delete port %[1]s",
+			o.key, model.Shown(port.QualifiedVMName()), model.Shown(text(port.NetworkID)))
+	}
+	var owner string
+	old := modelOf(stored)
+	lost, loses := lostTenant(old, written)
+	_, gains := lostTenant(written, old)
+	if parent := relation.ParentOf(old); parent != relation.ParentOf(written) {
+		owner = fmt.Sprintf("%s %q", parent.Kind, model.Shown(parent.Key))
+	} else if loses && (gains || lost.namespace != "") {
+		owner = lost.String()
+	} else if own := namespaceOf(x, stored); namespace != "" && own != "" && own != namespace {
+		owner = tenant{namespace: own}.String()
+	}
+	if owner == "" {
+		return x.err
+	}
+	return fmt.Errorf("the stored %s of this name belongs to %s; if that one is meant, run: kvnet delete %[1]s %[3]s", o.kind.Singular, owner, quote.Operand(o.key))
 }
 
 func keyField(k *Kind) string {
@@ -122,23 +184,6 @@ func (p *planner) leavesNetwork(from, to string) (owner tenant, leaves bool, err
 	// An object in a network without a tenant is the site's, unless that network is missing, as after a typo.
 	n, err := p.stored.network(from)
 	return owner, n != nil && next.namespace != "", err
-}
-
-// replacedNamespace reports whether a router gets the networks of one namespace in place of another's, and returns the latter.
-// Tenants may share a router, so one may join or leave it.
-func replacedNamespace(before, after []string) (tenant, bool) {
-	lacking := func(ids, others []string) int {
-		present := map[string]bool{}
-		for _, id := range others {
-			present[defaults.Namespace(id)] = true
-		}
-		return slices.IndexFunc(ids, func(id string) bool { return !present[defaults.Namespace(id)] })
-	}
-	lost := lacking(before, after)
-	if lost < 0 || lacking(after, before) < 0 {
-		return tenant{}, false
-	}
-	return tenant{namespace: defaults.Namespace(before[lost])}, true
 }
 
 // leavesRouter is leavesNetwork for a floating IP.

@@ -33,6 +33,8 @@ type Client struct {
 // Refusal is an answer that isn't a success.
 type Refusal struct {
 	Status int
+	// RetryAfter is how long the server asks the client to wait before it tries again, or 0.
+	RetryAfter time.Duration
 	// Message says why, if the server does.
 	Message string
 	// Request is the index of the request for which a Commit was refused, and Holder the object that uses a value which
@@ -96,8 +98,9 @@ func (c Client) open(ctx context.Context, method, path string, body []byte) (*ht
 		Request *int
 		Holder  *api.ObjectRef
 	}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer) // the status says enough
-	return nil, &Refusal{resp.StatusCode, answer.Message, answer.Request, answer.Holder}
+	_ = json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer)  // the status says enough
+	seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // kvnet sends no dates
+	return nil, &Refusal{resp.StatusCode, time.Duration(seconds) * time.Second, answer.Message, answer.Request, answer.Holder}
 }
 
 // maxAnswer bounds what is read of an answer.

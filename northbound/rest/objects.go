@@ -41,7 +41,7 @@ func (s *Server) listObjects(c *gin.Context) error {
 	list, selected := []api.StoredObject{}, selectionOf(c, db)
 	for _, kind := range kinds {
 		for _, o := range selected.objects(kind) {
-			entry := api.StoredObject{Kind: string(kind), Key: o.Key(), FromKubernetes: model.OriginOf(o) != model.Origin{}}
+			entry := api.StoredObject{Kind: string(kind), Key: o.Key(), ETag: etagOf(o), FromKubernetes: model.OriginOf(o) != model.Origin{}}
 			if err := api.Encode(view.Object(db, o), func(text []byte) { entry.Object = bytes.Clone(text) }); err != nil {
 				return err
 			}
