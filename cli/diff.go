@@ -23,7 +23,7 @@ func (s Session) Diff(ctx context.Context, m Manifest) (differs bool, err error)
 		return false, err
 	}
 	for _, c := range changes {
-		if s.warn(c.object, withoutDeletedPolicy(c.withFinalPeerings(c.expected), c.deletedToo)); c.result == unchanged {
+		if s.warn(c.object, c.serverWarnings()); c.result == unchanged {
 			continue
 		}
 		differs = true

@@ -13,15 +13,25 @@ import (
 	"kvnet/northbound/client"
 )
 
-// try has the server run the writes of some changes on a copy of its store. If one asks for a value that a later one gives
-// up, it reorders them. It returns the first refusal, and otherwise sets the warnings that each write would get.
+// maxFullPools bounds how often try reorders for a full pool. If the pool is too small, each order only moves the refusal on.
+const maxFullPools = 4
+
+// try has the server run the writes of some changes on a copy of its store, and reorders them until it accepts all. It returns
+// the first refusal that no order avoids, and otherwise sets the warnings that each write would get.
 func (s Session) try(ctx context.Context, changes []change) error {
-	for {
-		tried, requests, err := requestsOf(changes)
-		if err != nil || len(requests) == 0 || len(requests) == 1 && s.DryRun == "" { // one write fails or succeeds as a whole
-			return err
+	for fullPools := 0; ; sortByNeeds(changes) {
+		tried := slices.DeleteFunc(stepsOf(changes), func(s step) bool { return !s.writes() })
+		if len(tried) == 0 || len(tried) == 1 && s.DryRun == "" { // one request fails or succeeds as a whole
+			return nil
 		}
-		repeated, repetitions, err := repeatForLaterPeers(tried)
+		requests := make([]api.WriteRequest, len(tried))
+		for i, step := range tried {
+			var err error
+			if requests[i], err = step.request(); err != nil {
+				return err
+			}
+		}
+		repeated, repetitions, err := repeatForLaterRouters(slices.Concat(tried...))
 		if err != nil {
 			return err
 		}
@@ -35,66 +45,38 @@ func (s Session) try(ctx context.Context, changes []change) error {
 			return s.untried(err)
 		}
 		if noteHolders(tried, results) {
-			moveNeededForward(changes)
+			continue
+		}
+		if fullPools < maxFullPools && noteFullPool(tried, results) {
+			fullPools++
 			continue
 		}
 		for i, c := range repeated {
-			c.notePeerings(results[len(tried)+i])
+			c.noteRepetition(results[len(tried)+i])
 		}
 		return s.noteResults(ctx, tried, results)
 	}
 }
 
-// requestsOf returns the changes that write, and their requests.
-func requestsOf(changes []change) (writing []*change, requests []api.WriteRequest, err error) {
-	for i := range changes {
-		if c := &changes[i]; c.request != nil {
-			r, err := c.request()
-			if err != nil {
-				return nil, nil, c.failed(err)
-			}
-			writing, requests = append(writing, c), append(requests, r)
-		}
-	}
-	return writing, requests, nil
-}
-
-// noteHolders makes each refused change need the later change of the object that holds its value. It reports whether that is news.
-func noteHolders(tried []*change, results []api.WriteResult) (noted bool) {
-	later := map[objectID]bool{}
-	for i, c := range slices.Backward(tried) {
-		if h := results[i].Holder; h != nil {
-			if holder := (objectID{kindNamed(h.Kind), h.Key}); later[holder] && !slices.Contains(c.needs, holder) {
-				c.needs = append(c.needs, holder)
-				noted = true
-			}
-		}
-		later[c.objectID] = c.result != created
-	}
-	return noted
-}
-
-func (s Session) noteResults(ctx context.Context, tried []*change, results []api.WriteResult) error {
-	for i, c := range tried {
+func (s Session) noteResults(ctx context.Context, tried []step, results []api.WriteResult) error {
+	for i, step := range tried {
 		r := results[i]
-		refusal := &client.Refusal{Status: r.Status, Message: r.Message}
-		if r.Status >= http.StatusMultipleChoices && !s.ignores(c, refusal) {
-			if waitsForLater(c, tried[i+1:]) {
-				refusal.Message += "; to swap two values, first give one object a free third value"
-			}
+		refusal := &client.Refusal{Status: r.Status, Message: r.Message, Request: r.Request}
+		if isRefusal(r) && !s.ignores(step, refusal) {
+			c := step.culprit(r.Request)
 			c.failure = refusal
-			return s.refused(ctx, c, refusal)
+			return s.refused(ctx, c, step.explained(refusal))
 		}
-		if c.addressOf == "" { // otherwise the request lacked the address, and the warnings say so
-			c.expected = r.Warnings
+		for j, c := range step {
+			if j < len(r.Results) {
+				r.Warnings = r.Results[j].Warnings
+			}
+			if c.addressOf == "" { // otherwise the request lacked the address, and the warnings say so
+				c.expected = r.Warnings
+			}
 		}
 	}
 	return nil
-}
-
-// waitsForLater reports whether a change needs one that could not be moved before it, because they need each other.
-func waitsForLater(c *change, later []*change) bool {
-	return slices.ContainsFunc(later, func(other *change) bool { return slices.Contains(c.needs, other.objectID) })
 }
 
 const (
@@ -131,9 +113,9 @@ func (s Session) tooLargeToTry(changes []change, why error) error {
 	return nil
 }
 
-// ignores reports whether an error of a change only says that somebody else has deleted the object first.
-func (s Session) ignores(c *change, err error) bool {
-	return c.result == deleted && s.IgnoreNotFound && client.Gone(err)
+// ignores reports whether an error of a step only says that somebody else has deleted the object first.
+func (s Session) ignores(changes step, err error) bool {
+	return len(changes) == 1 && changes[0].result == deleted && s.IgnoreNotFound && client.Gone(err)
 }
 
 // refusedChange is a refusal in the words for a user of files, without its status code.

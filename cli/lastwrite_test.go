@@ -94,7 +94,7 @@ floating-ips: [{vmName: web, routerName: r, fixedIp: auto}]`
 	}
 }
 
-func TestAFileHandsAValueOverInEitherOrder(t *testing.T) {
+func TestAFileHandsAValueOverInEitherOrderOrSwapsIt(t *testing.T) {
 	t.Parallel()
 	const site = "networks: [{name: a, cidr: 10.1.0.0/24}, {name: b, cidr: 10.2.0.0/24}, {name: c, cidr: 10.3.0.0/24}, " + outside + "]\n"
 	for _, c := range []struct {
@@ -118,7 +118,8 @@ func TestAFileHandsAValueOverInEitherOrder(t *testing.T) {
 		l.expect(file(0, 1), "(?s)created.*created")
 		l.expect(file(1, 2), `(?s)2 configured.*1 configured\n$`)
 		l.expect(file(0, 1), `(?s)1 configured.*2 configured\n$`)
-		l.expectRefusal(file(1, 0), "first give one object a free third value")
+		l.expect(file(1, 0), `(?s)1 configured.*2 configured\n$`)
+		l.expect(file(1, 0), `^(\S+ unchanged\n){2}$`)
 		l.expectRefusal(file(1, 1), "is in use by")
 	}
 }

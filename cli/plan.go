@@ -32,18 +32,22 @@ type change struct {
 	before, after any
 	// body is what a write sends.
 	body any
-	// expected are warnings that a write would give. Only a dry run shows them.
+	// expected are the warnings of its write, or those that one would give.
 	expected  []string
 	addresses addressUse
 	// request is nil if the object is unchanged.
 	request func() (api.WriteRequest, error)
+	// rewrite returns a request that writes the object once it exists. It is nil for a deletion.
+	rewrite func() (api.WriteRequest, error)
 	// addressOf is the key of a port that has yet to get the address which this floating IP forwards to.
 	addressOf string
-	// needs are the objects whose changes must come before this one.
+	// needs are the objects whose changes must not come after this one.
 	needs []objectID
-	// peeringWarnings are those of a router once its peers are written too. They count only if hasLaterPeer is set.
-	peeringWarnings []string
-	hasLaterPeer    bool
+	// withPrevious puts it into one transaction with the change before it.
+	withPrevious bool
+	// finalWarnings are those that it gets once the routers which it names are written too. They count only if isEarly is set.
+	finalWarnings []string
+	isEarly       bool
 	// deletedToo has all objects that the same command deletes.
 	deletedToo map[objectID]bool
 	// done says that carryOut has finished it.
@@ -61,10 +65,10 @@ func (c *change) failed(err error) error {
 }
 
 // addressUse says whether an object names an address of a network, or has one allocated from it.
-type addressUse struct {
-	network   string
-	allocated bool
-}
+type addressUse struct{ network, ip string }
+
+func (a addressUse) allocated() bool { return a.ip == autoAddress }
+func (a addressUse) named() bool     { return a.ip != "" && !a.allocated() }
 
 func addressUseOf(preview any) addressUse {
 	var network, ip *string
@@ -81,7 +85,7 @@ func addressUseOf(preview any) addressUse {
 	if ip == nil {
 		return addressUse{}
 	}
-	return addressUse{text(network), *ip == autoAddress}
+	return addressUse{text(network), *ip}
 }
 
 // planner knows the server's objects, with the changes that are planned so far.
@@ -240,7 +244,7 @@ func (p *planner) plan(changes []change, objects []object) ([]change, error) {
 // joinWires gives the changes in all physical networks of one VLAN the same addressUse.network, because these
 // networks may share their addresses.
 func (p *planner) joinWires(changes []change) error {
-	if !slices.ContainsFunc(changes, func(c change) bool { return c.addresses.allocated }) {
+	if !slices.ContainsFunc(changes, func(c change) bool { return c.addresses.allocated() }) {
 		return nil
 	}
 	first := map[string]string{} // by segmentId
@@ -283,58 +287,4 @@ func (p *planner) expectWarnings(changes []change) error {
 		}
 	}
 	return nil
-}
-
-// inWriteOrder moves an allocation behind the changes that name addresses of its network, so that it cannot
-// take one of those, and a floating IP behind its router and the port whose address it waits for.
-func inWriteOrder(changes []change) []change {
-	lastNamed := map[string]int{}
-	for i, c := range changes {
-		if c.addresses != (addressUse{}) && !c.addresses.allocated {
-			lastNamed[c.addresses.network] = i
-		}
-	}
-	// A change that stays has an even rank, and those that are moved behind it have the next odd one.
-	rank := make(map[objectID]int, len(changes))
-	for i, c := range changes {
-		r := 2 * i
-		if c.addresses.allocated {
-			r = max(r, 2*lastNamed[c.addresses.network]+1)
-		}
-		if c.addressOf != "" {
-			r = max(r, rank[objectID{ports, c.addressOf}])
-		}
-		if f, ok := c.body.(*api.FloatingIP); ok {
-			r = max(r, rank[objectID{routers, text(f.RouterName)}])
-		}
-		rank[c.objectID] = r
-	}
-	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(rank[a.objectID], rank[b.objectID]) })
-	return changes
-}
-
-// moveNeededForward reorders changes so that each comes after those that it needs, as far as that is possible.
-func moveNeededForward(changes []change) {
-	waiting := make(map[objectID]change, len(changes))
-	order := make([]objectID, len(changes))
-	for i, c := range changes {
-		waiting[c.objectID] = c
-		order[i] = c.objectID
-	}
-	placed := changes[:0]
-	var place func(objectID)
-	place = func(id objectID) {
-		c, ok := waiting[id]
-		if !ok {
-			return
-		}
-		delete(waiting, id)
-		for _, needed := range c.needs {
-			place(needed)
-		}
-		placed = append(placed, c)
-	}
-	for _, id := range order {
-		place(id)
-	}
 }

@@ -201,14 +201,14 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 		c.after.(*api.FloatingIP).FixedIP = new(autoAddress)
 	}
 	c.request = func() (api.WriteRequest, error) { return s.CreateRequest(o) }
+	c.rewrite = func() (api.WriteRequest, error) { return s.UpdateRequest(from.key, o) }
 	if stored != nil {
 		if c.before = s.preview(stored, stored); reflect.DeepEqual(c.before, c.after) {
 			// A write would take the object from Kubernetes, or bootstrap a node again.
 			c.result, c.request = unchanged, nil
 			return c, nil
 		}
-		c.result = configured
-		c.request = func() (api.WriteRequest, error) { return s.UpdateRequest(from.key, o) }
+		c.result, c.request = configured, c.rewrite
 	}
 	c.addresses = addressUseOf(c.after)
 	if g, ok := any(o).(*api.SecurityGroup); ok {

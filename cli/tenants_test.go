@@ -24,7 +24,7 @@ routers: [{name: red, internal: [red], external: out}, {name: blue, internal: [b
 	}
 }
 
-func TestAFloatingIPIsWrittenAfterARouterThatWaitsForItsAddress(t *testing.T) {
+func TestAFloatingIPDoesNotWarnOfARouterThatIsWrittenAfterIt(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
 	out, _, err := l.run(l.admin, "", l.apply(`networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24, ipPool: 192.0.2.2-192.0.2.254}, {name: red, cidr: 10.0.0.0/24}]

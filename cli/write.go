@@ -21,57 +21,54 @@ const (
 	DryRunServer DryRun = "server"
 )
 
-// carryOut has the server try some changes, and then writes and reports them one by one.
+// carryOut has the server try some changes, and then writes and reports them step by step.
 func (s Session) carryOut(ctx context.Context, changes []change, verb string) error {
 	if err := s.try(ctx, changes); err != nil {
 		return err
 	}
 	progress := s.startProgress(verb)
 	defer progress.clear()
-	written := false
-	for i := range changes {
-		c := &changes[i]
-		warnings := c.expected
-		if c.request != nil && s.DryRun == "" {
-			var err error
-			warnings, err = s.write(ctx, c)
-			c.failure = err
-			refusal, refused := errors.AsType[*client.Refusal](err)
-			switch {
-			case s.ignores(c, err):
+	written, finished := false, 0
+	for _, step := range stepsOf(changes) {
+		finished += len(step)
+		if step.writes() && s.DryRun == "" {
+			if err := s.write(ctx, step); s.ignores(step, err) {
 				continue
-			case refused && !written && refusal.Status == http.StatusForbidden:
-				return s.untried(err)
-			case refused && !written && refusal.Status < http.StatusInternalServerError:
-				return s.refused(ctx, c, refusal)
-			case err != nil:
-				return s.explain(ctx, c, err)
+			} else if err != nil {
+				return s.writeFailed(ctx, step, err, written)
 			}
 			written = true
 		}
-		if c.kind == firewallPolicies {
-			warnings = withoutPlannedPorts(warnings, changes[i:])
-		}
-		warnings = withoutDeletedPolicy(c.withFinalPeerings(warnings), c.deletedToo)
 		progress.clear()
-		if err := s.report(c.object, c.result, warnings); err != nil {
-			return err
+		for _, c := range step {
+			warnings := c.serverWarnings()
+			if c.kind == firewallPolicies {
+				warnings = withoutPlannedPorts(warnings, changes[finished:])
+			}
+			if err := s.report(c.object, c.result, warnings); err != nil {
+				return err
+			}
+			c.done = true
 		}
-		c.done = true
-		progress.show(i+1, len(changes))
+		progress.show(finished, len(changes))
 	}
 	return nil
 }
 
-func (s Session) write(ctx context.Context, c *change) (warnings []string, err error) {
-	if err := s.fetchFixedIP(ctx, c); err != nil {
-		return nil, err
+// writeFailed returns the command's error for that of a step. written says whether an earlier step was stored.
+func (s Session) writeFailed(ctx context.Context, changes step, err error, written bool) error {
+	c := changes[0]
+	refusal, refused := errors.AsType[*client.Refusal](err)
+	if refused {
+		c = changes.culprit(changes.explained(refusal).Request)
 	}
-	r, err := c.request()
-	if err != nil {
-		return nil, err
+	switch c.failure = err; {
+	case refused && !written && refusal.Status == http.StatusForbidden:
+		return s.untried(err)
+	case refused && !written && refusal.Status < http.StatusInternalServerError:
+		return s.refused(ctx, c, refusal)
 	}
-	return s.Client.Send(ctx, r)
+	return s.explain(ctx, c, err)
 }
 
 // warn prints the warnings about an object's file, and then the other ones of the server.
