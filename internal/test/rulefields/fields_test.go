@@ -32,7 +32,8 @@ func (s *source) ruleFunctions(t *testing.T) []types.Object {
 // selectedFrom returns the fields and methods that are selected in some declarations, or in any that they lead to.
 func (s *source) selectedFrom(roots []types.Object) map[types.Object]bool {
 	selected := map[types.Object]bool{}
-	visited := map[types.Object]bool{}
+	// One index has all references of an object. Rules look up only those whose fields they also read themselves.
+	visited := map[types.Object]bool{s.packages["kvnet/model/relation"].Scope().Lookup("Of"): true}
 	var visit func(types.Object)
 	visit = func(o types.Object) {
 		if o == nil || visited[o] {
