@@ -85,7 +85,7 @@ security-groups: [{name: g, rules: [{direction: egress}]}]`), "created")
 		{port + `networkId: in, ipAddress6: "fd01::9"}`, "fd01::9 is outside of network in"},
 		{port + `networkId: in, ipAddress6: "fd00::a00:5"}`, "is in use by port 02:00:00:00:00:01"},
 		{port + `networkId: in, ipAddress6: "fd00::6"}`, "is in use by port 02:00:00:00:00:02"},
-		{port + `networkId: in, ipAddress6: "fd00::1"}`, "ipAddress6 fd00::1 is reserved for a gateway"},
+		{port + `networkId: in, ipAddress6: "fd00::1"}`, "ipAddress6 fd00::1 is in use by router r"},
 		{port + `networkId: lan, ipAddress6: "fd06::9"}`, "must be configured in the guest"},
 		{`{name: l, networkId: v4, vip: auto, vip6: auto}`, "vip6 has no effect: network v4 has no cidr6"},
 		{`{name: l, networkId: lan, vip: auto, vip6: auto}`, "has ipv6Mode External"},

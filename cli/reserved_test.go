@@ -31,10 +31,10 @@ func TestNoPortGetsAnAddressForWhichKvnetResponds(t *testing.T) {
 	l.expect(l.apply(portFile(1, "in, ipAddress: 10.0.0.5")), "created")
 	before := strings.Join(l.spec(), "\n")
 	for fields, want := range map[string]string{
-		`in, ipAddress: 10.0.0.1`:                                 "ipAddress 10.0.0.1 is reserved for a gateway",
-		`in, ipAddress: auto, ipAddress6: "fd00::1"`:              "ipAddress6 fd00::1 is reserved for a gateway",
-		`in, ipAddress: "fd00::1"`:                                "ipAddress fd00::1 is reserved for a gateway",
-		`own, ipAddress: "fe80::a01:1"`:                           "ipAddress fe80::a01:1 is reserved for a gateway",
+		`in, ipAddress: 10.0.0.1`:                                 "ipAddress 10.0.0.1 is in use by router r, as the gateway of network in",
+		`in, ipAddress: auto, ipAddress6: "fd00::1"`:              "ipAddress6 fd00::1 is in use by router r",
+		`in, ipAddress: "fd00::1"`:                                "fd00::1 is in use by router r",
+		`own, ipAddress: "fe80::a01:1"`:                           "fe80::a01:1 is in use by network own",
 		`in, ipAddress: 10.0.0.100`:                               "ipAddress 10.0.0.100 is in use by load balancer a",
 		`in, ipAddress: 10.0.0.6, ipAddress6: "fd00::a00:64"`:     "ipAddress6 fd00::a00:64 is in use by load balancer a",
 		`in, ipAddress: 10.0.0.7`:                                 "ipAddress6 fd00::a00:7 is in use by load balancer b",
@@ -51,7 +51,7 @@ func TestNoPortGetsAnAddressForWhichKvnetResponds(t *testing.T) {
 	}
 }
 
-func TestAPortKeepsAnAddressThatKvnetTakesLaterAndIsNamed(t *testing.T) {
+func TestNoRouterTakesAPortsAddressAsItsGatewayAddress(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
 	l.expect(l.apply(reservingFile), "floating-ip/f created")
@@ -63,7 +63,7 @@ func TestAPortKeepsAnAddressThatKvnetTakesLaterAndIsNamed(t *testing.T) {
 		{`networks: [{name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", gatewayIp: 10.0.0.5}]`, "vm2"},
 		{`networks: [{name: in, cidr: 10.0.0.0/24, cidr6: "fd00::/64", gatewayIp: 10.0.0.1, gatewayIp6: "fd00::a00:5"}]`, "vm2"},
 	} {
-		l.expect(l.apply(c[0]), "kvnet responds for theirs: "+c[1]+` \(\S+\)\n`)
+		l.expectRefusal(l.apply(c[0]), "of VM "+c[1])
 	}
 	l.expect(l.apply(portFile(1, gatewayVM+", bandwidth: {egressKbps: 1000}")), "configured")
 }

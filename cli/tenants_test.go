@@ -35,12 +35,12 @@ floating-ips: [{id: f, routerName: red, floatingIp: 192.0.2.9}]`))
 	}
 }
 
-func TestAddressesThatANetworkCannotGiveGetALastingWarning(t *testing.T) {
+func TestAddressesThatANetworkCannotGiveGetALastingWarningOrARefusal(t *testing.T) {
 	t.Parallel()
 	l := startServer(t)
 	l.expect(l.apply(`networks: [{name: a, physicalNetwork: lan, cidr: 10.0.0.0/24, ipPool: 10.0.0.2-10.0.0.254}, {name: b, physicalNetwork: lan, cidr: 10.0.0.0/24, ipPool: 10.0.0.2-10.0.0.254, gatewayIp: 10.0.0.9}]
 routers: [{name: r, internal: [b]}]
-ports: [{vmName: vm, networkId: a, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.0.9}]
 loadbalancers: [{name: l, networkId: b, vip: 10.1.0.5, rules: [{protocol: ICMP}]}]`),
-		`(?s)10.0.0.9 is the gateway of network b on the same physical network.*vip 10.1.0.5 is outside of network b`)
+		`vip 10.1.0.5 is outside of network b`)
+	l.expectRefusal(l.apply(`ports: [{vmName: vm, networkId: a, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.0.9}]`), "as the gateway of network b")
 }
