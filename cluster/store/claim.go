@@ -87,7 +87,13 @@ func isOwnMAC(h held.Holding, mac model.MAC) bool {
 
 // claimKeys returns the keys that claim some holdings of o, without repetitions.
 func claimKeys(db state.View, o model.Object, holdings []held.Holding) (keys []string) {
+	allowed := 0
 	for _, h := range holdings {
+		if h.Kind == held.Address && h.Role == ipam.Allowed {
+			if allowed++; allowed > model.MaxAllowedAddresses { // an early release had no limit, and its ports must still fit into a transaction
+				continue
+			}
+		}
 		mac, ip := claimedAs(h)
 		who := escape(claimant(h.Holder.Kind, h.Holder.Key))
 		if h.Role == ipam.NextHop {
@@ -130,7 +136,7 @@ func (c comparison) writeClaims(o affected, had, has, gained []held.Holding) {
 		}
 	}
 	for _, key := range put {
-		if o.written || !slices.Contains(before, key) {
+		if slices.Contains(after, key) && (o.written || !slices.Contains(before, key)) {
 			c.put(key, []byte(claimant(o.next.Kind(), o.next.Key())))
 		}
 	}

@@ -152,8 +152,9 @@ func (c comparison) compare(o affected) error {
 		former = held.By(c.before, replaced(cause.Write, writesOf(c.changes)))
 	}
 	var gained []held.Holding
-	for _, h := range has {
-		if slices.Contains(had, h) {
+	left, entered := state.Changed(had, has)
+	for _, h := range entered {
+		if slices.Contains(left, h) {
 			continue
 		}
 		gained = append(gained, h)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"kvnet/model"
 )
 
@@ -65,4 +67,8 @@ func TestAnObjectAboveALimitIsRestoredAndUpdatedButDoesNotGrow(t *testing.T) {
 		p.AllowedAddresses = append(p.AllowedAddresses, netip.MustParsePrefix("10.2.0.0/24"))
 	}))
 	g.at(update(func(p *model.Port) { p.AllowedAddresses = p.AllowedAddresses[1:] }))
+	claims, err := g.client.Get(ctx(t), networkRefs("n"), clientv3.WithPrefix(), clientv3.WithCountOnly())
+	if err != nil || claims.Count > 1+model.MaxAllowedAddresses {
+		t.Errorf("the port's claims are not bounded: %v, %v", claims, err)
+	}
 }
