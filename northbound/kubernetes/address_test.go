@@ -91,7 +91,12 @@ func TestADuplicateOfAnEarlierReleaseStaysAndIsReported(t *testing.T) {
 		}
 		l.apply("", providerYAML("direct", "elsewhere", host, host, ""))
 		l.apply("red", vmYAML("vm", "direct", 1, asks))
-		l.apply("", providerYAML("direct", "outside", host, host, "")) // leaves what v0.3.0 could store
+		l.apply("", providerYAML("direct", "outside", host, host, ""))
+		l.refused(l.events(), "is the external address of a router in another network on the same physical network")
+		moved := *l.db.Snapshot().Network("kvnet.io/direct")
+		moved.PhysicalNetwork = "outside"
+		l.byREST(&moved) // as an earlier release has stored it
+		l.drain()
 		wantEqual(t, "writes of a new leader", l.restart(), "0")
 		wantEqual(t, "addresses", []netip.Addr{l.port("red", "vm").IP, l.db.Snapshot().Router("blue/edge").SNATIP()},
 			fmt.Sprint([]netip.Addr{snat, snat}))
