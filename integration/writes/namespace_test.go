@@ -1,0 +1,5 @@
+package writes
+
+import "kvnet/internal/test/testns"
+
+func init() { testns.Enter() }
