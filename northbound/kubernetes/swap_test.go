@@ -117,7 +117,9 @@ func askers() map[string]asker {
 			func(o, v int) []string { return []string{vmYAML(objectName(o), "app", 50+o, asksFor(inside(v)))} }, hasAddress,
 		},
 		"VM macAddress": {
-			func(o, v int) []string { return []string{machineYAML(objectName(o), "app", macOf(50+v), `,"bandwidth":{"egress":"1M"}`)} },
+			func(o, v int) []string {
+				return []string{machineYAML(objectName(o), "app", macOf(50+v), `,"bandwidth":{"egress":"1M"}`)}
+			},
 			func(db state.Snapshot, o, v int) bool {
 				return strings.EqualFold(portOfObject(db, o).MAC.String(), macOf(50+v))
 			},
