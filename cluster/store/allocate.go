@@ -15,6 +15,7 @@ import (
 	"kvnet/model/decide"
 	"kvnet/model/ipam"
 	"kvnet/model/netid"
+	"kvnet/model/relation"
 	"kvnet/model/state"
 )
 
@@ -339,8 +340,11 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 			"correct it, and use floatingPool for floating IPs outside the cidr", network, n.IPPool.Start, n.IPPool.End, n.CIDR)
 	case !requested.IsValid():
 		pool := poolOf(db, n)
-		for _, ip := range slices.Concat(peersOf(obj), inUse) {
+		for _, ip := range inUse {
 			pool.Use(ip)
+		}
+		for _, named := range relation.AddressesNamedBy(obj) { // it cannot forward to itself
+			pool.Use(named.Addr)
 		}
 		if ip, ok := a.chooseAddress(db, obj, network, pool, from); ok {
 			return ip, nil
@@ -363,20 +367,4 @@ func poolAddress(db state.View, obj model.Object, network string, requested neti
 		return netip.Addr{}, refuse(false, "address %s of network %s is in use: a gateway may still have the rules of its previous holder", requested, network)
 	}
 	return requested, nil
-}
-
-// peersOf returns the addresses to which an object forwards, and which it therefore cannot have itself.
-func peersOf(obj model.Object) (out []netip.Addr) {
-	switch o := obj.(type) {
-	case *model.LoadBalancer:
-		return o.Members
-	case *model.Router:
-		if o.Peer != nil {
-			out = append(out, o.Peer.IP)
-		}
-		for _, route := range o.Routes {
-			out = append(out, route.Nexthop)
-		}
-	}
-	return out
 }

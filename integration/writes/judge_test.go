@@ -14,6 +14,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/all"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -141,6 +142,25 @@ func addLatentValues(db state.View, found duplicates) {
 			hold(f, "fixed IP", f.RouterName, f.FixedIP)
 		}
 	}
+	for lb := range db.LoadBalancers() { // one without members has no rules
+		for _, address := range sharedAddressesOf(db, lb) {
+			for _, rule := range lb.Rules {
+				for port := *rule.PortRangeMin; port <= *rule.PortRangeMax; port++ {
+					hold(lb, rule.Protocol, "port", port, "of", address)
+				}
+			}
+		}
+	}
+}
+
+// sharedAddressesOf returns the shared floating IPs of a load balancer, each with its router.
+func sharedAddressesOf(db state.View, lb *model.LoadBalancer) (addresses []string) {
+	for f := range db.FloatingIPs() {
+		if r := db.Router(f.RouterName); r != nil && f.ShareAddress && f.FixedIP == lb.VIP && slices.Contains(r.Internal, lb.NetworkID) {
+			addresses = append(addresses, fmt.Sprint(f.FloatingIP, " at ", r.Name))
+		}
+	}
+	return dedup.List(addresses)
 }
 
 var (

@@ -256,7 +256,7 @@ func (o *oracle) settle(edited []*request) (s site) {
 				return err
 			}
 			if len(o.duplicatesOf(granted).since(present)) == 0 {
-				return fmt.Errorf("requests are not met although their result has no new duplicate: %q", group)
+				return fmt.Errorf("requests are not met although their result has no new duplicate: %q. The objects are:\n%s", group, s)
 			}
 		}
 		return nil

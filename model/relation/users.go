@@ -15,6 +15,7 @@ type Index interface {
 	Network(id string) *model.Network
 	Router(name string) *model.Router
 	RoutersByInternal(network string) iter.Seq[*model.Router]
+	LoadBalancers() iter.Seq[*model.LoadBalancer]
 	LoadBalancersByNetwork(network string) iter.Seq[*model.LoadBalancer]
 	PhysicalNetworks() iter.Seq[*model.Network]
 	RoutersByGateway(hostname string) iter.Seq[string]
@@ -70,7 +71,7 @@ func placedOn(db Index, n *model.Node) (out []model.Object) {
 }
 
 // Dependents returns the other objects that may work differently when o is written or deleted: its users and theirs, and the
-// objects that it affects. It goes no further, so its cost does not grow with the site.
+// objects that it affects. It goes no further, so its cost grows with the site only if o is about the whole site.
 func Dependents(db Index, o model.Object) []model.Object {
 	users := Users(db, o)
 	out := slices.Clone(users)
@@ -89,6 +90,11 @@ func Dependents(db Index, o model.Object) []model.Object {
 	if o.Kind() == model.KindNode { // they choose among the uplinks of all nodes
 		for n := range db.PhysicalNetworks() {
 			out = append(out, n)
+		}
+	}
+	if policy, ok := o.(*model.FirewallPolicy); ok && policy.SelectsAll() { // it may close the members of any
+		for lb := range db.LoadBalancers() {
+			out = append(out, lb)
 		}
 	}
 	return distinctOthers(out, o)
