@@ -219,5 +219,17 @@ func (c Change) tolerates(db state.View, d held.Duplicate) bool {
 		return false
 	}
 	rival := db.Get(d.Rival.Holder.Kind, d.Rival.Holder.Key)
-	return d.Answered && model.OriginOf(rival) != model.Origin{} || isONOSKind(c.New) && d.Rival.Role != ipam.Port && !isTeams(rival)
+	return d.Answered && model.OriginOf(rival) != model.Origin{} || isONOSKind(c.New) && d.Rival.Role != ipam.Port && !isTeams(rival) ||
+		sharesWithinTeam(c.New, rival)
+}
+
+// sharesWithinTeam reports whether a Service shares the address of a Service or Router of its namespace. They keep it
+// together while the controller takes them to another router one by one, or while they have none.
+func sharesWithinTeam(o, rival model.Object) bool {
+	shares := func(o model.Object) bool {
+		f, ok := o.(*model.FloatingIP)
+		return ok && f.ShareAddress
+	}
+	return isTeams(o) && isTeams(rival) && model.OriginOf(o).Namespace == model.OriginOf(rival).Namespace &&
+		shares(o) && (shares(rival) || rival.Kind() == model.KindRouter)
 }
