@@ -203,7 +203,10 @@ func (c Change) checks(h held.Holding, own bool) bool {
 		return false
 	case model.OriginOf(c.New) == model.Origin{}:
 		return true
-	// The controller settles the other values itself, and a refusal would leave an outdated rule in effect.
+	// The controller leaves these out if it sees their holder, so only the later of two simultaneous writes is refused.
+	case h.Kind == held.Target, h.Kind == held.Attachment, h.Kind == held.VIPPorts, h.Kind == held.ForwardedPorts:
+		return isTeams(c.New) && c.isStrict()
+	// It settles the other values itself, and a refusal would leave an outdated rule in effect.
 	case h.Kind != held.Address:
 		return h.Kind == held.Segment && c.Allocate
 	case h.Role.IsRouting() && !h.Answered:

@@ -65,6 +65,15 @@ func (c command) namesForeign(s site) bool {
 	})
 }
 
+// movesToForeignNetwork reports whether a file takes a stored port into another tenant's network, which needs --force.
+func (c command) movesToForeignNetwork(s site) bool {
+	return c.way != byREST && slices.ContainsFunc(c.written, func(o model.Object) bool {
+		p, isPort := o.(*model.Port)
+		stored, _ := s[model.RefOf(o)].(*model.Port)
+		return isPort && stored != nil && stored.NetworkID != p.NetworkID && !strings.HasPrefix(p.NetworkID, c.tenant+"/")
+	})
+}
+
 // createsNetwork reports whether the command uses the route that accepts any network, as ONOS does.
 func (c command) createsNetwork(s site) bool {
 	return slices.ContainsFunc(c.written, func(o model.Object) bool { return o.Kind() == model.KindNetwork && s[model.RefOf(o)] == nil })

@@ -310,7 +310,7 @@ func (o *oracle) checkCommands(commands []command, responses []response, before,
 // mayRefuse reports whether a command has a reason to be refused in a site.
 func (o *oracle) mayRefuse(c command, s site) bool {
 	result := c.result(s)
-	if c.namesForeign(s) || c.deletesWhatIsNamed(result.sorted()) || c.way == byPrune && c.deletesTarget(result.sorted()) {
+	if c.namesForeign(s) || c.movesToForeignNetwork(s) || c.deletesWhatIsNamed(result.sorted()) || c.way == byPrune && c.deletesTarget(result.sorted()) {
 		return true
 	}
 	gained := o.duplicatesOf(result).since(o.duplicatesOf(s))

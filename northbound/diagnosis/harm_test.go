@@ -36,27 +36,27 @@ func TestAPortsWriteChecksNoFloatingIPOfAnotherTenant(t *testing.T) {
 
 // surveysTheSite reports whether a finding depends on objects of a kind without using any one of them. A write could reach
 // it only by visiting every tenant.
-func surveysTheSite(db state.Snapshot, o model.Object, f lint.Finding, written model.Kind) bool {
+func surveysTheSite(w Write, o model.Object, f lint.Finding, written model.Kind) bool {
 	switch f.Check.Name {
 	case NoUplink: // does any gateway carry the router's networks?
 		return written == model.KindNode && o.Kind() == model.KindRouter
 	case "UnboundPort": // does any worker have an unbound interface?
 		return written == model.KindNode
 	case "UnknownDevice": // is there any node yet?
-		return written == model.KindNode && db.Len(model.KindNode) == 1
+		return written == model.KindNode && min(w.Before.Len(model.KindNode), w.After.Len(model.KindNode)) == 0
 	case "MissingPolicyTarget": // is the network external to any router, and without any VM?
 		return strings.Contains(f.String(), "an external network")
 	case "IdleFloatingIP": // while its router is missing: does any load balancer have the VIP?
-		return written == model.KindLoadBalancer && len(relation.Missing(db, o)) > 0
+		return written == model.KindLoadBalancer && len(relation.Missing(w.After, o)) > 0
 	}
 	return false
 }
 
 func TestEachObjectWhoseFindingsChangeIsADependent(t *testing.T) {
 	t.Parallel()
-	checksOf := func(db state.Snapshot, o model.Object, written model.Kind) (found []string) {
+	checksOf := func(w Write, db state.Snapshot, o model.Object, written model.Kind) (found []string) {
 		for _, f := range Findings(db, o, lint.Advisory) {
-			if !surveysTheSite(db, o, f, written) {
+			if !surveysTheSite(w, o, f, written) {
 				found = append(found, f.Check.Name+" "+f.Field)
 			}
 		}
@@ -73,7 +73,7 @@ func TestEachObjectWhoseFindingsChangeIsADependent(t *testing.T) {
 				if o == c.New || slices.Contains(listed, model.RefOf(o)) {
 					continue
 				}
-				if had, has := checksOf(w.Before, o, c.Kind), checksOf(w.After, o, c.Kind); !slices.Equal(had, has) {
+				if had, has := checksOf(w, w.Before, o, c.Kind), checksOf(w, w.After, o, c.Kind); !slices.Equal(had, has) {
 					t.Fatalf("after a write of %s %s, %s has the findings %q in place of %q", c.Kind, c.Key, model.RefOf(o), has, had)
 				}
 			}

@@ -237,3 +237,19 @@ func TestAVMThatStartsWithATakenAddressHasNoPort(t *testing.T) {
 	l.delete(source.Machines, "blue/o2")
 	l.want("once the address is free", 2)
 }
+
+func TestAVMKeepsItsFloatingIPWhenItGetsAnotherAddress(t *testing.T) {
+	for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
+		holder, waiting := names[0], names[1]
+		l := newTeamLab(t)
+		l.populate("blue", 1)
+		l.apply("blue", machineYAML("vm", "app", "02:00:00:00:09:01", ""), teamYAML(team.KindFloatingIP, holder, "{vm: vm}"))
+		l.apply("blue", teamYAML(team.KindFloatingIP, waiting, "{vm: vm}"))
+		for host := range 8 {
+			address := fmt.Sprint("10.10.0.", 200+host)
+			l.apply("blue", machineYAML("vm", "app", "02:00:00:00:09:01", fmt.Sprintf(`,"ipAddress":%q`, address)))
+			wantEqual(t, "the target of "+holder, l.db.Snapshot().FloatingIP("blue/"+holder).FixedIP.String(), address)
+			l.wantStatus(team.KindFloatingIP, "blue/"+waiting, "can have only one")
+		}
+	}
+}

@@ -80,6 +80,9 @@ func (w *writer) allocateWith(ctx context.Context, old, next model.Object, how s
 	ctx = store.WithWarnings(ctx, func(text string) { w.warnOfAllocation(next, text) })
 	revision, err := w.store.Allocate(ctx, w.term, store.Write{Old: old, New: next}, how)
 	if taken, ok := errors.AsType[*store.TakenError](err); ok {
+		if !taken.Use.Addr.IsValid() {
+			return source.Transient(taken) // as in put
+		}
 		return &store.AllocationError{Network: taken.Network, Reason: taken.Error()}
 	}
 	if err != nil {

@@ -95,7 +95,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 	var holder *model.FloatingIP
 	for _, x := range targets {
 		router := t.routerOf(namespace, x.network, old.RouterName)
-		if other := t.otherFloatingIP(id, router, x.address); other != nil {
+		if other := t.otherFloatingIP(old, router, x); other != nil {
 			holder = other
 			continue
 		}
@@ -189,13 +189,26 @@ func (r *Result) dropUnusable(ip netip.Addr, network string) {
 	r.fail(model.CodeAddressUnavailable, "address %s is no longer usable in network %s", ip, network)
 }
 
-// otherFloatingIP returns the floating IP other than id that leads to an address behind a router, or nil.
-func (t Translator) otherFloatingIP(id string, router *model.Router, address netip.Addr) *model.FloatingIP {
+// otherFloatingIP returns the floating IP that keeps a target behind a router from a stored one, or nil. If both have it, the
+// older one does. A VM that has got another address stays with the floating IP that has yet to follow it.
+func (t Translator) otherFloatingIP(own *model.FloatingIP, router *model.Router, x target) *model.FloatingIP {
 	if router == nil {
 		return nil
 	}
-	for f := range t.DB.FloatingIPsByTarget(router.Name, address) {
-		if f.ID != id {
+	hasTarget := own.RouterName == router.Name && own.FixedIP == x.address
+	for f := range t.DB.FloatingIPsByTarget(router.Name, x.address) {
+		if f.ID != own.ID && (!hasTarget || model.Older(f, own)) {
+			return f
+		}
+	}
+	leadsToVM := func(f *model.FloatingIP) bool { return f.VMName != nil && *f.VMName == *x.vm }
+	if x.vm == nil || leadsToVM(own) {
+		return nil
+	}
+	ports := t.portsOf(router.Origin.Namespace, *x.vm)
+	for f := range t.DB.FloatingIPsByRouter(router.Name) {
+		hasAddress := func(p *model.Port) bool { return p.IP == f.FixedIP || p.Allows(f.FixedIP) }
+		if leadsToVM(f) && f.Origin.Kind == KindFloatingIP.Origin() && !slices.ContainsFunc(ports, hasAddress) {
 			return f
 		}
 	}
