@@ -187,7 +187,8 @@ func TestEachExampleGetsItsFindingFromAFileAndFromREST(t *testing.T) {
 
 // refusedExamples are those whose last write is refused. Their checks serve stored objects, and some of them a POST.
 var refusedExamples = []string{
-	"AddressInUse", "ClientAddressHidden", "DisplacesOther", "ExternalAddressInUse", "SeveralFloatingIPs", "SeveralRouters", "SharedPortInUse", "VIPPortInUse",
+	"AddressInUse", "ClientAddressHidden", "DisplacesOther", "ExternalAddressInUse", "SegmentInUse", "SeveralFloatingIPs", "SeveralRouters", "SharedPortInUse",
+	"VIPPortInUse",
 	"IneffectiveRule", "InvalidDatapathID", "MisplacedIPv6", "MulticastMAC", "UnsupportedProtocol",
 }
 

@@ -105,16 +105,6 @@ func withoutPlannedPorts(warnings []string, later []change) []string {
 	return warnings
 }
 
-// withoutDeletedPolicy drops the warning that a deletion affects a policy which the command deletes too. Policies go after
-// their ports, so that no port is ever without them.
-func withoutDeletedPolicy(warnings []string, deletedToo map[objectID]bool) []string {
-	return slices.DeleteFunc(warnings, func(w string) bool {
-		rest, ok := strings.CutPrefix(w, "this affects firewall policy ")
-		name, _, _ := strings.Cut(rest, ": ")
-		return ok && deletedToo[objectID{firewallPolicies, name}]
-	})
-}
-
 // firewallRows is the table of a port's policies in describe.
 func firewallRows(rules []api.FirewallRuleSummary) [][]string {
 	const mostShown = 40

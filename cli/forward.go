@@ -49,9 +49,28 @@ func (c *change) noteRepetition(repeated api.WriteResult) {
 
 // serverWarnings returns those warnings of a change that hold after all changes.
 func (c *change) serverWarnings() []string {
-	warnings := withoutDeletedPolicy(c.expected, c.deletedToo)
+	warnings := c.expected
 	if !c.isEarly {
 		return warnings
 	}
 	return append(slices.DeleteFunc(warnings, c.dependsOnLaterRouter), c.finalWarnings...)
+}
+
+// withoutEffectsOn drops the warnings that a change affects only objects which the command also changes, at once or later.
+// Those get their own warnings.
+func withoutEffectsOn(warnings []string, others []change) []string {
+	stays := func(name string) bool {
+		return !slices.ContainsFunc(others, func(c change) bool {
+			return c.request != nil && c.before != nil && model.RefOf(modelOf(c.before)).String() == name
+		})
+	}
+	return slices.DeleteFunc(warnings, func(w string) bool {
+		rest, ok := strings.CutPrefix(w, "this affects ")
+		first, _, _ := strings.Cut(rest, ": ")
+		affected := []string{first}
+		if _, more, found := strings.Cut(rest, "; likewise "); found {
+			affected = append(affected, strings.Split(more, ", ")...)
+		}
+		return ok && !slices.ContainsFunc(affected, stays)
+	})
 }

@@ -157,3 +157,21 @@ func TestAnAllocationWaitsForAnAddressThatTheFileGivesUp(t *testing.T) {
 	tooMany := []string{port(4, "a"), port(2, "a"), port(3, "b")}
 	l.expectRefusal(l.apply("ports: ["+strings.Join(tooMany, ", ")+"]"), "are taken")
 }
+
+func TestASwapWarnsOfNothingThatTheFileMends(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	const file = `networks: [{name: out, type: FLAT, cidr: 192.0.2.0/24, ipPool: 192.0.2.2-192.0.2.254}, {name: a, cidr: 10.0.0.0/24}, {name: b, cidr: 10.1.0.0/24}, {name: c, cidr: 10.2.0.0/24}]
+routers:
+- {name: edge, internal: [a], external: out}
+- {name: one, internal: [%[3]s], external: {network: out, ip: 192.0.2.10%[1]d}, peerRouter: {ip: 192.0.2.1}}
+- {name: two, internal: [%[4]s], external: {network: out, ip: 192.0.2.10%[2]d}, peerRouter: {ip: 192.0.2.1}}
+ports:
+- {vmName: web1, macAddress: '02:00:00:00:00:01', networkId: a, ipAddress: 10.0.0.1%[1]d}
+- {vmName: web2, macAddress: '02:00:00:00:00:02', networkId: a, ipAddress: 10.0.0.1%[2]d}
+floating-ips: [{vmName: web1, routerName: edge, fixedIp: auto}, {vmName: web2, routerName: edge, fixedIp: auto}]`
+	l.output(fmt.Sprintf(file, 1, 2, "b", "c"))
+	if out := l.output(fmt.Sprintf(file, 2, 1, "c", "b")); strings.Contains(out, "no effect") || strings.Contains(out, "is taken") {
+		t.Errorf("the swap prints:\n%s", out)
+	}
+}

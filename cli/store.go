@@ -200,7 +200,7 @@ func (s typedStore[T]) plan(from object, current any, refs references) (change, 
 	if c.after = s.preview(o, stored); c.addressOf != "" {
 		c.after.(*api.FloatingIP).FixedIP = new(autoAddress)
 	}
-	c.request = func() (api.WriteRequest, error) { return s.CreateRequest(o) }
+	c.request = func() (api.WriteRequest, error) { return s.CheckedCreateRequest(o) }
 	c.rewrite = func() (api.WriteRequest, error) { return s.UpdateRequest(from.key, o) }
 	if stored != nil {
 		if c.before = s.preview(stored, stored); reflect.DeepEqual(c.before, c.after) {

@@ -110,12 +110,30 @@ func (p *planner) leavesTenant(old, next model.Object) (owner tenant, leaves boo
 			return p.leavesNetwork(from.Key, to.Key)
 		}
 	default:
+		if owner, renamed := leavesNamespaceByName(old, next); renamed {
+			return owner, true, nil
+		}
 		// Tenants may share a router, so one may join or leave it. But none may take another's place.
 		owner, leaves = lostTenant(old, next)
 		_, gains := lostTenant(next, old)
 		leaves = leaves && gains
 	}
 	return owner, leaves, nil
+}
+
+// leavesNamespaceByName reports whether an object with both an id and a name gets a name in another namespace than its id's.
+func leavesNamespaceByName(old, next model.Object) (tenant, bool) {
+	namespaceOfName := func(o model.Object) string {
+		switch o := o.(type) {
+		case *model.Network:
+			return defaults.Namespace(o.Name)
+		case *model.SecurityGroup:
+			return defaults.Namespace(o.Name)
+		}
+		return ""
+	}
+	owner, named := defaults.Namespace(old.Key()), namespaceOfName(next)
+	return tenant{namespace: owner}, owner != "" && named != "" && named != owner && named != namespaceOfName(old)
 }
 
 // lostTenant returns a namespace, or the lack of one, whose objects are attached to old and not to next.
@@ -154,6 +172,8 @@ func (x *catalog) checkOwner(o object, stored any, namespace string) error {
 	_, gains := lostTenant(written, old)
 	if parent := relation.ParentOf(old); parent != relation.ParentOf(written) {
 		owner = fmt.Sprintf("%s %q", parent.Kind, model.Shown(parent.Key))
+	} else if former, renamed := leavesNamespaceByName(old, written); renamed {
+		owner = former.String()
 	} else if loses && (gains || lost.namespace != "") {
 		owner = lost.String()
 	} else if own := namespaceOf(x, stored); namespace != "" && own != "" && own != namespace {
@@ -166,7 +186,7 @@ func (x *catalog) checkOwner(o object, stored any, namespace string) error {
 }
 
 func keyField(k *Kind) string {
-	return cmp.Or(map[*Kind]string{ports: "MAC", floatingIPs: "id"}[k], "name")
+	return cmp.Or(map[*Kind]string{ports: "MAC", floatingIPs: "id", networks: "networkId", securityGroups: "id"}[k], "name")
 }
 
 // leavesNetwork reports whether an object that moves between two networks leaves its tenant, and returns that.

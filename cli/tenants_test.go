@@ -44,3 +44,23 @@ loadbalancers: [{name: l, networkId: b, vip: 10.1.0.5, rules: [{protocol: ICMP}]
 		`vip 10.1.0.5 is outside of network b`)
 	l.expectRefusal(l.apply(`ports: [{vmName: vm, networkId: a, macAddress: "02:00:00:00:00:01", ipAddress: 10.0.0.9}]`), "as the gateway of network b")
 }
+
+func TestAHalfEditedCopyTakesNoNetworkOrGroup(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	for _, file := range []string{"networks: [{networkId: red/a, name: %s/a, cidr: 10.0.0.0/24}]", "security-groups: [{id: red/a, name: %s/a}]"} {
+		red, blue := fmt.Sprintf(file, "red"), fmt.Sprintf(file, "blue")
+		l.expect(l.apply(red), "red/a created")
+		l.expect(l.withFile(blue, Session.DeleteAll), `^error: .* belongs to namespace "red".*nothing was changed`)
+		l.expect(l.apply(blue), `^error: .* belongs to namespace "red".*nothing was changed`)
+		l.expect(forced(l.apply(blue)), "red/a configured")
+	}
+}
+
+func TestAFileCreatesNoNetworkWithATakenSegment(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	const file = "networks: [{name: %s/a, cidr: 10.0.0.0/24, segmentId: 201}]"
+	l.output(fmt.Sprintf(file, "blue"))
+	l.expectRefusal(l.apply(fmt.Sprintf(file, "red")), "segmentId 201 is in use")
+}

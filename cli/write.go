@@ -41,7 +41,7 @@ func (s Session) carryOut(ctx context.Context, changes []change, verb string) er
 		}
 		progress.clear()
 		for _, c := range step {
-			warnings := c.serverWarnings()
+			warnings := withoutEffectsOn(c.serverWarnings(), changes[finished-len(step):])
 			if c.kind == firewallPolicies {
 				warnings = withoutPlannedPorts(warnings, changes[finished:])
 			}

@@ -53,7 +53,7 @@ func freeAddress(db state.View, p *model.Port, a Allocation) (netip.Addr, error)
 	}
 	ip, ok := a.chooseAddress(db, p, n.ID, pool, place.Sum64())
 	if !ok {
-		return netip.Addr{}, &NoAddressError{Network: n.ID, Full: true, Reason: fmt.Sprintf("all addresses of its ipPool, %s to %s, are taken", n.IPPool.Start, n.IPPool.End)}
+		return netip.Addr{}, &NoAddressError{Network: n.ID, Full: true, Reason: fmt.Sprintf("all addresses of its ipPool, %s to %s, are taken, or named by objects such as load balancers and routes", n.IPPool.Start, n.IPPool.End)}
 	}
 	return ip, nil
 }

@@ -118,9 +118,7 @@ func (s *Store) Allocate(ctx context.Context, t Term, w Write, a Allocation) (in
 // that w.New already has are stored as Create stores them: they need not be in a pool.
 func (s *Store) PutAllocating(ctx context.Context, w Write) (stored model.Object, revision int64, err error) {
 	revision, err = s.op(ctx, OpPut, fmt.Sprintf("write %s %q", w.New.Kind(), w.New.Key()), func(ctx context.Context) (int64, error) {
-		c := single(w)
-		c.Allocate = true
-		objects, rev, err := s.write(ctx, nil, c)
+		objects, rev, err := s.write(ctx, nil, Change{Write: w, Allocate: true})
 		if err == nil {
 			stored = objects[0]
 		}

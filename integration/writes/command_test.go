@@ -74,11 +74,6 @@ func (c command) movesToForeignNetwork(s site) bool {
 	})
 }
 
-// createsNetwork reports whether the command uses the route that accepts any network, as ONOS does.
-func (c command) createsNetwork(s site) bool {
-	return slices.ContainsFunc(c.written, func(o model.Object) bool { return o.Kind() == model.KindNetwork && s[model.RefOf(o)] == nil })
-}
-
 // deletesWhatIsNamed reports whether one of some objects names one that the command deletes.
 func (c command) deletesWhatIsNamed(by []model.Object) bool {
 	return slices.ContainsFunc(c.deleted, func(deleted model.Object) bool {

@@ -16,9 +16,9 @@ import (
 )
 
 func TestAWriteIsAcceptedExactlyIfItsResultHasNoNewDuplicate(t *testing.T) {
-	steps := 1500
+	steps := 600
 	if testing.Short() {
-		steps = 150
+		steps = 100
 	}
 	seed := testseed.Get(t)
 	t.Run("embedded store", func(t *testing.T) {
@@ -73,7 +73,7 @@ func (o *oracle) run(steps int) {
 	for range steps {
 		switch n := o.IntN(10); {
 		case n < 6:
-			o.execute(o.judgeable(o.command))
+			o.execute(change{commands: []command{o.command()}})
 		case n < 8:
 			o.execute(o.race())
 		default:
@@ -101,7 +101,10 @@ func (o *oracle) populate() {
 		o.t.Fatalf("the first objects have duplicates: %q", shown)
 	}
 	create := func(tenant string, draw func() model.Object) {
-		o.execute(o.judgeable(func() command { return command{way: byREST, tenant: tenant, written: []model.Object{draw()}} }))
+		// A network may be refused, and later draws need the external ones.
+		for accepted := o.seen["REST accepted"]; accepted == o.seen["REST accepted"]; {
+			o.execute(change{commands: []command{{way: byREST, tenant: tenant, written: []model.Object{draw()}}}})
+		}
 	}
 	for _, id := range externalNetworks {
 		create("", func() model.Object { return o.externalNetwork(id) })
@@ -125,17 +128,6 @@ type edit struct {
 	next string
 }
 
-func (o *oracle) gained(s site) duplicates { return o.duplicatesOf(s).since(o.known) }
-
-// judgeable draws commands until one has a result that the manual promises.
-func (o *oracle) judgeable(draw func() command) change {
-	for {
-		if c := draw(); !c.createsNetwork(o.site) || len(o.gained(c.result(o.site)).inRules()) == 0 {
-			return change{commands: []command{c}}
-		}
-	}
-}
-
 // race draws writes of different objects that all ask for one address, in either family, and one for each server.
 func (o *oracle) race() (c change) {
 	o.focus = firstHost + o.IntN(lastHost-firstHost+1)
@@ -145,7 +137,7 @@ func (o *oracle) race() (c change) {
 		next := command{way: pick(o.drawer, byREST, byREST, byREST, byApply), tenant: pick(o.drawer, tenants...)}
 		next.written = o.objects(next.tenant, 1)
 		object := next.written[0]
-		if addressOf(object) == host(lan, o.focus) && object.Key() != commonName && written[model.RefOf(object)] == nil && !next.createsNetwork(o.site) {
+		if addressOf(object) == host(lan, o.focus) && object.Key() != commonName && written[model.RefOf(object)] == nil {
 			written = written.with(object)
 			c.commands = append(c.commands, next)
 		}

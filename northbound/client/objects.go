@@ -120,6 +120,17 @@ func (x Collection[T]) CreateRequest(o *T) (api.WriteRequest, error) {
 	return x.request(http.MethodPost, x.Path, o)
 }
 
+// CheckedCreateRequest is CreateRequest, but the server also refuses a network that takes what another object uses.
+func (x Collection[T]) CheckedCreateRequest(o *T) (api.WriteRequest, error) {
+	r, err := x.CreateRequest(o)
+	if _, isNetwork := any(o).(*api.Network); isNetwork {
+		r.Path = x.Path + allocateQuery
+	}
+	return r, err
+}
+
+const allocateQuery = "?allocate=true"
+
 // UpdateRequest returns the request that Update sends.
 func (x Collection[T]) UpdateRequest(key string, o *T) (api.WriteRequest, error) {
 	return x.request(http.MethodPut, x.item(key), o)
@@ -135,7 +146,7 @@ func (x Collection[T]) request(method, path string, o any) (api.WriteRequest, er
 		path, o = x.Path, api.Nodes{Nodes: &[]api.Node{*n}}
 	}
 	if api.Unallocated(o) != nil {
-		path += "?allocate=true"
+		path += allocateQuery
 	}
 	body, err := json.Marshal(o)
 	if err != nil {

@@ -172,7 +172,7 @@ func (s *Server) createAdded(c *gin.Context, r *resource) error {
 		return err
 	}
 	before := s.db.Snapshot()
-	obj, rev, err := s.create(ctx, o, obj)
+	obj, rev, err := s.create(ctx, c, o, obj)
 	if errors.Is(err, store.ErrExists) {
 		return refuse(http.StatusConflict, "%s already exists", model.Shown(o.Key()))
 	} else if err != nil {

@@ -55,8 +55,9 @@ func warnAll(c *gin.Context, messages []string) {
 }
 
 // create stores obj, which was made from body, and returns it with what was allocated.
-func (s *Server) create(ctx context.Context, body api.Object, obj model.Object) (model.Object, int64, error) {
-	if api.Unallocated(body) != nil {
+// Without the parameter allocate, a network is never refused for a conflict, as in ONOS.
+func (s *Server) create(ctx context.Context, c *gin.Context, body api.Object, obj model.Object) (model.Object, int64, error) {
+	if api.Unallocated(body) != nil || obj.Kind() == model.KindNetwork && c.Query("allocate") == "true" {
 		return s.store.PutAllocating(ctx, store.Write{New: obj})
 	}
 	revision, err := s.store.Create(ctx, obj)

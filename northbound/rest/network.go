@@ -113,7 +113,7 @@ func (s *Server) createNetwork(c *gin.Context) error {
 	ctx, cancel := s.storeContext(c)
 	defer cancel()
 	before := s.db.Snapshot()
-	stored, rev, err := s.create(ctx, n, n.Apply(nil))
+	stored, rev, err := s.create(ctx, c, n, n.Apply(nil))
 	if errors.Is(err, store.ErrExists) {
 		return badRequest("%s already exists", model.Shown(n.Key()))
 	} else if err != nil {
