@@ -49,7 +49,7 @@ func TestFragmentsStayWithTheirTenantByDefault(t *testing.T) {
 	s.Settle()
 	if buggy {
 		s.expectFindings([]string{"fragments"}, []string{"warning", "are dropped", "3.5.4", "--datapath-type=netdev"})
-		s.expectFindings([]string{"ftp-helper"}, []string{"warning", "CVE-2026-34956", "--datapath-type=netdev"})
+		s.expectFindings([]string{"ftp-helper"}, []string{"warning", "corrupt the memory", "--datapath-type=netdev"})
 	} else {
 		s.expectFindings([]string{"fragments"})
 	}

@@ -25,9 +25,10 @@ func RefusedMeters(version, datapathType string) bool {
 	return datapathType == kernel && bugFix{{3, 3}: 7, {3, 4}: 5, {3, 5}: 3, {3, 6}: 1}.missingFrom(version)
 }
 
-// VulnerableFTPHelper reports whether a datapath has CVE-2026-34956.
+// VulnerableFTPHelper reports whether a datapath has CVE-2026-34956, or its FTP helper can write past a packet's buffer
+// when it translates an address. The commit f450e1b23 fixes the latter.
 func VulnerableFTPHelper(version, datapathType string) bool {
-	return datapathType == userspace && bugFix{{3, 3}: 9, {3, 4}: 6, {3, 5}: 4, {3, 6}: 3, {3, 7}: 1}.missingFrom(version)
+	return datapathType == userspace && bugFix{{3, 3}: 10, {3, 4}: 7, {3, 5}: 5, {3, 6}: 4, {3, 7}: 2, {4, 0}: 1}.missingFrom(version)
 }
 
 // LeakedFragments reports whether conntrack adds expired fragments, and those that do not fit into a batch of packets, to the
@@ -36,8 +37,8 @@ func LeakedFragments(version, datapathType string) bool {
 	return datapathType == userspace && bugFix{{3, 2}: 6, {3, 3}: 5, {3, 4}: 3, {3, 5}: 1}.missingFrom(version)
 }
 
-// LeakedFragmentsFixedIn names releases without LeakedFragments, for a remedy. They also lack VulnerableFTPHelper.
-const LeakedFragmentsFixedIn = "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0"
+// UserspaceFixedIn names the releases without LeakedFragments and VulnerableFTPHelper, for a remedy.
+const UserspaceFixedIn = "3.3.10, 3.4.7, 3.5.5, 3.6.4, 3.7.2, 4.0.1 or a later release of these branches"
 
 // bugFix has the first release with a fix, by branch. Later branches have it from the start, and earlier ones never.
 type bugFix map[[2]int]int

@@ -16,7 +16,8 @@ func TestReleasesThatMayLoseMetersAreKnown(t *testing.T) {
 func TestReleasesWithTheVulnerableFTPHelperAreKnown(t *testing.T) {
 	for version, want := range map[string]bool{
 		"3.1.0": true, "3.3.8": true, "3.4.5": true, "3.5.0": true, "3.6.2": true, "3.7.0": true,
-		"3.3.9": false, "3.4.6": false, "3.5.4": false, "3.6.3": false, "3.7.1": false, "4.0.0": false,
+		"3.3.9": true, "3.4.6": true, "3.5.4": true, "3.6.3": true, "3.7.1": true, "4.0.0": true,
+		"3.3.10": false, "3.4.7": false, "3.5.5": false, "3.6.4": false, "3.7.2": false, "4.0.1": false, "4.1.0": false,
 	} {
 		if got := VulnerableFTPHelper(version, userspace); got != want {
 			t.Errorf("%q: %t, want %t", version, got, want)

@@ -119,13 +119,13 @@ func (s *Switch) knownBugs() (results Results) {
 	}
 	if ovsbugs.VulnerableFTPHelper(s.Version, datapath) {
 		results = append(results, Result{CheckFTPHelper, Warning,
-			affected + "CVE-2026-34956: FTP traffic can corrupt its memory, so it gets no FTP helper unless the servers have --datapath-type=netdev",
-			updateSwitch + "3.3.9, 3.4.6, 3.5.4, 3.6.3, 3.7.1 or a later release of these branches, or 4.0; see docs/reference/open-vswitch.md#known-bugs"})
+			affected + "a bug: FTP traffic can corrupt its memory, so it gets no FTP helper unless the servers have --datapath-type=netdev",
+			"use the kernel datapath, or install " + ovsbugs.UserspaceFixedIn + "; see docs/reference/open-vswitch.md#known-bugs"})
 	}
 	if ovsbugs.LeakedFragments(s.Version, datapath) {
 		results = append(results, Result{CheckFragments, Warning,
 			affected + "a bug: its userspace datapath can deliver one tenant's IP fragments to another tenant, so it drops them unless the servers have --datapath-type=netdev",
-			"use the kernel datapath, " + updateSwitch + ovsbugs.LeakedFragmentsFixedIn + "; see docs/reference/open-vswitch.md#known-bugs"})
+			"use the kernel datapath, " + updateSwitch + ovsbugs.UserspaceFixedIn + "; see docs/reference/open-vswitch.md#known-bugs"})
 	}
 	return results
 }

@@ -18,7 +18,7 @@ func (c *checker) datapathBugs(n *model.Node, inventory vswitch.Inventory) {
 		return
 	}
 	const (
-		upgrade = "use the kernel datapath, or upgrade to " + ovsbugs.LeakedFragmentsFixedIn
+		upgrade = "use the kernel datapath, or upgrade to " + ovsbugs.UserspaceFixedIn
 		accept  = "; --datapath-type=netdev on the servers accepts the risk"
 		manual  = "; see docs/reference/open-vswitch.md#known-bugs"
 	)
@@ -33,6 +33,6 @@ func (c *checker) datapathBugs(n *model.Node, inventory vswitch.Inventory) {
 		report("fragments", "its userspace datapath can deliver one tenant's IP fragments to another tenant", upgrade)
 	}
 	if status.Workarounds.NoFTPHelper && c.DB.Policy().UsesHelpers() {
-		report("ftp-helper", "FTP's data connections get no helper, because FTP can corrupt the memory of its userspace datapath (CVE-2026-34956)", upgrade+accept)
+		report("ftp-helper", "FTP's data connections get no helper, because FTP can corrupt the memory of its userspace datapath", upgrade+accept)
 	}
 }
