@@ -12,8 +12,12 @@ var gateways = &Kind{
 	Singular: "gateway", Plural: "gateways", aliases: []string{"gw"}, wrapper: client.Gateways.Wrapper,
 	columns: []string{"HOSTNAME", "STATE", "DRAINED", "ROUTERS", "DISTRIBUTED-IPS", "", "RUNS-VMS"},
 	list: listOf(client.Gateways, func(g api.GatewayView) row {
+		drained := fmt.Sprint(g.Drained)
+		if g.Cordoned && !g.Drained {
+			drained = "cordoned"
+		}
 		return row{key: g.Hostname, cells: []string{
-			g.Hostname, g.State, fmt.Sprint(g.Drained), commas(g.Routers), fmt.Sprint(len(g.FloatingIPs)), fmt.Sprint(g.RunVMs)}}
+			g.Hostname, g.State, drained, commas(g.Routers), fmt.Sprint(len(g.FloatingIPs)), fmt.Sprint(g.RunVMs)}}
 	}, nil),
 }
 

@@ -3,6 +3,7 @@ package leader_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvnet/model"
 	"kvnet/model/state"
@@ -48,5 +49,30 @@ func TestRoutersStayOnADrainedGatewayUntilAnotherOneCanServe(t *testing.T) {
 		l.client(gateway("gw2", 2))
 		connect(l.db, 0xa2, 0xb2)
 		eventually(t, l.db, "the other gateway", gatewayIs("r1", "gw2"))
+	})
+}
+
+func TestRoutersLeaveACordonedGatewayUnlessThatEndsTheirConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newRestartLab(t)
+		edit := func(name string, i int, cordoned, drained bool) {
+			n := egressGateway(name, i)
+			n.Cordoned, n.Drained = cordoned, drained
+			l.client(n)
+		}
+		edit("gw2", 2, true, false)
+		edit("gw1", 1, true, false)
+		l.expect(t, time.Minute, "r1", "gw1") // no other gateway is better
+		edit("gw2", 2, false, false)
+		l.expect(t, time.Minute, "r1", "gw2")
+		l.expect(t, time.Minute, "egress", "gw1")
+		l.client(&model.Router{Name: "new", Gateway: "gw1", GatewayWrite: 1})
+		l.expect(t, time.Millisecond, "new", "gw2")
+
+		edit("gw2", 2, false, true) // a site may have cordoned its gateways for good
+		l.expect(t, time.Minute, "r1", "gw1")
+		edit("gw2", 2, false, false)
+		edit("gw1", 1, true, true)
+		l.expect(t, time.Minute, "egress", "gw2")
 	})
 }

@@ -11,7 +11,7 @@ import (
 // FloatingNetworks decides NodeStatus.FloatingNetworks. A node gains a network when its uplink works and an upstream
 // router has responded to it. It loses one by a fault that would move a router. What is unknown changes nothing.
 func FloatingNetworks(db state.Snapshot, n *model.Node, carriers map[Uplink]Condition, stored []string) (ids []string) {
-	if !n.IsCombined() || n.Drained {
+	if !n.IsCombined() || n.Drained || n.Cordoned {
 		return nil
 	}
 	for _, id := range distributingNetworks.Of(db.View, struct{}{}) {

@@ -27,6 +27,8 @@ type GatewayView struct {
 	State    string `json:"state" validate:"required" enums:"PRE_ON_BOARD,ON_BOARDED,INIT,DEVICE_CREATED,COMPLETE,INCOMPLETE" example:"COMPLETE"`
 	// Whether the gateway is drained.
 	Drained bool `json:"drained" validate:"required" example:"false"`
+	// True if the gateway's Node in Kubernetes is cordoned, so that routers avoid it.
+	Cordoned bool `json:"cordoned,omitempty" example:"true"`
 	// The names of the routers on the gateway.
 	Routers []string `json:"routers" validate:"required" example:"r1"`
 	// The ids of the distributed floating IPs that the node answers for because it runs their VMs.

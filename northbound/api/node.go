@@ -118,7 +118,7 @@ func (n *Node) Model() *model.Node {
 // returns old itself.
 func (n *Node) Update(old *model.Node) *model.Node {
 	out := n.Model()
-	out.Meta, out.InitRequest, out.Drained = old.Meta, old.InitRequest, old.Drained
+	out.Meta, out.InitRequest, out.Drained, out.Cordoned = old.Meta, old.InitRequest, old.Drained, old.Cordoned
 	if text(n.IntegrationBridge) == "" {
 		out.IntegrationBridge = old.IntegrationBridge
 	}

@@ -104,6 +104,9 @@ func unfit(db state.Snapshot, r *model.Router) string {
 	if n.Drained {
 		return "the node is drained"
 	}
+	if st := db.RouterStatus(r.Name); n.Cordoned && st != nil && st.Gateway != r.Gateway {
+		return "the node is cordoned"
+	}
 	if faults := decide.GatewayFaults(db, r, n); len(faults) > 0 && decide.HasFitGateway(db, r, r.Gateway) {
 		return faults[0].Message
 	}

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"fmt"
 	"testing"
 
 	"kvnet/model"
@@ -114,4 +115,15 @@ func TestAMoveToIPv6WaitsForOlderServers(t *testing.T) {
 	older = nil
 	c.refused(c.apply(moved))
 	wantEqual(t, "afterwards", c.db.Snapshot().Node("w1").DataIP, "2001:db8::1")
+}
+
+func TestACordonMarksAGatewayWithoutRestartingItsBootstrap(t *testing.T) {
+	c := newCluster(t)
+	head := `metadata: {name: w1, annotations: {` + source.GatewayAnnotation + `: '{"gatewayBridgeName":"outside"}'}}`
+	for _, cordoned := range []bool{false, true, false} {
+		c.refused(c.apply(nodeWith(t, fmt.Sprintf("%s\nspec: {unschedulable: %t}", head, cordoned))))
+		if n := c.db.Snapshot().Node("w1"); n.Cordoned != cordoned || n.InitRequest != 0 {
+			t.Errorf("with unschedulable: %t, the node is %+v", cordoned, n)
+		}
+	}
 }

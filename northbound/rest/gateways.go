@@ -17,7 +17,7 @@ import (
 
 // gatewayView describes a gateway. floating are the floating IPs of its own VMs that it answers for.
 func gatewayView(db state.Snapshot, n *model.Node, floating []*model.FloatingIP) api.GatewayView {
-	v := api.GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Routers: []string{}, RunVMs: n.IsCombined()}
+	v := api.GatewayView{Hostname: n.Hostname, State: string(db.NodeState(n.Hostname)), Drained: n.Drained, Cordoned: n.Cordoned, Routers: []string{}, RunVMs: n.IsCombined()}
 	for r := range db.RoutersByGateway(n.Hostname) {
 		v.Routers = append(v.Routers, r)
 	}

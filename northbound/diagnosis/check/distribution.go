@@ -14,7 +14,7 @@ func (c *checker) unfitNodes() {
 	db.View = db.CacheFacts()
 	for f := range db.FloatingIPs() {
 		n := distribution.UnfitNode(db.View, f)
-		if n == nil || n.Drained {
+		if n == nil || n.Drained || n.Cordoned {
 			continue
 		}
 		why := cause{n.Hostname, distribution.WhyUnfit(db, n, f.RouterName)}

@@ -22,6 +22,10 @@ func (c *checker) gateways() {
 		if fault := decide.EgressFault(c.DB.View, n.Hostname); !fault.IsZero() { // also before the first router
 			c.egressFinding(n.Hostname, fault)
 		}
+		if routers := len(slices.Collect(c.DB.RoutersByGateway(n.Hostname))); n.Cordoned && !n.Drained && routers > 0 {
+			c.addFor(warning, "gateway", model.RefOf(n), "the node is cordoned, but runs "+spelling.Count(routers, "router")+", whose traffic pauses if it stops",
+				"routers stay if no other gateway can take them, and on the node egress; to move those too: kvnet gateway drain "+quote.Operand(n.Hostname))
+		}
 		if n.Drained {
 			c.addFor(warning, "gateway", model.RefOf(n), c.drainedText(n), "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
 		} else if c.DB.NodeState(n.Hostname) == model.NodeComplete {

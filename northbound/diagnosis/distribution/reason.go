@@ -33,6 +33,8 @@ func WhyUnfit(db state.Snapshot, n *model.Node, router string) string {
 	switch {
 	case n.Drained:
 		return "is drained"
+	case n.Cordoned:
+		return "is cordoned"
 	case decide.LacksCarrier(db, n, db.Network(site.External), true):
 		return "has no carrier on its uplink for network " + model.Shown(site.External)
 	case site.Tunnel == 0:

@@ -66,7 +66,7 @@ func (m *Monitor) lostWithin(l *loss, grace time.Duration) bool {
 
 // condition is one gateway's part of decide.Gateways, which explains the fields.
 type condition struct {
-	able, foreign, drained, restarting, cut, lost bool
+	able, foreign, drained, cordoned, restarting, cut, lost bool
 
 	unreachable *decide.Unheard
 	carriers    map[string]decide.Condition
@@ -79,6 +79,7 @@ func (m *Monitor) conditionOf(db state.Snapshot, n *model.Node, h *history) cond
 	c := condition{
 		able:       h.reachable && status.Operable(),
 		drained:    n.Drained,
+		cordoned:   n.Cordoned,
 		restarting: !n.Drained && m.isRestarting(db, n.Hostname),
 		cut:        m.lostWithin(h.loss, m.c.CutGrace) && decide.AnyConnected(db, n, late),
 		lost:       m.lostWithin(h.loss, m.c.LostGrace),
@@ -106,6 +107,7 @@ func (c condition) addTo(g *decide.Gateways, hostname string) {
 	addIf(c.able, &g.Able)
 	addIf(c.foreign, &g.Foreign)
 	addIf(c.drained, &g.Drained)
+	addIf(c.cordoned, &g.Cordoned)
 	addIf(c.restarting, &g.Restarting)
 	addIf(c.cut, &g.Cut)
 	addIf(c.lost, &g.Lost)

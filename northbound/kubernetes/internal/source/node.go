@@ -34,12 +34,13 @@ type node struct {
 	*api.Node
 	// overIPv6 is the node with its IPv6 InternalIP. It is nil if it has none.
 	overIPv6 *api.Node
+	cordoned bool
 }
 
 // PreferIPv6 gives a Node with both families its IPv6 InternalIP.
 func (o *Object) PreferIPv6() {
 	if n, ok := o.Wanted.(node); ok && n.overIPv6 != nil {
-		o.Wanted = node{Node: n.overIPv6}
+		o.Wanted = node{Node: n.overIPv6, cordoned: n.cordoned}
 	}
 }
 
@@ -48,12 +49,12 @@ func (n node) Key() string { return *n.Hostname }
 
 // Apply implements wanted.
 func (n node) Apply(before model.Object) model.Object {
-	old, _ := before.(*model.Node)
-	if old == nil {
-		return n.Model()
+	out := n.Model()
+	if old, ok := before.(*model.Node); ok && old != nil {
+		out = new(*n.Update(old)) // which may be old itself
 	}
-	out := *n.Update(old) // which may be old itself
-	return &out
+	out.Cordoned = n.cordoned && out.IsGateway()
+	return out
 }
 
 // nodeOf is the node that a Kubernetes node is. One that is kept for the control plane has no
@@ -61,7 +62,8 @@ func (n node) Apply(before model.Object) model.Object {
 func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 	var o struct {
 		Spec struct {
-			Taints []taint `json:"taints"`
+			Taints        []taint `json:"taints"`
+			Unschedulable bool    `json:"unschedulable"`
 		} `json:"spec"`
 		Status struct {
 			Addresses []struct{ Type, Address string } `json:"addresses"`
@@ -119,11 +121,11 @@ func nodeOf(m *metav1.ObjectMeta, raw []byte) (Wanted, error) {
 		return nil, faults.Err()
 	}
 	if ipv6 == nil {
-		return node{Node: n}, nil
+		return node{Node: n, cordoned: o.Spec.Unschedulable}, nil
 	}
 	overIPv6 := *n
 	overIPv6.ManagementIP, overIPv6.DataIP = ipv6, cmp.Or(dataIP, ipv6)
-	return node{n, &overIPv6}, nil
+	return node{n, &overIPv6, o.Spec.Unschedulable}, nil
 }
 
 // tunnelConfig is the value of tunnelAnnotation.

@@ -408,6 +408,9 @@ func (d *details) node(db state.Snapshot, n *model.Node) {
 	if n.Drained {
 		d.add("drained", "yes: routers avoid this gateway")
 	}
+	if n.Cordoned {
+		d.add("cordoned", "yes: routers avoid this gateway until kubectl uncordon")
+	}
 	if n.IsCombined() {
 		d.add("roles", "worker, gateway")
 	}
