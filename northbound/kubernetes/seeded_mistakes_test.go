@@ -20,6 +20,7 @@ import (
 const (
 	heldByFinalizer  = "metadata: {deletionTimestamp: '2026-01-15T12:00:00Z'}"
 	withItsNamespace = "its namespace is being deleted"
+	ofTeamsNetwork   = "spec: {internal+: [blue/app]}" // a mistake only while that exists
 )
 
 func lastApplied(spec string) string {
@@ -63,7 +64,7 @@ func seededMistakes() map[*source.Kind][]string {
 		source.Machines:           {"spec: {template: {metadata: " + badVM + "}}"},
 		source.NetworkDefinitions: {"metadata: {annotations: {network-config: typo}}"},
 		source.Nodes:              {"metadata: {annotations: {sonaproject.github.io/data-ip: typo}}"},
-		source.Routers:            {"spec: {mac: typo}", "spec: {peerings+: [" + badEntry + "]}", "spec: {internal+: [blue/app]}"},
+		source.Routers:            {"spec: {mac: typo}", "spec: {peerings+: [" + badEntry + "]}", ofTeamsNetwork},
 		source.FloatingIPs:        {"spec: {floatingIp: typo}"},
 		source.LoadBalancers:      {"spec: {vip: typo}"},
 		source.SecurityGroups:     {"spec: {rules+: [{}]}", "spec: {rules+: [{id: blank, securityGroupId: o, direction: ingress, remoteIpPrefix: null}]}"},
@@ -173,6 +174,9 @@ func (l *seededLab) checkMistake(kind *source.Kind, mistake string) {
 	}
 	l.apply(namespace, old)
 	before, routersBefore := l.admitted(), slices.Collect(l.db.Snapshot().Routers())
+	if mistake == ofTeamsNetwork && l.db.Snapshot().Network("blue/app") == nil {
+		return
+	}
 	correct := l.applyWithMistake(namespace, next, mistake)
 	during := l.admitted()
 	isInvalid := l.latest().At(kind, manifestIn(l.t, namespace, next)[0].Path()).Err != nil
@@ -185,6 +189,13 @@ func (l *seededLab) checkMistake(kind *source.Kind, mistake string) {
 			if port, ok := strings.CutSuffix(sentence, hasPort); ok && !after[sentence] {
 				maps.DeleteFunc(during, func(other string, _ bool) bool { return strings.Contains(other, port) })
 			}
+		}
+	}
+	if kind == source.TeamKinds[team.KindService] {
+		// Nor does anything show what a Service admits whose port another one has at their shared address.
+		name := manifestIn(l.t, namespace, next)[0].Path()
+		if lb := l.db.Snapshot().LoadBalancer(name); lb != nil && len(lb.Rules) < strings.Count(next, "{port:") {
+			maps.DeleteFunc(during, func(sentence string, _ bool) bool { return strings.HasPrefix(sentence, "load balancer "+name+" ") })
 		}
 	}
 	var faults []string
