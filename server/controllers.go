@@ -123,6 +123,13 @@ func isLoopbackController(target string) bool {
 	return hostport.OnLoopback(address)
 }
 
+// isLocalController reports whether a target has an address of this machine. On loopback it means the node's own machine.
+func isLocalController(target string) bool {
+	_, address, _ := strings.Cut(target, ":")
+	to, err := netip.ParseAddrPort(address)
+	return err == nil && !to.Addr().IsLoopback() && isThisMachine(to.Addr())
+}
+
 // isThisMachine reports whether an address is one of this network namespace.
 func isThisMachine(host netip.Addr) bool {
 	if host.IsLoopback() {

@@ -33,8 +33,7 @@ func (d diagnoser) leader() (*leading, error) {
 	switch l := d.s.leading.Load(); {
 	case l == nil:
 		return nil, d.s.node.NotLeading()
-	// A copy has computed its rules if it could not reach the nodes at first, but no switch gets them.
-	case !l.engine.Planned(), d.s.original() == store.OriginalRunning:
+	case !l.engine.Planned(), d.s.original() != store.OriginalGone:
 		if problem := l.original.problem(); problem != nil {
 			return nil, fmt.Errorf("%s; %s", problem.Found, problem.Cure)
 		}
@@ -87,10 +86,7 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 		return append(out, unchecked(d.s.node.NotLeading(), "start a majority of the servers and let them reach each other: kvnet cluster members"))
 	}
 	if problem := l.original.problem(); problem != nil {
-		out = append(out, *problem)
-		if !isClosed(l.original.unseen) {
-			return out // nothing else has started
-		}
+		return append(out, *problem) // nothing else has started
 	}
 	out = append(out, d.checkKubernetes(l.kubernetes.Report())...)
 	if !l.engine.Planned() {

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,11 +14,12 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/northbound/api"
+	"kvnet/northbound/kubernetes"
 	"kvnet/southbound/vswitch"
 )
 
-// A restored store has the epochs of its original, which is the cluster that made the backup, and so could take that
-// cluster's switches. It writes to no switch or host until the nodes show that the original has stopped.
+// A store that was restored from a backup, or copied with its disk, has the epochs of its original, and so could take that
+// cluster's switches. It writes to no switch, host or Kubernetes object until the nodes show that the original has stopped.
 
 const (
 	originalInterval = time.Second
@@ -33,12 +33,12 @@ const (
 )
 
 const (
-	uncheckedReason = "the store was restored, and the cluster that made the backup may still run"
-	copyReason      = "the store is a copy: the cluster that made the backup was running when it was restored"
+	uncheckedReason = "the store was restored or has moved, and the cluster that it came from may still run"
+	copyReason      = "the store is a copy: the cluster that it came from was still running"
 	copyRemedy      = "to replace that cluster, stop all its servers, and run kvnet adopt --yes"
 )
 
-// original says whether the cluster of a restored backup keeps the switches. Without --manage-bridges
+// original says whether the cluster that the store came from keeps the switches. Without --manage-bridges
 // no OVSDB is read or written, and only the switches connect that an administrator has pointed here.
 func (s *server) original() store.Original {
 	if !s.c.ManageBridges {
@@ -47,87 +47,105 @@ func (s *server) original() store.Original {
 	return s.node.Store().Ownership().Original
 }
 
-// originalCheck finds out for one term whether the original of a restored store still runs.
+// originalCheck finds out for one term whether the original of the store still runs.
 type originalCheck struct {
-	s *server
-	// unseen is closed when no node shows the original, though perhaps none was read. gone is closed when the
-	// switches are this cluster's. Both are nil if they were so from the start.
-	unseen, gone chan struct{}
+	s    *server
+	term store.Term
+	// unread is closed when no node can be read.
+	unread chan struct{}
 	// obstacle says what the last round has found.
 	obstacle atomic.Pointer[api.Finding]
 }
 
-func newOriginalCheck(s *server) *originalCheck {
-	if s.original() == store.OriginalGone {
-		return &originalCheck{s: s}
-	}
-	return &originalCheck{s: s, unseen: make(chan struct{}), gone: make(chan struct{})}
+func newOriginalCheck(s *server, t store.Term) *originalCheck {
+	return &originalCheck{s: s, term: t, unread: make(chan struct{})}
 }
 
-// run returns when the switches are this cluster's, by its own verdict or by an adoption, or when ctx ends.
-func (c *originalCheck) run(ctx context.Context) error {
-	if c.gone == nil {
+// await returns when the switches are this cluster's, by its own verdict or by an adoption, or when ctx ends.
+// If no node can be read, it has Kubernetes name them meanwhile, because the store may have none that still exists.
+func (c *originalCheck) await(ctx context.Context, watcher *kubernetes.Watcher) error {
+	if c.s.original() == store.OriginalGone {
 		return nil
 	}
-	// Kubernetes may have to name the nodes first, if the backup has none that still exists.
-	closeUnseen := sync.OnceFunc(func() { close(c.unseen) })
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	return runAll(ctx, []part{
+		{"look for the cluster that the store came from", func(ctx context.Context) error {
+			defer stop()
+			c.run(ctx)
+			return nil
+		}},
+		part{"read the Nodes of Kubernetes", watcher.StoreNodes}.after(c.unread, 0),
+	})
+}
+
+func (c *originalCheck) run(ctx context.Context) {
 	history := new(connectionHistory)
 	for c.s.original() != store.OriginalGone {
 		if c.s.original() == store.OriginalUnchecked {
-			decided, err := c.check(ctx, history, closeUnseen)
+			decided, err := c.check(ctx, history)
 			if err != nil && ctx.Err() == nil {
-				c.s.log.Warn("cannot check whether the cluster that made the backup still runs; retrying", "error", err)
+				c.s.log.Warn("cannot check whether the cluster that the store came from still runs; retrying", "error", err)
 			}
 			if decided {
 				continue
 			}
 		}
 		if !pause.For(ctx, originalInterval) {
-			return nil
+			return
 		}
 	}
 	c.s.of.Examine()
-	closeUnseen()
-	close(c.gone)
-	return nil
 }
 
 // check reads the nodes once, and stores the verdict if there is one.
-func (c *originalCheck) check(ctx context.Context, history *connectionHistory, unseen func()) (decided bool, err error) {
+func (c *originalCheck) check(ctx context.Context, history *connectionHistory) (decided bool, err error) {
 	cluster, err := c.s.node.Store().FirstClusterID(ctx)
 	if err != nil {
 		return false, err
 	}
 	began := time.Now()
-	found := c.s.readControllers(ctx, cluster)
-	verdict, evidence := history.evaluate(found.controllers, began)
-	switch {
-	case verdict == store.OriginalUnchecked:
-		c.obstacle.Store(c.finding(uncheckedReason+": "+evidence.String(), "if that server runs, stop it, unless this is a rehearsal"))
+	round := c.s.readControllers(ctx, cluster, history)
+	verdict, evidence := history.evaluate(round, began)
+	if verdict == store.OriginalUnchecked {
+		c.noteObstacle(round, evidence)
 		return false, nil
-	case verdict == store.OriginalRunning:
+	}
+	if verdict == store.OriginalRunning {
 		c.s.log.Error(copyReason+"; "+copyRemedy, "node", evidence.node, "controller", evidence.target)
-	// A switch that connects was configured to, and kvnet may never reach its OVSDB.
-	case !found.conclusive() && len(c.s.of.Sessions()) == 0:
-		var obstacle *api.Finding // a store without nodes has none
-		if found.failure != nil {
-			obstacle = c.finding(fmt.Sprintf("%s; none of its nodes can be read, such as %v", uncheckedReason, found.failure),
-				"let the servers reach the nodes, or delete those that are gone for good, unless this is a rehearsal")
+	}
+	// The original may have had later terms than a copy of its disk knows.
+	outdated := verdict == store.OriginalGone && round.generation >= c.term.Generation() && c.s.node.Store().Ownership().Has(uint32(round.generation>>32))
+	if outdated {
+		if _, err := c.s.raiseEpoch(ctx, c.term); err != nil {
+			return false, err
 		}
-		c.obstacle.Store(obstacle)
-		unseen()
-		return false, nil
 	}
 	if err := c.s.node.Store().DecideOriginal(ctx, verdict); err != nil {
 		return false, err
 	}
-	if err := c.s.catchUp(ctx); err != nil {
-		return false, err
+	if outdated {
+		c.s.node.Renew()
 	}
-	if verdict == store.OriginalRunning && isClosed(c.unseen) {
-		c.s.node.Renew() // ends the writes to Kubernetes
+	return true, c.s.catchUp(ctx)
+}
+
+// noteObstacle records why a round has brought no verdict.
+func (c *originalCheck) noteObstacle(round controllerRound, evidence formerController) {
+	if round.conclusive() || evidence.connected {
+		c.obstacle.Store(c.finding(uncheckedReason+": "+evidence.String(),
+			fmt.Sprintf("if its servers have stopped, wait until that has shown for %.0f s; else stop them, unless this is a rehearsal", absenceTime.Seconds())))
+		return
 	}
-	return true, nil
+	why := "it has no node to ask"
+	if round.failure != nil {
+		why = fmt.Sprintf("none of its nodes can be read, such as %v", round.failure)
+	}
+	c.obstacle.Store(c.finding(uncheckedReason+"; "+why,
+		"unless this is a rehearsal, let the servers reach the nodes' OVSDB, or stop that cluster and run kvnet adopt --yes"))
+	if !isClosed(c.unread) {
+		close(c.unread)
+	}
 }
 
 // originalConnection reads the nodes again, and returns a connection to a server of the original, or nil.
@@ -137,20 +155,25 @@ func (s *server) originalConnection(ctx context.Context, confirm bool) (*formerC
 	if err != nil {
 		return nil, err
 	}
-	var history connectionHistory
-	deadline := time.Now().Add(recheckTimeout)
+	history := new(connectionHistory)
+	start := time.Now()
 	for {
 		began := time.Now()
-		connected := slices.DeleteFunc(s.readControllers(ctx, cluster).controllers, func(c formerController) bool { return !c.connected })
+		round := s.readControllers(ctx, cluster, history)
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		verdict, evidence := history.evaluate(connected, began)
-		if verdict == store.OriginalGone {
+		verdict, evidence := history.evaluate(round, began)
+		last := !confirm || time.Since(start) > recheckTimeout
+		switch {
+		case evidence.connected && (last || verdict == store.OriginalRunning):
+			return &evidence, nil
+		// An original that has just restarted shows only in the next status.
+		case !evidence.connected && (last || evidence.target == "" || time.Since(start) > reconnectTime+evidence.interval):
 			return nil, nil
 		}
-		if verdict == store.OriginalRunning || !confirm || time.Now().After(deadline) || !pause.For(ctx, originalInterval) {
-			return &evidence, nil
+		if !pause.For(ctx, originalInterval) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -182,23 +205,9 @@ func (c *originalCheck) problem() *api.Finding {
 	return nil
 }
 
-// controllerRound is the result of reading the nodes once.
-type controllerRound struct {
-	// responses counts the nodes that were read, and witnesses those of them that the original has configured.
-	responses, witnesses int
-	failure              error // of any node
-	controllers          []formerController
-}
-
-// conclusive reports whether a running original would have shown.
-func (r controllerRound) conclusive() bool {
-	return r.witnesses > 0 || r.responses > 0 && r.failure == nil
-}
-
 // readControllers finds the controllers that the cluster with an id has given to nodes, and that are no members.
-func (s *server) readControllers(ctx context.Context, cluster string) (out controllerRound) {
-	nodes := slices.Collect(s.db.Snapshot().Nodes())
-	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] }) // so that dead ones hide no others
+func (s *server) readControllers(ctx context.Context, cluster string, history *connectionHistory) (out controllerRound) {
+	nodes := history.connectedFirst(slices.Collect(s.db.Snapshot().Nodes()))
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	deadline := time.AfterFunc(roundTimeout+s.node.Grace(), cancel)
@@ -215,12 +224,13 @@ func (s *server) readControllers(ctx context.Context, cluster string) (out contr
 				out.failure = fmt.Errorf("%s: %w", n.Hostname, err)
 				return nil
 			}
-			out.responses++
+			out.read = append(out.read, n.Hostname)
 			controllers, witness := s.formerControllers(n, inventory, cluster)
 			if !witness {
 				return nil
 			}
 			out.controllers = append(out.controllers, controllers...)
+			out.generation = max(out.generation, inventory.Generation)
 			if out.witnesses++; out.witnesses == 1 {
 				deadline.Reset(roundRest + s.node.Grace())
 			}
@@ -245,7 +255,7 @@ func (s *server) formerControllers(n *model.Node, inventory vswitch.Inventory, c
 		configured = true
 		own, otherMember := s.controllers.identify(c.Target, n.ManagementIP)
 		// A server with the original's settings may advertise the original's address.
-		isMember := otherMember || own && s.of.Session(bridge.DPID) != nil
+		isMember := otherMember || own && (isLocalController(c.Target) || s.of.Session(bridge.DPID) != nil)
 		if !isMember {
 			out = append(out, formerController{nodeController{n.Hostname, c.Target}, c.Connected, c.Age, inventory.StatusInterval})
 		}

@@ -18,7 +18,7 @@ import (
 //   - store.Freshness says whether Kubernetes has corrected the objects. Rules, BGP and agents wait for that.
 //   - model.NodeStatus.Unconfirmed says that a host has not been read. Only its own rules wait for that (hostgate.go).
 //
-// Before both, the cluster that made the backup must have stopped (original.go).
+// Before both, the cluster that the store came from must have stopped (original.go).
 
 const (
 	// serviceTimeout bounds the wait of DHCP and the other services. For most guests, the backup is better than no response.
@@ -77,12 +77,16 @@ func (s *server) markHostsUnconfirmed(ctx context.Context, t store.Term) error {
 	return s.db.WaitRevision(ctx, revision)
 }
 
-// after delays a part until start is closed, or until a timeout. Either may be nil, for none.
-func (p part) after(start <-chan struct{}, timeout <-chan time.Time) part {
+// after delays a part until start is closed, or for at most a timeout. They may be nil and 0, for none.
+func (p part) after(start <-chan struct{}, limit time.Duration) part {
 	if start == nil {
 		return p
 	}
 	return part{p.does, func(ctx context.Context) error {
+		var timeout <-chan time.Time
+		if limit > 0 {
+			timeout = time.After(limit)
+		}
 		select {
 		case <-ctx.Done():
 			return nil

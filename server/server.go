@@ -20,11 +20,13 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/node"
+	"kvnet/cluster/store"
 	"kvnet/handlers/all"
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/northbound/diagnosis/check"
+	"kvnet/northbound/kubernetes"
 	"kvnet/northbound/rest"
 	"kvnet/northbound/rest/gate"
 	"kvnet/server/bgp"
@@ -74,7 +76,18 @@ type server struct {
 
 // Run starts everything and returns when ctx ends or a part fails.
 func Run(ctx context.Context, c *Config, log *slog.Logger) error {
-	return runWith(ctx, c, log, prometheus.NewRegistry())
+	for settings := *c; ; {
+		err := runWith(ctx, &settings, log, prometheus.NewRegistry())
+		survivor, ok := errors.AsType[node.SurvivorError](err)
+		if !ok {
+			return err
+		}
+		log.Warn("this server goes on alone", "reason", survivor)
+		if err := store.DropMember(c.DataDir, survivor.Gone); err != nil {
+			return fmt.Errorf("remove member %s from the store: %w", survivor.Gone.Name, err)
+		}
+		settings.Dropped = survivor.Gone
+	}
 }
 
 // runWith is Run with the metrics in a registry of the caller's.
@@ -113,6 +126,9 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 			suppliesKind: s.serveSupplies,
 		},
 		AddressHolder: s.addressHolder,
+		LookUpNode: func(ctx context.Context, name string) (string, error) {
+			return kubernetes.LookUpNode(ctx, c.Kubeconfig, s.db.Snapshot().APIConfig(), name)
+		},
 	})
 	s.gauges = stats.NewGauges(s.db)
 	if s.bgp, err = bgp.New(c.BGP, bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm, SuppliedElsewhere: s.suppliedElsewhere}); err != nil {
@@ -199,6 +215,7 @@ func (s *server) serve(ctx context.Context, switches switchListeners) error {
 	})
 	g.Go(func() error { return s.followTerm(life) })
 	g.Go(func() error { return s.watchOwnership(life) })
+	g.Go(func() error { s.recordLocation(life); return nil })
 	g.Go(func() error {
 		const remembered = 10 * time.Minute // long enough to find out why a switch has gone
 		for pause.For(life, time.Minute) {

@@ -27,7 +27,7 @@ const adoptSwitchesTimeout = 25 * time.Second
 func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequest) (out api.AdoptReport, err error) {
 	restored := a.s.original() != store.OriginalGone
 	if restored && r.Switch != 0 {
-		return out, rest.AdoptRefusal("a restored store takes all switches or none; leave out --switch")
+		return out, rest.AdoptRefusal("a restored or moved store takes all switches or none; leave out --switch")
 	}
 	if restored {
 		if out.Warnings, err = a.checkOriginal(ctx, r.DryRun); err != nil {
@@ -76,18 +76,18 @@ func (a adopter) adoptSwitches(ctx context.Context, l *leading, r rest.AdoptRequ
 	return out, nil
 }
 
-// checkOriginal refuses to take the switches from the running cluster that made the backup. A dry run gets a warning.
+// checkOriginal refuses to take the switches from the running cluster that the store came from. A dry run gets a warning.
 func (a adopter) checkOriginal(ctx context.Context, dryRun bool) (warnings []string, err error) {
 	connection, err := a.s.originalConnection(ctx, !dryRun)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("check whether the cluster that made the backup still runs: %w", err)
+		return nil, fmt.Errorf("check whether the cluster that the store came from still runs: %w", err)
 	case connection == nil:
 		return nil, nil
 	case dryRun:
-		return []string{fmt.Sprintf("the cluster that made the backup seems to be running: %s; --yes is refused until all its servers have stopped", connection)}, nil
+		return []string{fmt.Sprintf("the cluster that the store came from seems to be running: %s; --yes is refused until all its servers have stopped", connection)}, nil
 	}
-	return nil, rest.AdoptConflict(fmt.Sprintf("the cluster that made the backup still runs: %s; stop all its servers first", connection))
+	return nil, rest.AdoptConflict(fmt.Sprintf("the cluster that the store came from still runs: %s; stop all its servers first", connection))
 }
 
 // missingNodes warns of hosts that would lose their rules, because their nodes have not been created again.
@@ -124,7 +124,7 @@ func (s *server) lockedHosts(ctx context.Context, only model.DPID, restored bool
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				warnings = append(warnings, fmt.Sprintf("the host of node %s cannot be read: %v", n.Hostname, err))
+				warnings = append(warnings, fmt.Sprintf("the host of node %s cannot be read, so a cluster that still runs may lose it: %v", n.Hostname, err))
 			} else {
 				hosts = append(hosts, lockedHost{n, inventory.Generation})
 			}

@@ -134,6 +134,9 @@ func (e *Server) prepare(ctx context.Context, c Config, fail func(error)) error 
 	if err != nil {
 		return err
 	}
+	if err := refuseClone(ctx, c, e.identity.Name, members, cfg.PeerTLSInfo); err != nil {
+		return err
+	}
 	return e.start(ctx, c, cfg, data && len(members) > 1, fail)
 }
 

@@ -17,7 +17,8 @@ import (
 // FormConfig says what this server brings to the founding of a cluster.
 type FormConfig struct {
 	// Expect is the number of servers that found a cluster together. 0: this
-	// server founds none; it waits for a cluster that it can join.
+	// server founds none; it waits for a cluster that it can join. 1: it does
+	// so too, unless Config.Join leads to no other server.
 	Expect int
 	// Self is this server as a member of the store.
 	Self StoreMember
@@ -49,6 +50,8 @@ type formation struct {
 	mu   sync.Mutex // also held while rec is saved: a promise is one step
 	rec  Record
 	over bool // nothing is promised any more
+
+	lastOther time.Time // when another server was last possible; only for Expect 1
 }
 
 // Form blocks until this server has founded a cluster with c.Expect servers, or has found
@@ -71,7 +74,7 @@ func (g *Gossip) Form(ctx context.Context, c FormConfig) (Plan, error) {
 	if err := checkMember(c.Self); err != nil {
 		return Plan{}, fmt.Errorf("bootstrap a cluster: %w", err)
 	}
-	f := &formation{g: g, c: c}
+	f := &formation{g: g, c: c, lastOther: time.Now()}
 	var err error
 	if f.rec, err = c.Records.Load(); err != nil {
 		return Plan{}, fmt.Errorf("bootstrap a cluster: %w", err)
@@ -137,6 +140,13 @@ func (f *formation) step(ctx context.Context) (*Plan, error) {
 	if f.c.Expect == 0 {
 		return nil, waiting("no cluster member was discovered, and --bootstrap-expect is not set")
 	}
+	if f.c.Expect == 1 {
+		if err := f.checkAlone(ctx); err != nil {
+			return nil, err
+		}
+		// Another one that has come since then finds this one among its seeds, and waits.
+		members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Name != f.c.Self.Name && m.Meta.Expect == 1 })
+	}
 	names, err := assembled(f.c.Expect, members)
 	if err != nil {
 		return nil, err
@@ -162,6 +172,27 @@ func (f *formation) step(ctx context.Context) (*Plan, error) {
 		return nil, f.giveUp(ctx, rec, names)
 	}
 	return f.found(ctx, rec, d)
+}
+
+// aloneTime outlasts the replacement of a pod, during which a name may lack its address.
+const aloneTime = 5 * time.Second
+
+// checkAlone says why a server that would bootstrap a cluster of one must wait for another's.
+func (f *formation) checkAlone(ctx context.Context) error {
+	seeds, errs := f.g.resolveAll(ctx, f.g.c.Join)
+	others := targets(f.g.address, nil, seeds)
+	switch {
+	case len(errs) > 0:
+		f.lastOther = time.Now()
+		return waiting(errors.Join(errs...).Error())
+	case len(others) > 0:
+		f.lastOther = time.Now()
+		return waiting("it joins the cluster of " + strings.Join(slices.Sorted(slices.Values(others)), ", ") +
+			" once there is one; to bootstrap one together, give all servers their number as --bootstrap-expect")
+	case time.Since(f.lastOther) < aloneTime:
+		return waiting("the --join addresses are all its own, so it bootstraps a cluster unless another server appears")
+	}
+	return nil
 }
 
 // meet looks for members of a cluster: the one that this server has promised to

@@ -183,6 +183,18 @@ func TestOnlyJoining(t *testing.T) {
 	})
 }
 
+func TestASingleServerBootstrapsOnlyIfItsSeedsAreItself(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		second := w.form(2, 1, &disk{}, nil, 1, 2)
+		nothing(t, time.Minute, second) // the first may be down with all data
+		first := founds(t, w.form(1, 1, &disk{}, nil, 1))
+		<-second.done
+		if second.err != nil || !second.plan.Joining || second.plan.ClusterID != first.ClusterID {
+			t.Errorf("%+v, %v", second.plan, second.err)
+		}
+	})
+}
+
 // TestFounderDies ends the founder at each step. What was promised is founded
 // when it comes back, and nobody is in a cluster before.
 func TestFounderDies(t *testing.T) {

@@ -86,6 +86,9 @@ func (g *Gossip) keepJoined(ctx context.Context) {
 		g.mu.Lock()
 		expect, size := g.own.Expect, g.size
 		g.mu.Unlock()
+		if expect == 1 && g.ClusterID() == "" {
+			expect = 2 // it would rather join, and the names of its seeds may yet get other addresses
+		}
 		next := pause.Aligned(minRejoin) // a look at the size, which changes without notice
 		if missingMembers(members, expect, size, unmet) {
 			unmet = g.rejoin(ctx, members)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvnet/cluster/gossip"
+	"kvnet/cluster/store"
 	"kvnet/internal/hostport"
 )
 
@@ -19,6 +20,8 @@ type Config struct {
 	RulesVersion int
 	// OldestRulesVersion is the lowest RulesVersion beside which this server runs.
 	OldestRulesVersion int
+	// Dropped is the member of a SurvivorError before this start, if any.
+	Dropped store.Member
 
 	GossipListen, Advertise     string
 	Join                        []string
@@ -49,8 +52,6 @@ func (c *Config) Check() error {
 	switch {
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > maxExpected:
 		return fmt.Errorf("--bootstrap-expect: must be 1 to %d servers, not %d", maxExpected, c.BootstrapExpect)
-	case c.BootstrapExpect == 1 && len(c.Join) > 0:
-		return errors.New("--bootstrap-expect 1 creates a new cluster, so it cannot be used with --join")
 	case (c.StorePeerCert == "") != (c.StorePeerKey == "") || (c.StorePeerCert == "") != (c.StorePeerCA == ""):
 		return errors.New("--store-peer-cert, --store-peer-key and --store-peer-ca must be set together")
 	}

@@ -122,12 +122,8 @@ func (n *Node) promised() bool {
 func (n *Node) plan(ctx context.Context) (store.Cluster, error) {
 	n.phase.set("")
 	g := n.gossip.Load()
-	expect := n.c.BootstrapExpect
-	if expect == 1 {
-		expect = 0
-	}
 	plan, err := g.Form(ctx, gossip.FormConfig{
-		Expect: expect, Self: gossip.StoreMember{Name: n.c.Name, PeerURL: n.peerURL()}, Records: n.records(),
+		Expect: n.c.BootstrapExpect, Self: gossip.StoreMember{Name: n.c.Name, PeerURL: n.peerURL()}, Records: n.records(),
 	})
 	if err != nil {
 		return store.Cluster{}, err
@@ -286,6 +282,8 @@ func (n *Node) waiting() string {
 	slices.Sort(here)
 	expect := n.c.BootstrapExpect
 	switch missing := expect - len(here); {
+	case expect == 1:
+		return "this server is waiting for a cluster to join: it bootstraps one only if the --join addresses are all its own"
 	case expect < 2:
 		return "this server is waiting for a cluster to join: no member responds at the --join addresses"
 	case missing == 1:

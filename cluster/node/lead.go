@@ -60,7 +60,7 @@ func (n *Node) keepTerm(t store.Term, overdue time.Duration) bool {
 type Work func(ctx context.Context, t store.Term) error
 
 // Run campaigns for leadership and calls work under each term, until ctx ends, the store
-// fails, or a server appears that is too old. When shutdown is closed, it hands leadership over and returns.
+// fails, a server appears that is too old, or this one must go on alone. When shutdown is closed, it hands leadership over and returns.
 func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -73,6 +73,7 @@ func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) err
 	g.Go(func() error { return n.beMember(ctx) })
 	g.Go(func() error { return n.watchOlderServers(ctx) })
 	g.Go(func() error { return n.replaceStoreLeader(ctx) })
+	g.Go(func() error { return n.watchPartner(ctx) })
 	g.Go(func() error {
 		select {
 		case <-n.store.Failed():

@@ -35,6 +35,8 @@ type Host struct {
 	Controllers Controllers
 	// Handlers serve the server's own kinds of requests from other members.
 	Handlers map[string]gossip.Handler
+	// LookUpNode asks Kubernetes for the UID of a Node. It returns "" only if there is none.
+	LookUpNode func(ctx context.Context, name string) (uid string, err error)
 	// AddressHolder is that of store.Config.
 	AddressHolder func(ctx context.Context, network string, ip netip.Addr) model.MAC
 }

@@ -21,17 +21,15 @@ const (
 	storeDialTimeout = 2 * time.Second
 )
 
-// KubernetesNodes tells which Nodes exist. A server belongs to the Node with its name.
-type KubernetesNodes interface {
-	// HasNode reads a cache, which may be empty or outdated.
-	HasNode(name string) bool
-	// LacksNode asks the API server.
-	LacksNode(ctx context.Context, name string) (bool, error)
+// NodeCache has the Nodes of Kubernetes. A server belongs to the Node with its name.
+type NodeCache interface {
+	// NodeUID returns "" if the cache, which may be empty or outdated, lacks the Node.
+	NodeUID(name string) string
 }
 
 // RetireServers removes the servers that are down and whose Nodes have been deleted, until ctx ends.
 // They would keep their votes otherwise, and replacing machines one by one would destroy the quorum.
-func (n *Node) RetireServers(ctx context.Context, t store.Term, nodes KubernetesNodes) error {
+func (n *Node) RetireServers(ctx context.Context, t store.Term, nodes NodeCache) error {
 	if _, embedded := n.store.Health(); !embedded {
 		return nil
 	}
@@ -53,7 +51,7 @@ func (n *Node) RetireServers(ctx context.Context, t store.Term, nodes Kubernetes
 type retirer struct {
 	node  *Node
 	term  store.Term
-	nodes KubernetesNodes
+	nodes NodeCache
 
 	recorded  store.ServerNodes
 	loaded    bool
@@ -67,17 +65,22 @@ func (r *retirer) reconcile(ctx context.Context) (err error) {
 		}
 		r.loaded = true
 	}
+	if m := r.node.c.Dropped; m.ID != 0 && r.recorded.HadNode(m) && !r.recorded.WasRetired(m.ID) {
+		if err := r.record(ctx, r.recorded.Retire(m)); err != nil {
+			return err
+		}
+	}
 	members := r.node.peers.members()
 	if len(members) == 0 {
 		return nil // they have not been read yet
 	}
-	if err := r.record(ctx, r.recorded.Update(members, r.nodes.HasNode)); err != nil {
+	if err := r.record(ctx, r.recorded.Update(members, r.nodes.NodeUID)); err != nil {
 		return err
 	}
 	downSince := map[uint64]time.Time{}
 	defer func() { r.downSince = downSince }()
 	for _, m := range members {
-		if m.Name == r.node.c.Name || r.node.alive(m.Name) || !r.recorded.HadNode(m) || r.nodes.HasNode(m.Name) {
+		if m.Name == r.node.c.Name || r.node.alive(m.Name) || !r.recorded.HadNode(m) || r.nodes.NodeUID(m.Name) != "" {
 			continue
 		}
 		since, known := r.downSince[m.ID]
@@ -97,10 +100,7 @@ func (r *retirer) reconcile(ctx context.Context) (err error) {
 func (r *retirer) retire(ctx context.Context, m store.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout+r.node.load.Grace())
 	defer cancel()
-	if acceptsConnections(ctx, m.Address) {
-		return nil
-	}
-	if deleted, err := r.nodes.LacksNode(ctx, m.Name); !deleted {
+	if gone, err := r.node.isGone(ctx, m); !gone {
 		return err
 	}
 	if err := r.record(ctx, r.recorded.Retire(m)); err != nil {
@@ -124,6 +124,15 @@ func (r *retirer) record(ctx context.Context, next store.ServerNodes) error {
 	r.recorded = next
 	r.node.log.Info("recorded which servers have Nodes")
 	return nil
+}
+
+// isGone reports whether the store's port of a member is closed, and its Node is deleted.
+func (n *Node) isGone(ctx context.Context, m store.Member) (bool, error) {
+	if acceptsConnections(ctx, m.Address) {
+		return false, nil
+	}
+	uid, err := n.host.LookUpNode(ctx, m.Name)
+	return err == nil && uid == "", err
 }
 
 // acceptsConnections finds a server that is paused, or cut off from gossip only.

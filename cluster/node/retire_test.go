@@ -20,10 +20,17 @@ type nodeLists struct {
 	err            error
 }
 
-func (l nodeLists) HasNode(name string) bool { return slices.Contains(l.cached, name) }
+func uidAmong(names []string, name string) string {
+	if slices.Contains(names, name) {
+		return "uid-" + name
+	}
+	return ""
+}
 
-func (l nodeLists) LacksNode(_ context.Context, name string) (bool, error) {
-	return l.err == nil && !slices.Contains(l.listed, name), l.err
+func (l nodeLists) NodeUID(name string) string { return uidAmong(l.cached, name) }
+
+func (l nodeLists) lookUp(_ context.Context, name string) (string, error) {
+	return uidAmong(l.listed, name), l.err
 }
 
 var (
@@ -38,7 +45,9 @@ func newRetirer(t *testing.T, n *Node, seen nodeLists) *retirer {
 	must(t, n.store.PutServerNodes(t.Context(), term, nil))
 	predecessor := &retirer{node: n, term: term, nodes: seen}
 	must(t, predecessor.reconcile(t.Context()))
-	return &retirer{node: n, term: takeTerm(t, n), nodes: noNodes}
+	r := &retirer{node: n, term: takeTerm(t, n), nodes: noNodes}
+	n.host.LookUpNode = func(ctx context.Context, name string) (string, error) { return r.nodes.(nodeLists).lookUp(ctx, name) }
+	return r
 }
 
 // elapse lets time pass for the servers that are down.

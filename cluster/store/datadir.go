@@ -20,5 +20,8 @@ func HasData(dir string) bool { return etcd.HasData(dir) }
 // SetAside leaves a data directory without a store, and keeps the old one under another name.
 func SetAside(dir string) error { return etcd.SetAside(dir) }
 
+// DropMember makes the closed store in a directory go on without its only other voter. It keeps every acknowledged write.
+func DropMember(dir string, m Member) error { return etcd.DropMember(dir, m.ID) }
+
 // NewClusterID returns a random ID for a new cluster.
 func NewClusterID() (string, error) { return etcd.NewClusterID() }

@@ -20,11 +20,11 @@ type Ownership struct {
 	// Restarted says whose the switches are that have forgotten their generation and
 	// hold rules of kvnet.
 	Restarted Owner `json:"restarted,omitempty"`
-	// Original says whether all switches still belong to the cluster that this one was restored from.
+	// Original says whether all switches still belong to the cluster that this one was restored or copied from.
 	Original Original `json:"original,omitempty"`
 }
 
-// Original is what is known of the cluster whose backup a store was restored from.
+// Original is what is known of the cluster from whose backup or disk a store has come.
 type Original string
 
 // The states of an original. A store that was never restored has OriginalGone.
@@ -85,6 +85,16 @@ func (s *Store) DecideRestarted(ctx context.Context, owner Owner) error {
 	return s.changeOwnership(ctx, func(o Ownership) Ownership {
 		if o.Restarted == NotDecided {
 			o.Restarted = owner
+		}
+		return o
+	})
+}
+
+// SuspectOriginal stores that the store may be a copy.
+func (s *Store) SuspectOriginal(ctx context.Context) error {
+	return s.changeOwnership(ctx, func(o Ownership) Ownership {
+		if o.Original == OriginalGone {
+			o.Original = OriginalUnchecked
 		}
 		return o
 	})

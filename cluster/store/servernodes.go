@@ -23,6 +23,8 @@ type ServerNode struct {
 	Member uint64 `json:"member,string"`
 	// Retired says that a leader has decided to remove the member, because its Node was deleted.
 	Retired bool `json:"retired,omitempty"`
+	// UID is that of the Node. A Node that was deleted and has registered again has another.
+	UID string `json:"uid,omitempty"`
 }
 
 // HadNode reports whether a member has had a Node.
@@ -35,8 +37,13 @@ func (s ServerNodes) WasRetired(member uint64) bool {
 	return slices.ContainsFunc(s, func(x ServerNode) bool { return x.Member == member && x.Retired })
 }
 
-// Update returns the list for the present members. A retired one stays until its name returns.
-func (s ServerNodes) Update(members []Member, hasNode func(name string) bool) ServerNodes {
+// HasNode reports whether the Node with a UID is recorded for a member.
+func (s ServerNodes) HasNode(m Member, uid string) bool {
+	return uid != "" && slices.ContainsFunc(s, func(x ServerNode) bool { return x.Member == m.ID && x.UID == uid })
+}
+
+// Update returns the list for the present members. A retired one stays until its name returns. uidOf is empty without a Node.
+func (s ServerNodes) Update(members []Member, uidOf func(name string) string) ServerNodes {
 	next := slices.DeleteFunc(slices.Clone(s), func(x ServerNode) bool {
 		i := slices.IndexFunc(members, func(m Member) bool { return m.Name == x.Name })
 		if i < 0 {
@@ -45,8 +52,13 @@ func (s ServerNodes) Update(members []Member, hasNode func(name string) bool) Se
 		return members[i].ID != x.Member
 	})
 	for _, m := range members {
-		if !next.HadNode(m) && hasNode(m.Name) {
-			next = append(next, ServerNode{Name: m.Name, Member: m.ID})
+		uid := uidOf(m.Name)
+		switch i := slices.IndexFunc(next, func(x ServerNode) bool { return x.Member == m.ID }); {
+		case uid == "":
+		case i < 0:
+			next = append(next, ServerNode{Name: m.Name, Member: m.ID, UID: uid})
+		default:
+			next[i].UID = uid
 		}
 	}
 	return next

@@ -16,16 +16,30 @@ func TestTheReleasedNoteOfServersNodesOpensWhole(t *testing.T) {
 	if err := decodeValue(testsample.Read(t, "testdata/format-1-server-nodes.json"), &got); err != nil {
 		t.Fatal(err)
 	}
-	if want := (ServerNodes{{"cp1", 18446744073709551557, true}, {"cp2", 42, false}}); !slices.Equal(got, want) {
+	if want := (ServerNodes{{"cp1", 18446744073709551557, true, ""}, {"cp2", 42, false, ""}}); !slices.Equal(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
+}
+
+func TestTheNoteOfServersNodesKeepsTheirUIDs(t *testing.T) {
+	var got ServerNodes
+	if err := decodeValue(testsample.Read(t, "testdata/format-1-server-nodes-uid.json"), &got); err != nil {
+		t.Fatal(err)
+	}
 	testsample.RequireAllFields(t, got[0])
+	member := Member{ID: 42, Name: "cp2"}
+	if !got.HasNode(member, "5f0c") {
+		t.Errorf("got %v", got)
+	}
+	if got = got.Update([]Member{member}, func(string) string { return "later" }); got.HasNode(member, "5f0c") || !got.HasNode(member, "later") {
+		t.Errorf("after the Node has registered again: %v", got)
+	}
 }
 
 func TestOnlyTheMemberThatHadANodeIsRecorded(t *testing.T) {
 	a, b, laterA := Member{ID: 1, Name: "a"}, Member{ID: 2, Name: "b"}, Member{ID: 3, Name: "a"}
-	noNodes := func(string) bool { return false }
-	list := ServerNodes{}.Update([]Member{a, b}, func(name string) bool { return name == "a" }).Update([]Member{a, b}, noNodes)
+	noNodes := func(string) string { return "" }
+	list := ServerNodes{}.Update([]Member{a, b}, func(name string) string { return map[string]string{"a": "uid"}[name] }).Update([]Member{a, b}, noNodes)
 	if !list.HadNode(a) || list.HadNode(b) || list.HadNode(laterA) || list.WasRetired(a.ID) {
 		t.Errorf("after the deletion of a's Node: %v", list)
 	}

@@ -2,16 +2,11 @@ package agent
 
 import (
 	"errors"
-	"fmt"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"kvnet/integration/harness"
@@ -29,8 +24,8 @@ const isCopy = "the store is a copy"
 // elsewhere is the address of the machine that restoreElsewhere adds.
 const elsewhere = "192.0.2.210"
 
-// restoreElsewhere starts a server with the first server's flags and a backup, on a new machine.
-func (s *site) restoreElsewhere(backup string, flags ...string) *server.Server {
+// addElsewhere returns a server with the first server's flags on a new machine. It is not started.
+func (s *site) addElsewhere(flags ...string) *server.Server {
 	s.T.Helper()
 	c := s.Server.Config
 	c.Host, c.Dir = elsewhere, filepath.Join(s.Lab.Dir, "elsewhere")
@@ -38,10 +33,17 @@ func (s *site) restoreElsewhere(backup string, flags ...string) *server.Server {
 	var err error
 	c.NS, err = s.Bare.Bare.AddServer(s.Ctx, "elsewhere", c.Host)
 	s.NoError(err)
-	restored, err := server.New(c)
+	added, err := server.New(c)
 	s.NoError(err)
+	s.T.Cleanup(func() { s.NoError(errors.Join(added.Stop(), added.CheckLog())) })
+	return added
+}
+
+// restoreElsewhere starts that server with a backup.
+func (s *site) restoreElsewhere(backup string) *server.Server {
+	s.T.Helper()
+	restored := s.addElsewhere()
 	s.RestoreOn(restored, backup)
-	s.T.Cleanup(func() { s.NoError(errors.Join(restored.Stop(), restored.CheckLog())) })
 	s.NoError(restored.Start(s.Ctx))
 	return restored
 }
@@ -58,7 +60,7 @@ func (s *site) waitFindingOn(on *server.Server, text string) {
 // expectCopy checks what a copy responds while its original runs.
 func (s *site) expectCopy(restored *server.Server) {
 	s.T.Helper()
-	const connected = `node w\d is connected to ssl:192\.0\.2\.\d+`
+	const connected = `node w\d is connected to (ssl|tcp):192\.0\.2\.\d+`
 	for _, c := range []struct {
 		command string
 		fails   bool
@@ -66,8 +68,8 @@ func (s *site) expectCopy(restored *server.Server) {
 	}{
 		{"trace --from 10.0.0.1 --to 10.0.0.2", true, isCopy},
 		{"wait nodes --all --timeout 0", true, isCopy},
-		{"adopt", false, "seems to be running: " + connected},
 		{"adopt --yes", true, "still runs: " + connected},
+		{"adopt", false, "seems to be running: " + connected}, // the nodes' statuses are current by now
 	} {
 		out, err := s.Client(restored, strings.Fields(c.command)...).CombinedOutput()
 		s.T.Logf("kvnet %s:\n%s", c.command, out)
@@ -79,96 +81,6 @@ func (s *site) expectCopy(restored *server.Server) {
 
 // use sends the test's later requests to another server.
 func (s *site) use(other *server.Server) { s.Server, s.Servers[0] = other, other }
-
-func TestACopyLeavesTheSwitchesToTheRunningCluster(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		name    string
-		short   bool
-		servers int
-		restore func(s *site, backup string) *server.Server
-	}{
-		{"on another machine", true, 1, func(s *site, backup string) *server.Server { return s.restoreElsewhere(backup) }},
-		{"with the original's address in its flags", false, 1, func(s *site, backup string) *server.Server {
-			return s.restoreElsewhere(backup, "--openflow-advertise", s.Server.Host)
-		}},
-		{"cut off from the nodes at first", false, 1, func(s *site, backup string) *server.Server {
-			for _, node := range s.Nodes() {
-				reconnect := s.rejectServer(node, elsewhere, "meta l4proto tcp")
-				defer reconnect()
-			}
-			restored := s.restoreElsewhere(backup)
-			s.waitFindingOn(restored, "none of its nodes can be read")
-			return restored
-		}},
-		{"in place of one of three servers", false, 3, func(s *site, backup string) *server.Server {
-			third := s.Servers[2]
-			s.RestoreOn(third, backup)
-			s.NoError(third.Start(s.Ctx))
-			s.Eventually("the switches connect to the copy", func() error {
-				_, body, err := third.Do(s.Ctx, http.MethodGet, "/kvnet/v1/switches", nil)
-				return errors.Join(err, testsite.Contains(string(body), "the store"))
-			})
-			return third
-		}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			harness.LongUnless(t, c.short)
-			t.Parallel()
-			s := newSite(t, lab.BareConfig{Workers: 2}, c.servers, agentListen, tlsOnly)
-			s.StartAgentsOn(s.Nodes())
-			s.waitComplete(s.Nodes()...)
-			s.addTenant(1)
-			backup := s.SaveBackup()
-			newer := s.addTenant(2)
-
-			restored := c.restore(s, backup)
-			s.waitFindingOn(restored, isCopy)
-			s.expectCopy(restored)
-			s.addTenant(3) // the original still writes bridges and rules
-			s.NoError(probe.Ping(s.Within(timeout), newer.vm1.NS, vm2IP))
-		})
-	}
-}
-
-// A copy that followed Kubernetes would write statuses and addresses there, as its original does.
-func TestACopyLeavesKubernetesToTheRunningCluster(t *testing.T) {
-	harness.Long(t)
-	t.Parallel()
-	s := newSite(t, lab.BareConfig{Workers: 1}, 1)
-	s.waitComplete(s.Nodes()...)
-	var listener net.Listener
-	s.NoError(s.Server.NS.Do(func() (err error) {
-		listener, err = new(net.ListenConfig).Listen(s.Ctx, "tcp", s.Server.Host+":0")
-		return err
-	}))
-	var requests atomic.Int64
-	apiServer := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		requests.Add(1)
-		w.WriteHeader(http.StatusServiceUnavailable)
-	})}}
-	apiServer.Start()
-	t.Cleanup(apiServer.Close)
-	const kubeconfig = `{"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c"}}], "clusters": [{"name": "c", "cluster": {"server": %q}}]}`
-	file := filepath.Join(t.TempDir(), "kubeconfig")
-	s.NoError(os.WriteFile(file, fmt.Appendf(nil, kubeconfig, apiServer.URL), 0o600))
-
-	restored := s.restoreElsewhere(s.SaveBackup(), "--kubeconfig", file)
-	s.waitFindingOn(restored, isCopy)
-	if n := requests.Load(); n > 0 {
-		t.Fatalf("the copy has sent %d requests to Kubernetes", n)
-	}
-
-	s.NoError(s.Server.Stop())
-	s.use(restored)
-	s.Must(s.Ctx, http.MethodPost, "/kvnet/v1/adopt", testbed.Object{"dryRun": false})
-	s.Eventually("the adoption starts the watch", func() error {
-		if requests.Load() == 0 {
-			return errors.New("no request has arrived")
-		}
-		return nil
-	})
-}
 
 func TestACopyTakesOverOnlyByAdoption(t *testing.T) {
 	harness.Long(t)

@@ -2,6 +2,7 @@ package writes
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed" //nolint:depguard // it is the external etcd that the servers use
 	"go.uber.org/zap"
 
+	"kvnet/integration/internal/testapi"
 	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
 	"kvnet/model"
@@ -24,7 +26,7 @@ import (
 type cluster struct {
 	t          *testing.T
 	servers    []*server.Server
-	kubernetes *apiServer
+	kubernetes *testapi.Server
 }
 
 func must(t testing.TB, err error) {
@@ -38,7 +40,9 @@ func must(t testing.TB, err error) {
 func startCluster(t *testing.T, endpoint string) *cluster {
 	binary, err := server.Binary()
 	must(t, err)
-	c := &cluster{t: t, kubernetes: startAPIServer(t)}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	c := &cluster{t: t, kubernetes: testapi.Start(t, listener)}
 	store := []string{"--store-election-timeout", "2s"}
 	if endpoint != "" {
 		store = []string{"--store-endpoints", endpoint}
@@ -47,7 +51,7 @@ func startCluster(t *testing.T, endpoint string) *cluster {
 		s, err := server.New(server.Config{Binary: binary, Dir: t.TempDir(), Name: fmt.Sprint("s", i), SecurityGroups: server.Default})
 		must(t, err)
 		c.servers = append(c.servers, s)
-		s.Args = append([]string{"--kubeconfig", c.kubernetes.kubeconfig, "--bootstrap-expect", "3", "--join", c.servers[0].Gossip}, store...)
+		s.Args = append([]string{"--kubeconfig", c.kubernetes.Kubeconfig, "--bootstrap-expect", "3", "--join", c.servers[0].Gossip}, store...)
 		must(t, s.Launch())
 		t.Cleanup(func() {
 			must(t, s.Kill())

@@ -175,7 +175,7 @@ func (o *oracle) unmet(s site) []*request {
 func (o *oracle) apply(m *manifest, option string) {
 	object, err := m.render(option)
 	must(o.t, err)
-	must(o.t, o.kubernetes.apply(object))
+	must(o.t, o.kubernetes.Apply(object))
 }
 
 // execute makes a change, waits for Kubernetes, and checks the result.

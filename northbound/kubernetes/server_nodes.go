@@ -2,32 +2,44 @@ package kubernetes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/client-go/dynamic"
 
+	"kvnet/model"
 	"kvnet/northbound/kubernetes/internal/source"
 )
 
-// HasNode reports whether the watch has a Node, whatever its role. It sends no request.
-func (w *Watcher) HasNode(name string) bool {
-	a := w.now.Load()
-	return a != nil && a.session != nil && a.session.inputs.Cache.Snapshot().At(source.Nodes, name) != nil
+// NodeUID returns the UID of a Node of the watch, whatever its role, or "". It sends no request.
+func (w *Watcher) NodeUID(name string) string {
+	if a := w.now.Load(); a != nil && a.session != nil {
+		if o := a.session.inputs.Cache.Snapshot().At(source.Nodes, name); o != nil {
+			return string(o.UID)
+		}
+	}
+	return ""
 }
 
-// LacksNode asks the API server whether a Node is absent, because the watch may be outdated.
-func (w *Watcher) LacksNode(ctx context.Context, name string) (bool, error) {
-	a := w.now.Load()
-	if a == nil || a.session == nil {
-		return false, errors.New("no API server is watched")
+// LookUpNode asks the API server for the UID of a Node, and returns "" if there is none. It needs no Watcher, and so no leader.
+func LookUpNode(ctx context.Context, kubeconfig string, settings *model.APIConfig, name string) (uid string, err error) {
+	config, err := clientConfig(kubeconfig, settings)
+	if err != nil {
+		return "", err
+	}
+	client, err := dynamic.NewForConfig(config)
+	if err != nil {
+		return "", fmt.Errorf("invalid Kubernetes settings: %w", err)
 	}
 	// The servers may list Nodes, but not get them.
 	byName := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, name).String()}
-	list, err := a.session.teams.client.Resource(source.Nodes.Resource).List(ctx, byName)
+	list, err := client.Resource(source.Nodes.Resource).List(ctx, byName)
 	if err != nil {
-		return false, fmt.Errorf("look up Node %s: %w", name, err)
+		return "", fmt.Errorf("look up Node %s: %w", name, err)
 	}
-	return len(list.Items) == 0, nil
+	if len(list.Items) == 0 {
+		return "", nil
+	}
+	return string(list.Items[0].GetUID()), nil
 }

@@ -78,6 +78,9 @@ func (s *Session) DPID() model.DPID { return s.dpid }
 // RemoteAddr is the address of the switch, host:port.
 func (s *Session) RemoteAddr() string { return s.conn.RemoteAddr().String() }
 
+// LocalAddr is the address at which the switch has reached this server.
+func (s *Session) LocalAddr() string { return s.conn.LocalAddr().String() }
+
 // LastHeard is when the switch last sent something.
 func (s *Session) LastHeard() time.Time { return time.Unix(0, s.lastRead.Load()) }
 

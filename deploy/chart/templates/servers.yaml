@@ -1,6 +1,6 @@
 {{- $ports := .Values.ports }}
 {{- $nodes := include "kvnet.serverNodes" . | fromJsonArray }}
-{{- $count := len $nodes | default 3 }}
+{{- $count := len $nodes | default .Values.servers.count | default 3 | int }}
 {{- $secret := .Values.existingSecret | default "kvnet" }}
 {{- $scheme := .Values.rest.tls | ternary "HTTPS" "HTTP" }}
 
@@ -38,6 +38,7 @@
   "gossip-key-file" "/etc/kvnet/gossip-key"
   "users-file" "/etc/kvnet/users"
   "bootstrap-expect" $count
+  "join" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace $ports.gossip)
   "rest-listen" (printf "0.0.0.0:%v" $ports.rest)
   "gossip-listen" (printf "0.0.0.0:%v" $ports.gossip)
   "store-listen" (printf "0.0.0.0:%v" $ports.store)
@@ -49,9 +50,6 @@
   "plaintext" .Values.plaintext
   "node-roles" (include "kvnet.nodeRoles" .)
   "legacy-namespaces" (include "kvnet.legacyNamespaces" . | fromJsonArray | join ",") }}
-{{- if gt $count 1 }}
-{{- $_ := set $settings "join" (printf "kvnet-servers.%s.svc:%v" .Release.Namespace $ports.gossip) }}
-{{- end }}
 {{- if and (include "kvnet.customRunDir" .) (not (hasKey (.Values.servers.settings | default dict) "cni-ovs-run-dir")) }}
 {{- $_ := set $settings "cni-ovs-run-dir" (include "kvnet.customRunDir" .) }}
 {{- end }}
@@ -130,8 +128,7 @@ spec:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
-            {{- /* A single server joins nobody, so a second one on a newly labelled node would start its own cluster. */}}
-            {{- if or .Values.servers.nodes (eq $count 1) }}
+            {{- if .Values.servers.nodes }}
             {{- range $nodes }}
             - matchFields: [{key: metadata.name, operator: In, values: [{{ quote . }}]}]
             {{- end }}

@@ -108,7 +108,13 @@ func (c *checker) takenOver(node string, uncontrolled []model.DPID) {
 		c.onSwitch(node, "ovs-vsctl get-controller %s; stop any that is not a server of this cluster; then: ", names[0])+reclaim))
 }
 
+// adoptHost is the remedy for a host that another cluster or a newer leader manages.
+const adoptHost = `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/reference/cluster.md`
+
 func (c *checker) inspectHost(node string) string {
+	if host := c.DB.Host(node); host != nil && host.LockedOut {
+		return adoptHost
+	}
 	return c.onSwitch(node, "ovs-vsctl show; correct the host, or the node's bridges and phyIntfs: ") + c.edit(nodeRef(node))
 }
 
@@ -120,7 +126,7 @@ func (c *checker) setup(n *model.Node, host *model.Host) {
 	}
 	switch unmanaged := "kvnet does not manage its bridges: " + host.Reason; {
 	case host.LockedOut:
-		report(problem, unmanaged, `kvnet adopt shows what this cluster would take over; see "Switch ownership" in docs/reference/cluster.md`).withEvidence(host.Reason)
+		report(problem, unmanaged, adoptHost).withEvidence(host.Reason)
 	case host.Misconfiguration.Cause != "":
 		report(warning, "kvnet does not manage its bridges: "+host.Misconfiguration.Cause, host.Misconfiguration.Remedy).establishes(faultOVSDB.on(name))
 	case host.Reason != "":

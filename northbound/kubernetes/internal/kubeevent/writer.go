@@ -85,6 +85,9 @@ func NewWriter(client dynamic.Interface, instance string, log *slog.Logger) *Wri
 	}
 }
 
+// Discard frees a Writer that never runs.
+func (w *Writer) Discard() { w.queue.ShutDown() }
+
 // Add queues an event. It returns false if the object or its namespace has too many.
 func (w *Writer) Add(o Event) bool {
 	w.mu.Lock()

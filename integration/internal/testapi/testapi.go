@@ -1,9 +1,13 @@
-package writes
+// Package testapi has an API server for tests of what kvnet stores. It lists and watches what the test writes, and only
+// counts what kvnet writes. The real one, which package kubernetes runs, needs longer to start than such a test may take.
+package testapi
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,10 +25,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// apiServer lists and watches what the test writes, and discards what kvnet writes. The real one, which package
-// kubernetes runs, needs longer to start than this test may take.
-type apiServer struct {
-	kubeconfig string
+// Server is a running API server.
+type Server struct {
+	// Kubeconfig is the path of a file that leads to it.
+	Kubeconfig string
+	// Writes counts the requests that are no reads.
+	Writes atomic.Int64
 
 	mu      sync.Mutex
 	events  []watchEvent
@@ -45,17 +52,23 @@ var collections = map[string]string{
 	"SecurityGroup": "/apis/kvnet.io/v1alpha1/securitygroups", "FirewallPolicy": "/apis/kvnet.io/v1alpha1/firewallpolicies",
 }
 
-func startAPIServer(t *testing.T) *apiServer {
-	s := &apiServer{kubeconfig: filepath.Join(t.TempDir(), "kubeconfig"), created: map[types.UID]metav1.Time{}, changed: make(chan struct{})}
-	listener := httptest.NewServer(s)
-	t.Cleanup(listener.Close)
-	must(t, os.WriteFile(s.kubeconfig, fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: c,
-  contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}`, listener.URL), 0o600))
+// Start serves on a listener until the test ends.
+func Start(t testing.TB, listener net.Listener) *Server {
+	t.Helper()
+	s := &Server{Kubeconfig: filepath.Join(t.TempDir(), "kubeconfig"), created: map[types.UID]metav1.Time{}, changed: make(chan struct{})}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: s}}
+	server.Config.BaseContext = func(net.Listener) context.Context { return t.Context() } // which ends the watches
+	server.Start()
+	t.Cleanup(server.Close)
+	if err := os.WriteFile(s.Kubeconfig, fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: c,
+  contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}`, server.URL), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	return s
 }
 
-// apply creates or replaces an object.
-func (s *apiServer) apply(o *unstructured.Unstructured) error {
+// Apply creates or replaces an object.
+func (s *Server) Apply(o *unstructured.Unstructured) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	version := len(s.events) + 1
@@ -77,10 +90,12 @@ func (s *apiServer) apply(o *unstructured.Unstructured) error {
 	return err
 }
 
-func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	switch query := r.URL.Query(); {
 	case r.Method != http.MethodGet:
+		s.Writes.Add(1)
 		_, _ = io.WriteString(w, `{"apiVersion": "v1", "kind": "Discarded"}`)
 	case path.Base(path.Dir(r.URL.Path)) == "customresourcedefinitions":
 		_, _ = io.WriteString(w, `{"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"}}`)
@@ -95,7 +110,7 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // list names each version of an object, and a client keeps the last.
-func (s *apiServer) list(w io.Writer, collection string) {
+func (s *Server) list(w io.Writer, collection string) {
 	events, _ := s.since(0)
 	items := []json.RawMessage{}
 	for _, e := range events {
@@ -107,7 +122,7 @@ func (s *apiServer) list(w io.Writer, collection string) {
 	_, _ = fmt.Fprintf(w, `{"apiVersion": "v1", "kind": "List", "metadata": {"resourceVersion": "%d"}, "items": %s}`, len(events), text)
 }
 
-func (s *apiServer) watch(w http.ResponseWriter, r *http.Request, from int) {
+func (s *Server) watch(w http.ResponseWriter, r *http.Request, from int) {
 	for r.Context().Err() == nil {
 		events, changed := s.since(from)
 		from += len(events)
@@ -124,7 +139,7 @@ func (s *apiServer) watch(w http.ResponseWriter, r *http.Request, from int) {
 	}
 }
 
-func (s *apiServer) since(version int) ([]watchEvent, <-chan struct{}) {
+func (s *Server) since(version int) ([]watchEvent, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.events[version:], s.changed
