@@ -86,7 +86,8 @@ var routerZones = state.NewFact(func(db state.View, hasNodeEgress bool) (zones [
 	return zones
 })
 
-// workerZones are those of a worker with a port in a network. It balances load in the zones of the network's routers.
+// workerZones are those of a worker with a port in a network. It balances load in the zones of the network's routers,
+// and in those of their peers.
 var workerZones = state.NewFact(func(db state.View, network string) zoneOwners {
 	zones := zoneOwners{}
 	n := db.Network(network)
@@ -96,6 +97,11 @@ var workerZones = state.NewFact(func(db state.View, network string) zoneOwners {
 	for r := range db.RoutersByInternal(network) {
 		if st := db.RouterStatus(r.Name); st != nil {
 			zones.addRouter(st.Zone, r.Origin.Namespace)
+		}
+		for _, peer := range handlers.PeerNames(r) {
+			if st := db.RouterStatus(peer); st != nil && handlers.PeerOf(db, r.Name, peer).Active {
+				zones.addRouter(st.Zone, namespaceOfRouter(db, peer))
+			}
 		}
 	}
 	return zones

@@ -108,8 +108,9 @@ func TestZonesBelongToTheNamespaceOfTheirNetworkOrRouter(t *testing.T) {
 		worker, gateway,
 		&model.Network{Written: in("red"), ID: "n", Type: model.NetworkVXLAN, SegmentID: "1"}, &model.NetworkStatus{ID: "n", Zone: model.ZoneNetworks},
 		&model.Port{MAC: model.MAC{2}, NetworkID: "n", DeviceID: worker.IntegrationBridge},
-		&model.Router{Written: in("red"), Name: "r", Internal: []string{"n"}}, &model.RouterStatus{Name: "r", Zone: 1},
-		&model.Router{Written: in("blue"), Name: "b"}, &model.RouterStatus{Name: "b", Zone: 2},
+		&model.Router{Written: in("red"), Name: "r", Internal: []string{"n"}, Peerings: []model.Peering{{Router: "b"}, {Router: "g"}}},
+		&model.RouterStatus{Name: "r", Zone: 1},
+		&model.Router{Written: in("blue"), Name: "b", Peerings: []model.Peering{{Router: "r"}}}, &model.RouterStatus{Name: "b", Zone: 2},
 		&model.Network{ID: "out", Type: model.NetworkFLAT, PhysicalNetwork: model.NodeEgress},
 		&model.Router{Written: in("green"), Name: "g", External: &model.External{NetworkID: "out"}}, &model.RouterStatus{Name: "g", Gateway: "gw1", Zone: 4},
 		&model.Router{Name: "rest"}, &model.RouterStatus{Name: "rest", Zone: 3},
@@ -117,7 +118,8 @@ func TestZonesBelongToTheNamespaceOfTheirNetworkOrRouter(t *testing.T) {
 		t.Fatal(err)
 	}
 	for n, want := range map[*model.Node]map[string]agentapi.Namespace{
-		worker:  {"red": {Zones: append(model.RouterZones(1), model.ZoneNetworks)}},
+		// The worker chooses the members of its peer's load balancers. Green has not consented.
+		worker:  {"red": {Zones: append(model.RouterZones(1), model.ZoneNetworks)}, "blue": {Zones: model.RouterZones(2)}},
 		gateway: {"red": {Zones: model.RouterZones(1)}, "blue": {Zones: model.RouterZones(2)}, "green": {Zones: model.RouterZones(4)}},
 	} {
 		if got := conntrackUsersOn(db.Snapshot().View, n).namespaces; !reflect.DeepEqual(got, want) {
