@@ -45,9 +45,11 @@ func (w *writer) dropSpoofed(family model.Family, table handlers.RoutingTable) {
 	}
 }
 
-// internalSources returns the addresses whose longest prefix is an internal network, a routed prefix or a peer's.
-// Other static routes do not count: the clients of a load balancer's floating IP get their responses directly, even
-// if the default route leads through a VM.
+// minInternalBits is the length of the widest route that stands for hosts behind a VM. A wider one is a default route, or
+// a part of one. The clients of a load balancer's floating IP get their responses directly in spite of that.
+const minInternalBits = 8
+
+// internalSources returns the addresses whose longest prefix is an internal network, a peer's, or routed to a VM.
 func internalSources(table handlers.RoutingTable) []netip.Prefix {
 	type entry struct {
 		prefix   netip.Prefix
@@ -55,7 +57,8 @@ func internalSources(table handlers.RoutingTable) []netip.Prefix {
 	}
 	var entries []entry // of two equal prefixes, the later one counts
 	for _, r := range table.Routes {
-		entries = append(entries, entry{r.Destination, r.Peer != ""})
+		behindVM := !r.External && r.Destination.Bits() >= minInternalBits
+		entries = append(entries, entry{r.Destination, r.Peer != "" || behindVM})
 	}
 	for _, s := range slices.Concat(table.Internal, table.Routed) {
 		entries = append(entries, entry{s.Prefix, true})

@@ -44,6 +44,14 @@ func insideSourcesFromOutside(s *site, l layoutPair) {
 	public, member := s.AddVM("public", red.First, w1, 11), s.AddVM("member", red.Second, w2, 21)
 	entrances := s.addEntrances(red, public, member)
 	s.peer(red, hub)
+	// The halves of a default route cut off no client.
+	behind := testsite.Network{Subnet: "10.77.0", IPv6: s.IPv6}
+	var routes []object
+	for _, destination := range map[bool][]string{false: {"0.0.0.0/1", "128.0.0.0/1"}, true: {"::/1", "8000::/1"}}[s.IPv6] {
+		routes = append(routes, staticRoute(destination, public.Addr))
+	}
+	s.UpdateRouter(red, object{"peerings": []object{entryFor(hub)}, "routes": append(routes, staticRoute(behind.Prefix(), public.Addr))})
+	s.Settle()
 
 	listed := testsite.Network{Subnet: strings.TrimSuffix(hubSubnets[0], "0") + "9", IPv6: s.IPv6} // in the cidrs, but in no network
 	for _, e := range entrances {
@@ -53,7 +61,7 @@ func insideSourcesFromOutside(s *site, l layoutPair) {
 			return d
 		}
 		s.expectArrival("to "+e.name, datagram(), e.vm)
-		for _, source := range []netip.Addr{red.First.Address(12), red.Second.Address(12), red.Second.Address(1), hub.First.Address(12), listed.Address(12)} {
+		for _, source := range []netip.Addr{red.First.Address(12), red.Second.Address(12), red.Second.Address(1), hub.First.Address(12), listed.Address(12), behind.Address(5)} {
 			forged := datagram()
 			s.ExpectDrop(fmt.Sprintf("from %s to %s", source, e.name), func(payload []byte) error {
 				return forged.SendAs(endpoint{MAC: s.Upstream.MAC, IP: source}, payload)
