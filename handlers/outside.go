@@ -160,6 +160,9 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 	if onNodeEgress.Of(db, external) && db.PortOfFloatingIP(f) != nil { // no zone would limit the VM's entries in the host's conntrack
 		return waitfor.Field(model.KindRouter, f.RouterName, "external", "another external network than %s, in which VMs have no floating IPs", external)
 	}
+	if isOnAnotherWire(db, f, external) {
+		return waitfor.Field(model.KindFloatingIP, f.ID, "floatingIp", "an address of network %s, because network %s is another LAN", external, f.NetworkName)
+	}
 	for _, o := range outsidersAt.Of(db, externalAddress{external, f.FloatingIP}) {
 		if !f.ShareAddress || o.upstream || o.router != f.RouterName {
 			return waitfor.Another(model.KindFloatingIP, f.ID, "floatingIp", "address %s, which is in use by %s", f.FloatingIP, o.nameFor(f))
@@ -183,6 +186,16 @@ func CheckFloatingAddress(db state.View, f *model.FloatingIP) *model.Problem {
 		}
 	}
 	return nil
+}
+
+// isOnAnotherWire reports whether the address of a floating IP is that of the LAN which it names, while its router leaves by another.
+func isOnAnotherWire(db state.View, f *model.FloatingIP, external string) bool {
+	if f.NetworkName == external {
+		return false
+	}
+	own, named := db.Network(external), db.Network(f.NetworkName)
+	return own != nil && named.InPrefixOrFloatingPool(f.FloatingIP) && !own.InPrefixOrFloatingPool(f.FloatingIP) &&
+		!named.Type.IsTunnel() && !db.ShareWire(own, named)
 }
 
 var onNodeEgress = state.NewFact(func(db state.View, network string) bool { return db.Network(network).IsNodeEgress() })

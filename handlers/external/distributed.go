@@ -39,9 +39,21 @@ func routerOnNode(db state.View, site handlers.Site, out *rule.Output) {
 	w.keepOnLink()
 	w.length(table)
 	w.blocking()
+	if ip := snatAddresses.Of(db, site.Router); ip.Is4() { // the router's other VMs come from there
+		w.unblocked(w.gateway, ip)
+	}
 	w.resolution(model.IPv4)
 	w.outputs()
+	w.resolverRequests().Drop()
 	w.dropSpoofed(model.IPv4, table)
+}
+
+var snatAddresses = state.NewFact(func(db state.View, router string) netip.Addr { return handlers.SiteOf(db, router).SNATIP })
+
+// resolverRequests starts a rule for the ARP requests by which a secondary site looks for a next hop. They come from a
+// floating IP, and go on for a while. So they pass only while the node answers for it, or they would take it back.
+func (w *writer) resolverRequests() rule.Draft {
+	return w.gateway.In(flow.TableGwExternal, flow.PrioritySpecific+1).About(w.MAC).ARP(flow.ARPRequest)
 }
 
 // chooseExit has br-tun pass a diverted packet to its own br-gw, unless the router's gateway would do more than translate it.
@@ -104,8 +116,12 @@ func (w *writer) acceptOnlyOwnMAC(f *model.FloatingIP, vm *model.Port) {
 // distributedAddress writes a floating IP's rules on the nodes that do not translate it. w is of the site that answers.
 func (w *writer) distributedAddress(db state.View, ip netip.Addr, d handlers.Distribution, sites []handlers.Site) {
 	w.relayTo(db, ip, bridgesOf(sites))
-	if d.Reason == model.FallbackNoVM {
+	if w.Secondary {
+		w.toUplink(w.resolverRequests().Above().ARPFrom(flow.Host(ip)))
+	}
+	if d.Reason == model.FallbackNoVM || d.Reason == model.FallbackOutsideSubnet {
 		// A load balancer must see the router's own VMs as internal clients, whichever node translates their floating IPs.
+		// An address outside the subnet would go to the upstream router.
 		w.leaveToGateway(floatingTunnels.On(w.set, w.Router), flow.Host(ip))
 	} else {
 		w.unblocked(floatingGateways.On(w.set, w.Router, bridgesOf(sites)...), ip)

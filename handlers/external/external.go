@@ -212,6 +212,9 @@ func (w *writer) localAddress(db state.View, ip netip.Addr, reenter flow.Action)
 		local := w.gateway.In(flow.TableGwNeighbour, flow.PrioritySpecific).Matching(icmp.NextHopIs(w.key, ip))
 		if ip.Is4() {
 			w.limitIngress(local).Do(reenter)
+			if !handlers.NetworkOf(db, w.External).Prefix().Contains(ip) { // many upstream routers send nothing back
+				w.onLink(flow.Host(ip))
+			}
 		} else { // the upstream router sends it back
 			local.Goto(flow.TableGwExternal)
 		}

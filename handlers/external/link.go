@@ -8,6 +8,7 @@ import (
 	"kvnet/handlers/icmp"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
+	"kvnet/handlers/internal/rule"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -82,8 +83,7 @@ func (w *writer) resolution(f model.Family) {
 func (w *writer) nextHops(prefix netip.Prefix) {
 	leaving := w.limitEgress(w.outgoing)
 	if prefix.IsValid() {
-		leaving.In(flow.TableGwNextHop, flow.PrioritySpecific).To(prefix).
-			After(w.network.Load(), act.Move(flow.FieldIPDst, reg.Neighbour.Field())).Goto(flow.TableGwNeighbour)
+		w.onLink(prefix)
 	}
 	leaving.In(flow.TableGwNextHop, flow.PriorityGeneral).If(reg.NextHop.Is(0)).Goto(flow.TableGwExternal)
 	leaving.In(flow.TableGwNextHop, flow.PriorityFallback).
@@ -92,6 +92,12 @@ func (w *writer) nextHops(prefix netip.Prefix) {
 		isUpstream := reg.Neighbour.Is(handlers.AddressBits(w.PeerIP))
 		w.outgoing.In(flow.TableGwNeighbour, flow.PriorityException).If(isUpstream).Goto(flow.TableGwExternal)
 	}
+}
+
+// onLink makes each address of a prefix its own next hop.
+func (w *writer) onLink(prefix netip.Prefix) {
+	w.limitEgress(w.outgoing).In(flow.TableGwNextHop, flow.PrioritySpecific).To(prefix).
+		After(w.network.Load(), act.Move(flow.FieldIPDst, reg.Neighbour.Field())).Goto(flow.TableGwNeighbour)
 }
 
 // clearRegisters zeroes those below reg.External.
@@ -105,8 +111,12 @@ var clearRegisters = func() (actions []flow.Action) {
 // outputs send a packet to the uplink, or back into the gateway as if it had come from there.
 func (w *writer) outputs() {
 	patch, tag := flow.NamedPort(w.Patch), handlers.PushTag(w.ExternalTag)
-	w.gateway.In(flow.TableGwExternal, flow.PrioritySpecific).About(w.MAC).
-		After(tag...).Do(flow.FromNowhere, act.Output(patch)) // one uplink may carry both sides
+	w.toUplink(w.gateway.In(flow.TableGwExternal, flow.PrioritySpecific).About(w.MAC))
 	w.gateway.In(flow.TableGwReenter, flow.PrioritySpecific).If(w.network).
 		After(clearRegisters...).After(tag...).Do(flow.ResubmitFrom{Port: patch, Table: flow.TableGwEntry})
+}
+
+// toUplink finishes a rule for the frames that leave the node.
+func (w *writer) toUplink(d rule.Draft) {
+	d.After(handlers.PushTag(w.ExternalTag)...).Do(flow.FromNowhere, act.Output(flow.NamedPort(w.Patch))) // one uplink may carry both sides
 }

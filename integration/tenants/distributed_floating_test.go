@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"net/http"
@@ -85,6 +86,8 @@ func TestDistributedFloatingIPs(t *testing.T) {
 		{"blocked destinations stay blocked, and hairpins work", blockedWhileDistributed, short},
 		{"NAT translates ICMP errors", icmpErrorsThroughNAT, short},
 		{"external addresses need no upstream router", externalOnLink, short},
+		{"VMs reach their router's external addresses", ownExternalAddresses, short},
+		{"a former node sends no ARP from the address", formerNodeIsSilent, short},
 		{"no change of node or reason ends a connection", changesOfDistribution, short},
 		{"connections wait for a VM that is on no node", interfaceComesAndGoes, short},
 		{"connections survive a change of the network's type", networkTypeChanges, short},
@@ -194,8 +197,42 @@ func blockedWhileDistributed(s *site, l layoutPair) {
 
 	s.ExpectConnection(red.public, nearIP, near, red.floating)
 	s.ExpectConnection(red.public, farIP, far, red.floating)
+	s.ExpectConnection(red.private, nearIP, near, red.SNAT)
 	s.expectArrival("to the internet", s.NewDatagram(red.public, endpoint{MAC: red.MAC, IP: netip.MustParseAddr(lab.InternetIP)}), s.Upstream)
 	s.ExpectDrop("to a blocked host", red.public.UDPTo(endpoint{MAC: red.MAC, IP: machine.Addr}), machine, s.Upstream)
+}
+
+// formerNodeIsSilent migrates a VM while its node still looks for a host that is off. That node keeps another floating IP.
+func formerNodeIsSilent(s *site, l layoutPair) {
+	red := s.publish(s.addMixedTenant("red", l))
+	vm := s.addMobile(red.First, w1, 13)
+	floating := s.floatingIPOf(red.Tenant, vm.host)
+	s.expectDistribution(floating, w1, "")
+	s.beginMigration(vm, w2)
+	off := s.NewExternalIP()
+	requests := func() []probe.Frame {
+		return s.Upstream.Capture.Matching(func(p gopacket.Packet) bool {
+			arp, ok := p.Layer(layers.LayerTypeARP).(*layers.ARP)
+			return ok && bytes.Equal(arp.SourceProtAddress, floating.AsSlice()) && bytes.Equal(arp.DstProtAddress, off.AsSlice())
+		})
+	}
+	for range 40 {
+		s.NoError(vm.UDPTo(endpoint{MAC: red.MAC, IP: off})(s.NewToken()))
+	}
+	s.Eventually("the node repeats its request", func() error {
+		if n := len(requests()); n < 2 {
+			return fmt.Errorf("it has sent %d", n)
+		}
+		return nil
+	})
+	s.finishMigration(vm, w2)
+	s.expectDistribution(floating, w2, "")
+	s.SendMarkers()
+	before := len(requests())
+	time.Sleep(2 * time.Second) // for two more
+	if later := requests()[before:]; len(later) > 0 {
+		s.T.Errorf("after the migration, the upstream router has got %v", later)
+	}
 }
 
 // ignoreAnnouncements pins the upstream router's ARP entry for an address to the MAC that answers now, until undo is called.
@@ -279,8 +316,8 @@ func networkTypeChanges(s *site, l layoutPair) {
 // externalPrefixChanges has a floating IP that is in the external network's prefix only while that is wider.
 func externalPrefixChanges(s *site, l layoutPair) {
 	red := s.addMixedTenant("red", l)
-	vm, floating, id := s.AddVM("public", red.First, w1, 11), netip.MustParseAddr("172.16.1.10"), s.NewName("fip")
-	s.Add("floating-ip", id, object{"id": id, "routerName": red.Name, "networkName": "external", "floatingIp": floating, "fixedIp": vm.Addr, "vmName": vm.Name})
+	vm, floating := s.AddVM("public", red.First, w1, 11), netip.MustParseAddr("172.16.1.10")
+	s.addFloatingIPIn("external", floating, red, vm)
 	route := func(to ...string) {
 		s.RunIP(s.Upstream, append([]string{"route", "replace", floating.String()}, to...)...)
 	}

@@ -24,6 +24,37 @@ func (s *site) publish(t *testsite.Tenant) publicTenant {
 	return publicTenant{t, public, s.AddVM("private", t.First, w2, 12, testsite.InGroups(testsite.EgressOnly)), s.floatingIPOf(t, public)}
 }
 
+// addFloatingIPIn gives a VM any address, of any network.
+func (s *site) addFloatingIPIn(network string, address netip.Addr, t *testsite.Tenant, vm *host) {
+	s.T.Helper()
+	id := s.NewName("fip")
+	s.Add("floating-ip", id, object{"id": id, "routerName": t.Name, "networkName": network, "floatingIp": address, "fixedIp": vm.Addr, "vmName": vm.Name})
+}
+
+// ownExternalAddresses lets each kind of VM reach each kind of its router's external addresses.
+func ownExternalAddresses(s *site, l layoutPair) {
+	red := s.publish(s.addMixedTenant("red", l))
+	pooled, pooledIP := s.AddVM("pooled", red.Second, w1, 21), netip.MustParseAddr("198.18.5.5")
+	s.addFloatingIPIn("external", pooledIP, red.Tenant, pooled)
+	member := s.AddVM("member", red.Second, w2, 22)
+	floatingVIP, _ := s.AddFloatingIP("fip", red.Router, "", s.balancerOf(red.Second, member))
+	s.Settle()
+	for client, source := range map[*host]netip.Addr{red.private: red.SNAT, red.public: red.floating, pooled: pooledIP} {
+		s.ExpectConnection(client, red.floating, red.public, source)
+		s.ExpectConnection(client, pooledIP, pooled, source)
+		s.memberOf(s.openFrom(client, 0, floatingVIP), member)
+	}
+}
+
+// floatingIPOfAnotherLAN has no effect, so its VM keeps SNAT.
+func floatingIPOfAnotherLAN(s *site, l layoutPair) {
+	red, other := s.addMixedTenant("red", l), s.AddNetwork("lan", vlan, "172.17.0")
+	vm := s.AddVM("vm", red.First, w1, 11)
+	s.addFloatingIPIn(other.ID, other.Address(50), red, vm)
+	s.Settle()
+	s.ExpectSNAT(vm, red.Router)
+}
+
 // expectExternalReach checks that both VMs of a tenant reach a host, from their external addresses.
 func (s *site) expectExternalReach(from publicTenant, address netip.Addr, to *host) {
 	s.T.Helper()

@@ -63,6 +63,8 @@ func TestRouter(t *testing.T) {
 		{"NAT translates ICMP errors", icmpErrorsThroughNAT, short, common},
 
 		{"external addresses need no upstream router", externalOnLink, short, common},
+		{"VMs reach their router's external addresses", ownExternalAddresses, short, common},
+		{"a floating IP of another LAN cuts no VM off", floatingIPOfAnotherLAN, short, common},
 		{"the first packet to a neighbour in the LAN arrives", firstPacketToLAN, short, common},
 		{"neighbours are learned as by ARP", neighbourLearning, short, common},
 		{"a dead neighbour starves no other", deadNeighbour, long, common},

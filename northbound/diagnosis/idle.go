@@ -71,8 +71,8 @@ func unreachableMembers(db state.Snapshot, lb *model.LoadBalancer) lint.Findings
 	return nil
 }
 
-// misplacedFloatingIP warns of an address from another network than the router's external one. The rules ignore
-// networkName, and an address of no known network may be on the upstream router's link.
+// misplacedFloatingIP warns of an address from another network than the router's external one. An address
+// of no known network may be on the upstream router's link.
 func misplacedFloatingIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	r := db.Router(f.RouterName)
 	if r == nil || r.External == nil || db.Network(r.External.NetworkID).InPrefixOrFloatingPool(f.FloatingIP) {
@@ -80,7 +80,7 @@ func misplacedFloatingIP(db state.Snapshot, f *model.FloatingIP) lint.Findings {
 	}
 	for _, id := range append([]string{f.NetworkName}, r.Internal...) {
 		if db.Network(id).InPrefixOrFloatingPool(f.FloatingIP) {
-			return lint.Found("{floatingIp} %s belongs to network %s, but router %s serves it in its external network %s: take an address of that one",
+			return lint.Found("{floatingIp} %s belongs to network %s, but router %s has the external network %s: take an address of that one",
 				f.FloatingIP, model.Shown(id), model.Shown(r.Name), model.Shown(r.External.NetworkID))
 		}
 	}

@@ -49,7 +49,7 @@ func TestAddressesInTheWrongPlaceAreNamed(t *testing.T) {
 		router("172.61.0.3", "172.16.0.1", "", "is outside of network out"),
 		router("172.16.0.3", "192.0.2.1", "", ""), // some providers have such a next hop
 		router("172.16.0.3", "172.16.0.1", `,"routes":[{"destination":"0.0.0.0/32","nexthop":"10.0.0.5"}]`, "routes[0].destination 0.0.0.0/32 matches no host"),
-		floating("other", "172.17.0.5", "belongs to network other, but router r serves it in its external network out"),
+		floating("other", "172.17.0.5", "belongs to network other, but router r has the external network out"),
 		floating("out", "10.0.0.6", "belongs to network n"),
 		floating("n", "172.16.0.5", ""), // ONOS ignores networkName
 		floating("out", "198.51.100.5", ""),
