@@ -44,9 +44,9 @@ const (
 
 	// In a router's SNAT zone. A connection that began on another gateway, or under the rules of an earlier
 	// release, has none. Neither has a remapped one, once the leader has looked it up.
-	MarkUnchecked = 1 // its SYN has been translated
+	MarkUnchecked = 1 // its SYN or a datagram has been translated
 	MarkPortKept  = 2 // it has the VM's port, so its end is not reported
-	MarkReported  = 3 // it is a remapped UDP flow that the leader has looked up
+	MarkReported  = 3 // it is a UDP flow that the leader has looked up, or that has sent again with its port kept
 )
 
 // Load is the action that writes a register.

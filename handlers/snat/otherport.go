@@ -21,6 +21,13 @@ func withMark(ct flow.CT, mark uint32) []flow.Action {
 	return []flow.Action{reg.SNATMark.Is(mark).Load(), ct}
 }
 
+// markingDatagram returns actions that commit a datagram as ct does. Any datagram may be the first of its flow, so they
+// set only the bit of handlers.MarkUnchecked. The marks of a checked flow have another.
+func markingDatagram(ct flow.CT) []flow.Action {
+	ct.MarkBits = 1
+	return withMark(ct, handlers.MarkUnchecked)
+}
+
 // untrack keeps conntrack from taking a changed packet for the translated one.
 var untrack = flow.CT{Zone: flow.ZoneEmpty}
 
@@ -35,9 +42,8 @@ func (g gateway) portChecks() {
 	// A connection that a helper expected has the tuple of its control connection, and is not checked.
 	translated := valid.Tracked(flow.CTSNAT).Not(flow.CTRel)
 	leave := act.Resubmit(flow.TableGwTracked)
-	lookup := act.Clone(act.Move(flow.FieldCTIPSrc, flow.FieldIPSrc), untrack, flow.CT{Zone: g.Zone, Table: flow.TableGwOtherPort})
 
-	translated.In(flow.TableGwSNATPort, flow.PriorityException).Opening().Do(lookup, leave)
+	translated.In(flow.TableGwSNATPort, flow.PriorityException).Opening().Do(g.lookUpCopy(), leave)
 	valid.In(flow.TableGwSNATPort, flow.PrioritySpecific).Mark(handlers.MarkPortKept).Do(leave)
 	// The copy leaves first, because a meter that drops a packet ends all later actions.
 	translated.In(flow.TableGwSNATPort, flow.PriorityGeneral).After(act.Clone(leave)).Goto(flow.TableGwMetered)
@@ -55,6 +61,12 @@ func (g gateway) portChecks() {
 		Do(reportOrigin...)
 }
 
+// lookUpCopy looks up a copy of a translated packet that has the VM's address again. Only the mark shows that it was found:
+// until there is a reply, Linux calls the connection new, and a lookup does not translate it.
+func (g gateway) lookUpCopy() flow.Action {
+	return act.Clone(act.Move(flow.FieldCTIPSrc, flow.FieldIPSrc), untrack, flow.CT{Zone: g.Zone, Table: flow.TableGwOtherPort})
+}
+
 // datagrams starts a rule for the UDP that leaves by SNAT. Fragments show no ports, and are not checked.
 func (g gateway) datagrams(priority uint16) rule.Draft {
 	return g.fromVMs.In(flow.TableGwEntry, priority).UDP().Fragment(flow.FragmentNo)
@@ -63,17 +75,15 @@ func (g gateway) datagrams(priority uint16) rule.Draft {
 // udpPortChecks is portChecks for UDP. Any datagram may be the first, so only the mark says whether a flow is checked.
 func (g gateway) udpPortChecks() {
 	udp := g.toRouter.UDP()
-	lookup := act.Clone(act.Move(flow.FieldCTIPSrc, flow.FieldIPSrc), untrack, act.Translate(g.Zone, flow.TableGwOtherPort))
-	unchecked := udp.Tracked(flow.CTSNAT).Not(flow.CTInv | flow.CTRel | flow.CTRpl).Mark(0)
+	unchecked := udp.Tracked(0).Not(flow.CTInv | flow.CTRel | flow.CTRpl).Mark(handlers.MarkUnchecked)
 
 	udp.In(flow.TableGwSNATPort, flow.PriorityGeneral).Do(g.leave()...)
-	unchecked.In(flow.TableGwSNATPort, flow.PrioritySpecific).After(lookup).Do(g.leave()...)
+	unchecked.Tracked(flow.CTSNAT).In(flow.TableGwSNATPort, flow.PrioritySpecific).After(g.lookUpCopy()).Do(g.leave()...)
 	// A DNS query has a flow of its own. Those that SNAT remaps would displace the flows that last.
 	const dnsPort = 53
 	udp.In(flow.TableGwSNATPort, flow.PriorityException).ToPorts(flow.ExactPort(dnsPort)).Do(g.leave()...)
 
-	unchecked.In(flow.TableGwOtherPort, flow.PrioritySpecific).After(act.Move(flow.FieldCTIPSrc, flow.FieldIPSrc), untrack).
-		Do(withMark(g.translate(), handlers.MarkPortKept)...)
+	unchecked.In(flow.TableGwOtherPort, flow.PrioritySpecific).Do(withMark(g.translate(), handlers.MarkPortKept)...)
 	udp.In(flow.TableGwOtherPort, flow.PriorityGeneral).Goto(flow.TableGwMetered)
 	udp.In(flow.TableGwMetered, flow.PriorityBeginningEnd).Do(g.meter(), act.SetEthSrc(model.MAC{}), handlers.HeadersToController)
 }
@@ -94,7 +104,7 @@ func (g gateway) remappedPorts(db state.View) {
 	outbound := g.fromVMs.In(flow.TableGwEntry, flow.PriorityBeginningEnd)
 	outbound.Opening().Do(withMark(translate, handlers.MarkUnchecked)...)
 	outbound.Flags(flow.TCPFin, flow.TCPSyn).Do(translate)
-	g.datagrams(flow.PrioritySNATUDP).Do(translate)
+	g.datagrams(flow.PrioritySNATUDP).Do(markingDatagram(translate)...)
 	if g.hasNetworks {
 		g.portChecks()
 		g.udpPortChecks()
@@ -113,7 +123,7 @@ func (g gateway) remappedPorts(db state.View) {
 			return d.FromIP(p.VM.Addr()).FromPorts(flow.ExactPort(p.VM.Port())).ToIP(p.Far.Addr()).ToPorts(flow.ExactPort(p.Far.Port()))
 		}
 		if p.UDP { // its entry outlasts the flow, so it must not take a member's later response
-			withEnds(g.datagrams(flow.PrioritySNATStoredUDP)).Do(act.Clone(restore), translate)
+			withEnds(g.datagrams(flow.PrioritySNATStoredUDP)).After(act.Clone(restore)).Do(markingDatagram(translate)...)
 			continue
 		}
 		withEnds(g.toRouter.In(flow.TableGwMembers, flow.PriorityLBAnswer).Flags(0, flow.TCPSyn)).

@@ -50,6 +50,7 @@ type peerPath struct {
 	to       netip.Addr // invalid: a peer
 	port     uint16
 	denied   bool
+	oneWay   bool // a datagram that nobody answers
 	// choices is the number of megaflows by which a load balancer chooses: one for each hash value, or two for each slot.
 	choices int
 }
@@ -157,6 +158,7 @@ func newPeers(s *site, l layoutPair) {
 		peerPath{name: "to a peered router", from: members[0], protocol: "tcp", to: peered.Addr, port: testsite.TCPPort},
 		peerPath{name: "from a peered router", from: peered, protocol: "tcp", to: members[0].Addr, port: testsite.TCPPort},
 		peerPath{name: "outbound", from: client, protocol: "tcp", port: testsite.TCPPort},
+		peerPath{name: "outbound UDP", from: client, protocol: "udp", port: testsite.UDPPort, oneWay: true},
 		peerPath{name: "outbound from a public address", from: public, protocol: "tcp", port: testsite.TCPPort},
 		peerPath{name: "outbound against a Deny", from: client, protocol: "tcp", port: smtpPort, denied: true},
 		peerPath{name: "inbound", from: s.Upstream, protocol: "tcp", to: publicIP, port: testsite.TCPPort},
@@ -242,7 +244,7 @@ func (s *site) connectAnew(p peerPath) error {
 		if err = conn.SetDeadline(time.Now().Add(timeout)); err == nil && p.protocol == "udp" {
 			_, err = conn.Write([]byte("request"))
 		}
-		if err == nil {
+		if err == nil && !p.oneWay {
 			_, err = conn.Read(make([]byte, 100)) // the echo, or the greeting of TCP
 		}
 		return errors.Join(err, conn.Close())

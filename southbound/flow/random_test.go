@@ -169,6 +169,9 @@ func drawCT(t *rapid.T) CT {
 	if c.Commit {
 		c.Force = rapid.Bool().Draw(t, "force")
 		c.MarkFrom = rapid.SampledFrom([]Field{"", FieldReg0, FieldReg7}).Draw(t, "mark from")
+		if c.MarkFrom == FieldReg7 {
+			c.MarkBits = uint8(c.Zone % 32)
+		}
 		if c.Zone%2 == 0 {
 			c.LabelFrom = FieldReg4
 			c.LabelBit = uint8(c.Zone % 33)

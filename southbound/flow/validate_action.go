@@ -147,7 +147,7 @@ func (c actionCheck) ct(a CT) error {
 	if a.SameZone && a.Zone != 0 {
 		return fmt.Errorf("there are two zones")
 	}
-	if a.MarkFrom != "" && (!a.Commit || !a.MarkFrom.isRegister()) {
+	if (a.MarkFrom != "" || a.MarkBits != 0) && (!a.Commit || !a.MarkFrom.isRegister() || a.MarkBits >= 32) {
 		return fmt.Errorf("setting ct_mark needs commit and a register")
 	}
 	if (a.LabelFrom != "" || a.LabelBit != 0) && (!a.Commit || !a.LabelFrom.isRegister() || a.LabelBit > 32) {

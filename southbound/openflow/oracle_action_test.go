@@ -122,7 +122,7 @@ func encodeCT(a flow.CT) ofp.Action {
 	}
 	if a.MarkFrom != "" {
 		src, dst := field(actionFields[a.MarkFrom], nil, nil), field(flow.FieldCTMark.OXM(), nil, nil)
-		ct.AddAction(ofp.NewNXActionRegMove(32, 0, 0, &src, &dst))
+		ct.AddAction(ofp.NewNXActionRegMove(uint16(cmp.Or(a.MarkBits, 32)), 0, 0, &src, &dst))
 	}
 	if a.LabelFrom != "" {
 		src := field(actionFields[a.LabelFrom], nil, nil)

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"math"
 	"net/netip"
 
@@ -77,7 +78,8 @@ func (t *Tracer) track(c *cursor, a flow.CT) tracking {
 		}
 	}
 	if a.MarkFrom != "" {
-		conn.mark = uint32(c.Get(a.MarkFrom))
+		kept := uint32(math.MaxUint32) << cmp.Or(a.MarkBits, 32)
+		conn.mark = conn.mark&kept | uint32(c.Get(a.MarkFrom))&^kept
 	}
 	if a.LabelFrom != "" {
 		conn.label = conn.label&^(math.MaxUint32<<a.LabelBit) | c.Get(a.LabelFrom)<<a.LabelBit
