@@ -7,6 +7,7 @@ import (
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
+	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/model"
 	"kvnet/model/state"
@@ -16,7 +17,8 @@ import (
 
 // Several frontends of load balancers may lead to one port of a member. If that member continues a connection that the
 // gateway does not know, its client gets a keepalive from each frontend. It acknowledges one, and so names the entry
-// to commit. Its resets of the others reach no member.
+// to commit. Its resets of the others reach no member. The member's own address may be a frontend too, and then the
+// gateway's rules commit the entry.
 
 // clientEnd names a connection of a router by its client.
 type clientEnd struct {
@@ -32,13 +34,16 @@ type frontendSearch struct {
 
 // takeBalanced handles the segments of a load balancer's unknown connections, from either end.
 func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.Time) {
-	if p.router == loadbalancer.UnknownRequest {
-		w.restoreBalanced(db, r, p)
-		return
-	}
 	site := handlers.SiteOf(db, r.Name)
 	if site.Integration != p.sw || site.Zone == 0 {
 		return // the router has moved
+	}
+	if p.router == loadbalancer.UnknownRequest {
+		if !w.restoreBalanced(site, p) && w.isUnclaimed(db, r, p.segment, now) {
+			p.router = site.MAC
+			w.refuse(p, site)
+		}
+		return
 	}
 	frontends := loadbalancer.Frontends(db, r, p.to.Addr(), p.far)
 	response := p.segment
@@ -56,26 +61,39 @@ func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.T
 		return
 	}
 	for _, p.far = range frontends {
-		w.send(p, site, segment.keepaliveOfMember, asResponse(site))
+		if p.far == response.far {
+			w.probeDirect(db, r, site, p)
+		} else {
+			w.send(p, site, segment.keepaliveOfMember, asResponse(site))
+		}
 	}
 }
 
-// restoreBalanced commits the connection of a client's segment, if a member has sent one that belongs to it.
-func (w *work) restoreBalanced(db state.View, r *model.Router, p packet) {
-	k := clientEnd{r.Name, p.far}
+// probeDirect sends a keepalive from the member's own address. The reset of a client that has used another frontend does
+// reach the member, and has the number that the keepalive has acknowledged. So that is one which the member ignores.
+func (w *work) probeDirect(db state.View, r *model.Router, site handlers.Site, p packet) {
+	p.ack -= 2 // Linux accepts a reset with one less after a FIN
+	for _, network := range r.Internal {
+		if port := db.HolderOfAddress(network, p.member); port != nil {
+			asMember := []flow.Action{act.SetEthSrc(handlers.LinkAddress(db, port)), reg.SecondPass.Load()}
+			w.send(p, site, segment.keepaliveOfMember, append(asMember, asResponse(site)...))
+		}
+	}
+}
+
+// restoreBalanced commits the connection of a client's segment, and reports whether a member has sent one that belongs to it.
+func (w *work) restoreBalanced(site handlers.Site, p packet) bool {
+	k := clientEnd{site.Router, p.far}
 	search, ok := w.searches.get(k)
 	if !ok || !slices.Contains(search.frontends, p.to) || !p.continues(search.response) {
-		return
-	}
-	site := handlers.SiteOf(db, r.Name)
-	if site.Integration != p.sw {
-		return
+		return false
 	}
 	w.searches.remove(k)
 	w.count(found)
 	zone, _ := model.ZonesOfBalancers(site.Zone)
 	member := search.response.far
 	w.send(p, site, segment.keepalive, []flow.Action{flow.CT{Commit: true, Zone: zone, NAT: act.DNAT(member.Addr(), member.Port())}})
+	return true
 }
 
 // continues reports whether s has the sequence numbers of the connection in which the other end has sent a segment. A

@@ -38,7 +38,7 @@ func askForFrontend(d rule.Draft) {
 func (g gateway) unknownConnections(d rule.Draft) {
 	metered := d.In(flow.TableGwMetered, flow.PriorityLB).After(flow.Meter{ID: g.meter})
 	metered.FromMAC(AmbiguousResponse).ToMAC(g.mac).Do(handlers.HeadersToController)
-	report := act.Clone(act.SetEthSrc(UnknownRequest), act.SetEthDst(g.mac), handlers.HeadersToController)
+	report := act.Clone(slices.Concat(g.beforeRefusal, []flow.Action{act.SetEthSrc(UnknownRequest), act.SetEthDst(g.mac), handlers.HeadersToController})...)
 	metered.If(g.id()).FromMAC(g.mac).Do(report, flow.ToGroup{ID: model.AskingGroup(g.group)})
 }
 
@@ -56,7 +56,41 @@ var publicAddresses = state.NewFamilyFact(func(db state.View, name string) (addr
 	return dedup.List(addresses)
 })
 
-// Frontends returns those of a router by which a client may have reached a TCP port of a present or former member.
+// directClients returns the prefixes from which both a load balancer and its member's own address are reached through the
+// gateway. The zero prefix stands for all.
+func directClients(db state.View, name string, member netip.Addr) []netip.Prefix {
+	if len(publicAddresses.Of(db, name)) > 0 && isPublic.Of(db, routerAddress{configs.Of(db, name).router, member}) {
+		return []netip.Prefix{{}}
+	}
+	return routedByGateway.Of(db, name)
+}
+
+type routerAddress struct {
+	router string
+	ip     netip.Addr
+}
+
+// isPublic reports whether the external network reaches an address behind a router, by a floating IP or without NAT.
+var isPublic = state.NewFamilyFact(func(db state.View, k routerAddress) bool {
+	_, routed := handlers.RoutingTableOf(db, k.router).RoutedWith(k.ip)
+	return routed || k.ip.Is4() && len(byaddress.FloatingIPs(db, k.router, k.ip)) > 0
+})
+
+// routedByGateway are the router's other networks whose traffic with a load balancer's network workers may leave to the gateway.
+var routedByGateway = state.NewFamilyFact(func(db state.View, name string) (prefixes []netip.Prefix) {
+	c := configs.Of(db, name)
+	onWorkers := distinctSubnets.Of(db, c.router)
+	own, isTunnel := onWorkers[c.network]
+	for _, s := range handlers.RoutingTableOf(db, c.router).Internal {
+		if other, ok := onWorkers[s.ID]; s.ID != c.network && (!isTunnel || !ok || other.MTU != own.MTU) {
+			prefixes = append(prefixes, s.Prefix)
+		}
+	}
+	return dedup.List(prefixes)
+})
+
+// Frontends returns those of a router by which a client may have reached a TCP port of a present or former member. The
+// member itself is one if the client's path to it passes the gateway.
 func Frontends(db state.View, r *model.Router, client netip.Addr, member netip.AddrPort) (out []netip.AddrPort) {
 	isInside := slices.ContainsFunc(insides.Of(db, r.Name).prefixes, func(p netip.Prefix) bool { return p.Contains(client) })
 	wanted := service{protocol: flow.ProtoTCP, ports: flow.ExactPort(member.Port())}
@@ -77,6 +111,10 @@ func Frontends(db state.View, r *model.Router, client netip.Addr, member netip.A
 				for _, address := range addresses {
 					out = append(out, netip.AddrPortFrom(address, cmp.Or(x.target, member.Port())))
 				}
+			}
+			hasClient := func(p netip.Prefix) bool { return p.Contains(client) }
+			if slices.ContainsFunc(routedByGateway.Of(db, name), hasClient) || !isInside && isPublic.Of(db, routerAddress{r.Name, member.Addr()}) {
+				out = append(out, member)
 			}
 		}
 	}

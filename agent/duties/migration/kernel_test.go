@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"bytes"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -156,6 +157,34 @@ func TestOnlyThePortsConnectionsThroughAVIPAreTranslated(t *testing.T) {
 	expectZone(t, m.Balancing.NATZone, through("[fd00::9]:53", flow))
 	must(t, deleteLeftBehind(m))
 	expectZone(t, m.Balancing.NATZone)
+}
+
+// One source port of each client has a connection to the VIP, and one to the member. The later one was remapped.
+func TestRemappedPortsAreCopied(t *testing.T) {
+	emptyZone(t)
+	m := testMove
+	m.Balancing = &agentapi.Balancing{NATZone: 2, ArrivalZone: 3, Members: m.Addresses, VIPs: []netip.Addr{netip.MustParseAddr("10.0.0.9")}}
+	t.Cleanup(func() { must(t, deleteLeftBehind(m)) })
+	balanced := func(r *record) { r.Translated, r.VIP = true, endpoint("10.0.0.9:80") }
+	remapped := func(r *record) { r.ClientPort = 40000 }
+	want := []record{
+		with(inbound("10.1.0.1:40000", "10.0.0.1:8080"), balanced), with(inbound("10.1.0.1:1024", "10.0.0.1:8080"), remapped),
+		inbound("10.1.0.2:40000", "10.0.0.1:8080"), with(inbound("10.1.0.2:1024", "10.0.0.1:8080"), balanced, remapped),
+	}
+	e := encoder{limit: agentapi.MaxSnapshot}
+	for _, r := range want {
+		e.add(natZone, r)
+	}
+	stored, err := os.ReadFile("testdata/format-1-remapped.snapshot")
+	if written := e.finish(true); err != nil || !bytes.Equal(written, stored) {
+		t.Fatalf("the snapshot is written as %x: %v", written, err)
+	}
+	s, err := parseSnapshot(stored)
+	must(t, err)
+	if result, err := applySnapshot(m, s, snapshot{}, 0); err != nil || result != (agentapi.CopyResult{}) {
+		t.Errorf("the result is %+v: %v", result, err)
+	}
+	expectZone(t, m.Balancing.NATZone, want...)
 }
 
 func TestANodeForgetsOnlyTheTCPChoicesOfAClientThatHasLeft(t *testing.T) {

@@ -19,6 +19,8 @@ const (
 	networkZone zoneRole = iota
 	natZone
 	arrivalZone
+	// remappedInNATZone is natZone in the encoding of a record with a ClientPort.
+	remappedInNATZone
 )
 
 // scope says which entries of one zone a move concerns. Its sets are those of agentapi.Move.
@@ -80,7 +82,7 @@ func (s scope) isLeftBehind(t conntrack.Tuple) bool { return s.isOwn(t, s.attach
 
 // accepts reports whether a target may write a record.
 func (s scope) accepts(r conntrack.Record) bool {
-	if r.Translated != (s.role == natZone) {
+	if (r.Translated || r.ClientPort != 0) && s.role != natZone {
 		return false
 	}
 	if _, vip := r.Original().Addresses(); r.Translated && !slices.Contains(s.vips, vip) {

@@ -19,7 +19,8 @@ import (
 //	record:   flags (1), state (1), mark (4), timeout (4), tuple, master's tuple if expected, VIP if translated, two tags (4) if SCTP
 //	tuple:    protocol (1), source, destination
 //
-// A source, destination or VIP is an address (4 or 16) and a port (2).
+// A source, destination or VIP is an address (4 or 16) and a port (2). A record of remappedInNATZone has the client's
+// port in place of the mark, which that zone does not use.
 const (
 	formatVersion = 1
 	headerSize    = 6
@@ -109,7 +110,10 @@ func (d *decoder) record() (role zoneRole, r conntrack.Record) {
 		r.Tags[0] = binary.BigEndian.Uint32(d.take(4))
 		r.Tags[1] = binary.BigEndian.Uint32(d.take(4))
 	}
-	return zoneRole(flags >> roleShift), r
+	if role = zoneRole(flags >> roleShift); role == remappedInNATZone {
+		role, r.ClientPort, r.Mark = natZone, uint16(r.Mark), 0
+	}
+	return role, r
 }
 
 func (d *decoder) tuple(ipv6 bool) conntrack.Tuple {
@@ -172,6 +176,9 @@ func flagIf(set bool, flag byte) byte {
 func appendRecord(b []byte, role zoneRole, r conntrack.Record) []byte {
 	flags := flagIf(r.IPv6, flagIPv6) | flagIf(r.Replied, flagReplied) | flagIf(r.Assured, flagAssured) |
 		flagIf(r.HasHelper, flagHelper) | flagIf(r.Expected, flagExpected) | flagIf(r.Translated, flagTranslated)
+	if role == natZone && r.ClientPort != 0 {
+		role, r.Mark = remappedInNATZone, uint32(r.ClientPort)
+	}
 	b = append(b, flags|byte(role)<<roleShift, byte(r.State))
 	b = binary.BigEndian.AppendUint32(b, r.Mark)
 	b = binary.BigEndian.AppendUint32(b, r.Timeout)

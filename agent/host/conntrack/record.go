@@ -68,12 +68,17 @@ type Record struct {
 	// Translated says that DNAT has replaced VIP with the destination of Tuple.
 	Translated bool
 	VIP        Endpoint
+	// ClientPort is the source port that NAT has remapped to that of Tuple; 0: it has kept the port.
+	ClientPort uint16
 }
 
-// Original returns the tuple of the requests before DNAT.
+// Original returns the tuple of the requests before NAT.
 func (r Record) Original() Tuple {
 	if r.Translated {
 		r.Destination = r.VIP
+	}
+	if r.ClientPort != 0 {
+		r.Source.Port = r.ClientPort
 	}
 	return r.Tuple
 }
@@ -109,6 +114,7 @@ const (
 const (
 	ctaHelp           = 5
 	ctaHelpName       = 1
+	ctaNATSource      = 6
 	ctaNATDestination = 13
 	ctaNATIPv4        = 1
 	ctaNATPorts       = 3
@@ -197,9 +203,14 @@ func parseRecord(message []byte) (r Record, zone uint16) {
 			r.parseProtocolInfo(value)
 		}
 	}
+	after := tupleOf(family, reply).Reversed()
 	if r.Translated {
 		r.VIP = r.Destination
-		r.Destination = tupleOf(family, reply).Source
+		r.Destination = after.Destination
+	}
+	if after.Source.IP == r.Source.IP && after.Source.Port != r.Source.Port {
+		r.ClientPort = r.Source.Port
+		r.Source = after.Source
 	}
 	return r, zone
 }

@@ -84,7 +84,10 @@ func (w *Writer) creation(r Record) *nl.NetlinkRequest {
 	create := w.request(nl.IPCTNL_MSG_CT_NEW, unix.NLM_F_CREATE|unix.NLM_F_EXCL, r.Original())
 	create.AddData(tupleAttribute(nl.CTA_TUPLE_REPLY, r.Original().Reversed()))
 	if r.Translated {
-		create.AddData(natAttribute(r.Tuple))
+		create.AddData(natAttribute(ctaNATDestination, r.Tuple))
+	}
+	if r.ClientPort != 0 {
+		create.AddData(natAttribute(ctaNATSource, r.Reversed()))
 	}
 	create.AddData(nl.NewRtAttr(nl.CTA_MARK, nl.BEUint32Attr(r.Mark)))
 	if r.HasHelper {
@@ -163,13 +166,13 @@ func tupleAttribute(kind int, t Tuple) *nl.RtAttr {
 	return tuple
 }
 
-// natAttribute translates to the destination of a tuple.
-func natAttribute(t Tuple) *nl.RtAttr {
+// natAttribute translates one end of a connection to the destination of a tuple.
+func natAttribute(kind int, t Tuple) *nl.RtAttr {
 	address := ctaNATIPv4
 	if t.IPv6 {
 		address = ctaNATIPv6
 	}
-	nat := nl.NewRtAttr(ctaNATDestination|unix.NLA_F_NESTED, nil)
+	nat := nl.NewRtAttr(kind|unix.NLA_F_NESTED, nil)
 	nat.AddRtAttr(address, t.Destination.IP[:t.AddressSize()])
 	nat.AddRtAttr(ctaNATPorts|unix.NLA_F_NESTED, nil).AddRtAttr(ctaNATFirstPort, nl.BEUint16Attr(t.Destination.Port))
 	return nat
