@@ -2,7 +2,6 @@ package securitygroup
 
 import (
 	"kvnet/handlers"
-	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
 	"kvnet/model"
@@ -46,7 +45,6 @@ func node(db state.View, n *model.Node, out *rule.Output) {
 		connections(bridge)
 		records(bridge, handlers.ConntrackHelpersOn(db, n.Hostname))
 		if db.Family() == model.IPv4 { // only dual-stack networks track floods of IPv6
-			resumed(bridge, s.Tenant)
 			trackFloods(bridge)
 		}
 	}
@@ -86,15 +84,4 @@ func bypassIngress(packets rule.Draft) {
 // bypassGroups is bypassIngress for what must pass the firewall policies first.
 func bypassGroups(packets rule.Draft) {
 	packets.In(flow.TableGroupRules, priorityBypassGroups).If(reg.AnyIngress).State(known).Goto(flow.TableOutput)
-}
-
-// resumed take over the packets that are in conntrack while an upgrade replaces the rules of 5e669ac. They
-// come back in flow.TableACLRules, with metadata 1 from their sender or 2 for their receiver, and start over.
-// On a tenant bridge the latter have lost their input port.
-func resumed(bridge rule.Draft, tenant uint32) {
-	bridge.In(flow.TableACLRules, 0).Do(handlers.NoPort.Load(), act.Resubmit(flow.TableClassify))
-	if tenant != 0 {
-		forReceiver := bridge.In(flow.TableACLRules, flow.PriorityGeneral).Subject(2)
-		forReceiver.After(handlers.TunnelSegment(tenant).Load()).Goto(flow.TableForward)
-	}
 }
