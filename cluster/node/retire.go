@@ -21,15 +21,15 @@ const (
 	storeDialTimeout = 2 * time.Second
 )
 
-// NodeCache has the Nodes of Kubernetes. A server belongs to the Node with its name.
-type NodeCache interface {
+// KubernetesNodes has the Nodes of Kubernetes. A server belongs to the Node with its name.
+type KubernetesNodes interface {
 	// NodeUID returns "" if the cache, which may be empty or outdated, lacks the Node.
 	NodeUID(name string) string
 }
 
 // RetireServers removes the servers that are down and whose Nodes have been deleted, until ctx ends.
 // They would keep their votes otherwise, and replacing machines one by one would destroy the quorum.
-func (n *Node) RetireServers(ctx context.Context, t store.Term, nodes NodeCache) error {
+func (n *Node) RetireServers(ctx context.Context, t store.Term, nodes KubernetesNodes) error {
 	if _, embedded := n.store.Health(); !embedded {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (n *Node) RetireServers(ctx context.Context, t store.Term, nodes NodeCache)
 type retirer struct {
 	node  *Node
 	term  store.Term
-	nodes NodeCache
+	nodes KubernetesNodes
 
 	recorded  store.ServerNodes
 	loaded    bool

@@ -350,7 +350,7 @@ func TestWideWritesFitInto128Operations(t *testing.T) {
 		change := writing(db, o)
 		racing := f.planned(db, change)
 		taken := map[model.Kind]int{model.KindNetwork: 1234, model.KindRouter: 3456}[o.Kind()]
-		db = f.commitAll(portAt(6000, "b", host(taken)))
+		f.commitAll(portAt(6000, "b", host(taken)))
 		if _, err := f.commit(ctx(t), racing, clientWrite); !errors.As(err, new(*behindError)) {
 			t.Errorf("%s beside a new port: %v", change.Ref(), err)
 		}

@@ -400,11 +400,11 @@ func (a responder) String() string {
 func (a responder) mayShareWith(b responder) bool {
 	port, otherIsPort := b.object.(*model.Port)
 	_, otherIsBalancer := b.object.(*model.LoadBalancer)
-	switch {
-	case a.role == nextHop:
+	switch a.role {
+	case nextHop:
 		isTeamsVM := otherIsPort && ownerOf(port) == "" // which may not be the gateway of a network that it does not own
 		return b.role == nextHop || otherIsPort && !isTeamsVM || b.role == gatewayAddress && a.object == model.Object(b.network)
-	case a.role == virtualAddress:
+	case virtualAddress:
 		return a.network == b.network
 	}
 	switch o := a.object.(type) {

@@ -49,7 +49,7 @@ func (c connection) create(sourcePort uint16) error {
 	request := w.creation(r)
 	if c.masquerade {
 		const ctaNATSource = 6
-		nat := natAttribute(Tuple{Destination: endpointOf(hostAddress, sourcePort)})
+		nat := natAttribute(ctaNATDestination, Tuple{Destination: endpointOf(hostAddress, sourcePort)})
 		nat.Type = ctaNATSource | unix.NLA_F_NESTED
 		request.AddData(nat)
 	}
