@@ -276,7 +276,7 @@ func drawObject(t *rapid.T) model.Object {
 	return &model.FloatingIP{
 		ID: pick(t, "fip", []string{"f1", "f2"}), RouterName: pick(t, "router", routers), VMName: new(pick(t, "vm", vmNames)),
 		FloatingIP: usually(t, "ip", netip.MustParseAddr("172.16.0.150"), append(addresses, floatingPool.Start)...), FixedIP: pick(t, "fixed", slices.Concat(vips, addresses)),
-		UseGatewayMAC: rapid.Bool().Draw(t, "uses the gateway's MAC"),
+		UseGatewayMAC: rapid.Bool().Draw(t, "uses the gateway's MAC"), NetworkName: pick(t, "network", networks),
 	}
 }
 

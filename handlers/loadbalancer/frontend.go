@@ -56,15 +56,6 @@ var publicAddresses = state.NewFamilyFact(func(db state.View, name string) (addr
 	return dedup.List(addresses)
 })
 
-// directClients returns the prefixes from which both a load balancer and its member's own address are reached through the
-// gateway. The zero prefix stands for all.
-func directClients(db state.View, name string, member netip.Addr) []netip.Prefix {
-	if len(publicAddresses.Of(db, name)) > 0 && isPublic.Of(db, routerAddress{configs.Of(db, name).router, member}) {
-		return []netip.Prefix{{}}
-	}
-	return routedByGateway.Of(db, name)
-}
-
 type routerAddress struct {
 	router string
 	ip     netip.Addr

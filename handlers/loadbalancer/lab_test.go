@@ -185,7 +185,7 @@ A table=250,priority=41500,ip,dl_src=fe:6e:00:00:00:01,dl_dst=R,actions=meter:17
 A table=26,priority=200,ct_state=-rel+rpl-inv+trk+dnat,ct_mark=GROUP,tcp,dl_src=R,actions=load:GROUP->NXM_NX_REG1[],goto_table:28
 A table=28,priority=100,tcp,reg1=GROUP,dl_src=R,tcp_flags=-rst,actions=load:0x1->NXM_NX_REG1[],goto_table:250
 A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=10.10.0.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))
-A table=33,priority=41500,tcp,reg1=GROUP,nw_dst=192.168.10.0/24,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=VIP),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))`,
+A table=33,priority=41502,tcp,reg1=GROUP,nw_dst=192.168.10.0/24,tcp_flags=-syn-rst,actions=set_field:fe:6e:00:00:00:01->eth_src,goto_table:250`,
 		"GROUP", fmt.Sprintf("%#x", group)), "VIP", vip)
 	rules = strings.ReplaceAll(rules, "ASK", fmt.Sprint(model.AskingGroup(group)))
 	return strings.ReplaceAll(strings.ReplaceAll(rules, "\nA ", fmt.Sprintf("\na%d ", n)), "=R,", "="+routerMAC+",")

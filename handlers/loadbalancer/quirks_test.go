@@ -261,7 +261,7 @@ func TestTargetPortIsTranslatedBothWays(t *testing.T) {
 	l.Has("its member speaks", "nw_src=10.10.0.11,tp_src=8080,actions=load:0x6b000001->NXM_NX_REG1[],goto_table:33")
 	l.HasNot("it has no other port", "nw_src=10.10.0.11,tp_src=80,")
 	for where, rule := range map[string]string{
-		"inside":                "priority=41501,tcp,reg1=0x6b000001,nw_dst=192.168.10.0/24,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=10.10.0.200:80),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",
+		"inside":                "priority=41501,tcp,reg1=0x6b000001,nw_dst=10.10.0.0/24,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=10.10.0.200:80),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",
 		"in its own network":    "priority=41701,tcp,reg1=0x6b000001,nw_dst=10.10.0.1,tp_src=8080,tcp_flags=-syn-rst,actions=move:NXM_OF_IP_SRC[]->NXM_NX_REG11[],set_field:" + routerMAC + "->eth_src,set_field:10.10.0.200->ip_src,set_field:80->tcp_src,goto_table:250",
 		"outside":               "priority=41401,tcp,reg1=0x6b000001,tp_src=8080,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150:80),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",
 		"outside, another port": "priority=41400,tcp,reg1=0x6b000001,tcp_flags=-syn-rst,actions=ct(commit,table=31,zone=16385,nat(src=172.16.0.150),exec(move:NXM_NX_REG1[]->NXM_NX_CT_MARK[]))",

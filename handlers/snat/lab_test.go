@@ -65,15 +65,15 @@ func snatB(n int, ip string, zone int) string {
 func udpChecks(n int, ip string, zone int) string {
 	const (
 		leave     = "set_field:%[2]s->ip_src,set_field:52:54:00:aa:bb:01->eth_dst,set_field:fe:00:00:00:00:02->eth_src,set_field:0xfa000000000a->metadata,resubmit(,88)"
-		unchecked = "ct_state=-rel-rpl-inv+trk+snat,ct_mark=0,udp,dl_dst=fa:00:00:00:00:0a"
+		unchecked = "ct_mark=0x1,udp,dl_dst=fa:00:00:00:00:0a"
 		restore   = "move:NXM_NX_CT_NW_SRC[]->NXM_OF_IP_SRC[],ct(zone=32768)"
 	)
 	return fmt.Sprintf(`
-		a%[1]d table=31,priority=40502,udp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_frag=no,actions=resubmit(,24),ct(commit,table=36,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
+		a%[1]d table=31,priority=40502,udp,vlan_tci=0x0000/0x1fff,dl_dst=fa:00:00:00:00:0a,nw_frag=no,actions=resubmit(,24),load:0x1->NXM_NX_REG2[],ct(commit,table=36,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG2[0]->NXM_NX_CT_MARK[0],move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
 		a%[1]d table=36,priority=100,udp,dl_dst=fa:00:00:00:00:0a,actions=`+leave+`
-		a%[1]d table=36,priority=200,`+unchecked+`,actions=clone(`+restore+`,ct(table=37,zone=%[3]d,nat)),`+leave+`
+		a%[1]d table=36,priority=200,ct_state=-rel-rpl-inv+trk+snat,`+unchecked+`,actions=clone(`+restore+`,ct(table=37,zone=%[3]d)),`+leave+`
 		a%[1]d table=36,priority=300,udp,dl_dst=fa:00:00:00:00:0a,tp_dst=53,actions=`+leave+`
-		a%[1]d table=37,priority=200,`+unchecked+`,actions=`+restore+`,load:0x2->NXM_NX_REG2[],ct(commit,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG2[]->NXM_NX_CT_MARK[],move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
+		a%[1]d table=37,priority=200,ct_state=-rel-rpl-inv+trk,`+unchecked+`,actions=load:0x2->NXM_NX_REG2[],ct(commit,zone=%[3]d,nat(src=%[2]s),exec(move:NXM_NX_REG2[]->NXM_NX_CT_MARK[],move:NXM_NX_REG7[]->NXM_NX_CT_LABEL[0..31]))
 		a%[1]d table=37,priority=100,udp,dl_dst=fa:00:00:00:00:0a,actions=goto_table:250
 		a%[1]d table=250,priority=40590,udp,dl_dst=fa:00:00:00:00:0a,actions=meter:%[4]d,set_field:00:00:00:00:00:00->eth_src,CONTROLLER:128`, n, ip, zone, 0x6b000000+zone)
 }

@@ -271,5 +271,5 @@ func TestAStoredUDPPortCountsOnItsOwnGatewayToo(t *testing.T) {
 	l := newLab(t)
 	port := model.OtherPort{VM: netip.MustParseAddrPort("192.168.10.31:5060"), Far: netip.MustParseAddrPort("203.0.113.5:5060"), Port: 40001, UDP: true}
 	l.Decide("r1", func(s *model.RouterStatus) { s.OtherPorts = []model.OtherPort{port} })
-	l.Has("before any move", "clone(ct(commit,zone=1,nat(src=172.16.0.100:40001))),ct(commit,table=36,")
+	l.Has("before any move", "clone(ct(commit,zone=1,nat(src=172.16.0.100:40001))),load:0x1->NXM_NX_REG2[],ct(commit,table=36,")
 }

@@ -82,7 +82,7 @@ func TestASwitchThatLeaksFragmentsIsOnlyAWarning(t *testing.T) {
 	s.StartAgentsOn(s.Nodes())
 	s.waitComplete(s.Nodes()...)
 	s.Agents[w1].WaitPage("/readyz", "")
-	s.waitCheck(w1, nil, 0, `warning +fragments .*another tenant, so it drops them .*\n +Remedy: .*3\.5\.4`)
+	s.waitCheck(w1, nil, 0, `warning +fragments .*another tenant, so it drops them .*\n +Remedy: .*3\.5\.5`)
 	if f := s.waitFindings("IP fragments", 1)[0]; f.Severity != api.SeverityWarning || !strings.Contains(f.Affects, w1) {
 		t.Errorf("kvnet check says %+v", f)
 	}

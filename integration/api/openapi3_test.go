@@ -151,7 +151,9 @@ func withoutEachRequiredField(schema *openapi3.Schema, value any, f func(field s
 				f(name)
 				value[name] = field
 			}
-			withoutEachRequiredField(schema.Properties[name].Value, field, f)
+			if property := schema.Properties[name]; property != nil { // the body within a transaction may be any object
+				withoutEachRequiredField(property.Value, field, f)
+			}
 		}
 	}
 }

@@ -67,6 +67,9 @@ func objectRoutes() (all []operation) {
 		request("POST "+own+"/dry-run", map[string]any{"requests": []any{
 			map[string]any{"method": "DELETE", "path": server.ObjectPath("port", subjectGuest.port.key)},
 		}}),
+		request("POST "+own+"/transaction", map[string]any{"requests": []any{
+			map[string]any{"method": "PUT", "path": server.ObjectPath("port", subjectGuest.port.key), "body": subjectGuest.port.body},
+		}}),
 	), each(allObjects, get(networking+"/network"), get(nodes), get(own+"/objects"), get(own+"/bindings"), get(own+"/gateways")))
 }
 

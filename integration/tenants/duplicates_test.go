@@ -59,7 +59,7 @@ func duplicateSegment(s *site, l layout) {
 
 	blue := s.AddNetwork("blue", l, testsite.FirstSubnet, object{"segmentId": strconv.Itoa(red.First.Segment)})
 	s.ExpectWarning("a network with a taken id", blue.Warnings, red.First.ID)
-	s.AddRouter("blue", s.NewMAC(), blue)
+	s.WithConflicts().AddRouter("blue", s.NewMAC(), blue)
 	intruder := s.AddVM("blue", blue, w1, 13)
 	s.Settle()
 

@@ -48,7 +48,7 @@ func TestFragmentsStayWithTheirTenantByDefault(t *testing.T) {
 	buggy := s.leaksFragments()
 	s.Settle()
 	if buggy {
-		s.expectFindings([]string{"fragments"}, []string{"warning", "are dropped", "3.5.4", "--datapath-type=netdev"})
+		s.expectFindings([]string{"fragments"}, []string{"warning", "are dropped", "3.5.5", "--datapath-type=netdev"})
 		s.expectFindings([]string{"ftp-helper"}, []string{"warning", "corrupt the memory", "--datapath-type=netdev"})
 	} else {
 		s.expectFindings([]string{"fragments"})

@@ -243,14 +243,15 @@ func hasPrefix(kind string, prefixes []string) bool {
 
 // notForIsolation are the kinds of rules that drop for other reasons.
 var notForIsolation = []string{
-	"pipeline table=5,priority=100,", // the TTL has expired
-	"lb table=31,priority=41400,",    // two load balancers of one tenant could resume the connection
-	"lb table=33,priority=41600,",    // a reset that answers a probe of connection recovery
-	"icmp table=31,",                 // no route: its packets reach the leader, which scenarios check
-	"external table=248,",            // counts what table 89 has blocked
-	"virtualip table=32,",            // an allowed address without a holder
-	"lb-router table=78,",            // a reset of the second copy after a migration
-	"moving table=70,",               // a SYN for a migration target, which would only mislead its conntrack
+	"pipeline table=5,priority=100,",  // the TTL has expired
+	"lb table=31,priority=41400,",     // two load balancers of one tenant could resume the connection
+	"lb table=33,priority=41600,",     // a reset that answers a probe of connection recovery
+	"icmp table=31,",                  // no route: its packets reach the leader, which scenarios check
+	"external table=248,",             // counts what table 89 has blocked
+	"external table=94,priority=201,", // the node's own ARP requests from a floating IP that has left
+	"virtualip table=32,",             // an allowed address without a holder
+	"lb-router table=78,",             // a reset of the second copy after a migration
+	"moving table=70,",                // a SYN for a migration target, which would only mislead its conntrack
 	// These matter only while other rules are missing, as in TestADenyHoldsWhileRulesAreMissing.
 	"switching table=20,priority=250,", "switching table=70,priority=250,",
 }

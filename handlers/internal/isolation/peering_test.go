@@ -33,6 +33,11 @@ var peerings = []scenario{
 			x.stops("to a floating IP", f.from(ip("198.51.100.41")))
 		}
 	}},
+	{name: "the address of a host behind a VM from outside", with: withPeeringAndRoute, run: func(x *exchange) {
+		f := x.tcp(external, "198.51.100.41")
+		x.delivers(f, "red/public")
+		x.stops("to a routed network", f.from(x.ip("10.9.0.5")))
+	}},
 	{name: "a peer's address from behind a static route", with: withPeeringAndDefaultRoute, run: func(x *exchange) {
 		f := x.tcp("red/vlan-appliance", "198.51.100.41")
 		x.delivers(f.from(x.ip("192.0.2.77")), "red/public", lan)
