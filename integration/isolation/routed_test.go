@@ -35,7 +35,7 @@ func (t *topology) keepsSource(f frame, source *network) bool {
 // own networks, and for the cidrs of its peerings apart from its static route.
 func (t *topology) refusesSource(r *router, ip netip.Addr) bool {
 	isOwn := slices.ContainsFunc(t.networks, func(n *network) bool { return n.router == r && n.cidr.Contains(ip) && (t.works(n) || !n.isTunnel()) })
-	return isOwn || t.lists(r, ip) && (r.nexthop == nil || !t.prefix(behindVM).Contains(ip))
+	return isOwn || t.lists(r, ip) || r.nexthop != nil && t.prefix(behindVM).Contains(ip)
 }
 
 // toFloatingIP follows a frame of the external network to the port with its destination as floating IP, if any.
