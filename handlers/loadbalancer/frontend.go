@@ -68,16 +68,18 @@ var isPublic = state.NewFamilyFact(func(db state.View, k routerAddress) bool {
 })
 
 // routedByGateway are the router's other networks whose traffic with a load balancer's network workers may leave to the gateway.
-var routedByGateway = state.NewFamilyFact(func(db state.View, name string) (prefixes []netip.Prefix) {
+var routedByGateway = state.NewFamilyFact(func(db state.View, name string) []netip.Prefix {
 	c := configs.Of(db, name)
-	onWorkers := distinctSubnets.Of(db, c.router)
-	own, isTunnel := onWorkers[c.network]
-	for _, s := range handlers.RoutingTableOf(db, c.router).Internal {
-		if other, ok := onWorkers[s.ID]; s.ID != c.network && (!isTunnel || !ok || other.MTU != own.MTU) {
-			prefixes = append(prefixes, s.Prefix)
+	withoutGateway := []netip.Prefix{c.prefix}
+	tunnels := distinctSubnets.Of(db, c.router)
+	if own, ok := tunnels[c.network]; ok {
+		for _, s := range tunnels {
+			if s.MTU == own.MTU {
+				withoutGateway = append(withoutGateway, s.Prefix)
+			}
 		}
 	}
-	return dedup.List(prefixes)
+	return slices.DeleteFunc(slices.Clone(insides.Of(db, c.router).prefixes), func(p netip.Prefix) bool { return slices.Contains(withoutGateway, p) })
 })
 
 // Frontends returns those of a router by which a client may have reached a TCP port of a present or former member. The
