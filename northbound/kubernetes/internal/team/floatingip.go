@@ -174,7 +174,7 @@ func (t Translator) floatingIP(r *Result, o *Object, id string, requested netip.
 // the floatingPool grants one.
 func (t Translator) hasUsableAddress(f *model.FloatingIP) bool {
 	n := t.DB.Network(f.NetworkName)
-	return decide.Usable(n, f.FloatingIP) || n.FloatingPool.Contains(f.FloatingIP)
+	return n != nil && (decide.Usable(n, f.FloatingIP) || n.FloatingPool.Contains(f.FloatingIP))
 }
 
 // isOutsideNetwork reports whether the address of a floating IP is in neither the prefix nor the floatingPool.
