@@ -242,7 +242,10 @@ func (r *taskRun) run(ctx context.Context, t *testing.T, command string) {
 	case "virtctl restart vm1":
 		finish(ctx, t, r.vms["vm1"].Stop())
 		bootServer(ctx, t, r.vms["vm1"])
-	case "virtctl migrate vm1", "kubectl drain w1 --ignore-daemonsets --delete-emptydir-data":
+	case "kubectl drain w1 --ignore-daemonsets --delete-emptydir-data":
+		r.must(t, ctx, "kubectl cordon w1")
+		fallthrough
+	case "virtctl migrate vm1":
 		finish(ctx, t, r.vms["vm1"].Migrate("w2"))
 	case "systemctl stop kvnet-server":
 		err = r.Servers[0].Stop()

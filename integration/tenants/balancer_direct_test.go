@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 	"testing"
 
@@ -102,6 +103,17 @@ func (s *site) holdOnEachPath(b *balancer, client *host) map[string]*probe.Conne
 	}
 }
 
+// waitUntilAcknowledged waits for the delayed ACKs of a server's clients. After a move, they would recover the connections.
+func (s *site) waitUntilAcknowledged(server *host) {
+	s.T.Helper()
+	s.Eventually("all that "+server.Name+" has sent is acknowledged", func() error {
+		if sockets := s.Output(server, "ss", "--tcp", "--info"); strings.Contains(sockets, "unacked:") {
+			return errors.New(sockets)
+		}
+		return nil
+	})
+}
+
 // directConnectionsRecover has balanced connections too, which the probes for direct ones must not reset.
 func directConnectionsRecover(s *site, b *balancer) {
 	client, member := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w2, 21)
@@ -112,6 +124,7 @@ func directConnectionsRecover(s *site, b *balancer) {
 	held["from outside to the member"] = s.openFrom(s.Upstream, 0, public)
 
 	const text = "still there"
+	s.waitUntilAcknowledged(member)
 	s.moveRouter(b.Router)
 	member.Service.Say(text)
 	for name, c := range held {
@@ -127,6 +140,7 @@ func memberStopsAfterMove(s *site, b *balancer) {
 	s.setMembers(b, member)
 	held := s.holdOnEachPath(b, client)
 	s.setMembers(b, member, s.addMember(b, w1, 22))
+	s.waitUntilAcknowledged(member)
 	s.moveRouter(b.Router)
 	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)}) // or it could still run elsewhere in a VLAN
 	s.Unplug(member)
