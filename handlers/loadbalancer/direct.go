@@ -2,12 +2,12 @@ package loadbalancer
 
 import (
 	"net/netip"
-	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/internal/rule"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -23,15 +23,18 @@ func (w worker) remapOnClash() flow.CT {
 	return flow.CT{Commit: true, Zone: w.zones.nat, NAT: flow.NAT{Kind: flow.NATSource}}
 }
 
-// inKernel returns those of some bridges whose nodes have the kernel datapath.
-func inKernel(db state.View, bridges []model.DPID) []model.DPID {
-	return slices.DeleteFunc(slices.Clone(bridges), func(sw model.DPID) bool { return !isKernelBridge.Of(db, sw) })
+// kernelBridges returns br-tun and the port's own bridge on those of its workers that have the kernel datapath.
+func kernelBridges(db state.View, p *model.Port) (tunnels, own []model.DPID) {
+	var places []handlers.Place
+	attachments, _ := handlers.Attachments(db, p)
+	for _, a := range attachments {
+		if hasKernelDatapath.Of(db, a.Worker) {
+			places = append(places, handlers.Place{Worker: a.Worker})
+			own = append(own, a.DPID)
+		}
+	}
+	return tunnelBridges(db, places), dedup.List(own)
 }
-
-var isKernelBridge = state.NewFact(func(db state.View, sw model.DPID) bool {
-	n := db.NodeByBridge(sw)
-	return n != nil && hasKernelDatapath.Of(db, n.Hostname)
-})
 
 // directOnTunnel writes the rules for the clients that workers route, on the br-tun of a member's workers.
 func (w worker) directOnTunnel(d rule.Draft, ip netip.Addr) {

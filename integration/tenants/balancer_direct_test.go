@@ -26,7 +26,7 @@ func TestOneSourcePortReachesAMemberAndItsVIP(t *testing.T) {
 		s.run(family+", routed", true, func(s *site) { oneSourcePort(s, s.newBalancer("red", mixed)) })
 		s.run(family+", peered", true, func(s *site) { oneSourcePort(s, s.newPeeredBalancer("hub", mixed).balancer) })
 		s.run(family+", preserved", true, func(s *site) { oneSourcePort(s, s.newBalancer("red", layoutPair{first: vxlanOnBrInt})) })
-		s.run(family+", preserved on a bridge", false, func(s *site) { oneSourcePort(s, s.newBalancer("red", layoutPair{first: vxlan})) })
+		s.run(family+", preserved on a bridge", true, func(s *site) { oneSourcePort(s, s.newBalancer("red", layoutPair{first: vxlan})) })
 	}
 	run("IPv4")
 	s.overIPv6()
