@@ -331,6 +331,7 @@ func drawBalancerStatus(t *rapid.T, name string) *model.LoadBalancerStatus {
 	}
 	st.Members = rapid.SliceOfNDistinct(rapid.SampledFrom(addresses[1:]), 0, 3, rapid.ID[netip.Addr]).Draw(t, "members")
 	st.RankedByAge = rapid.Bool().Draw(t, "ranked by age")
+	st.HasPreserved = rapid.Bool().Draw(t, "has preserved")
 	return st
 }
 

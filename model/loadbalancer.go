@@ -80,6 +80,8 @@ type LoadBalancerStatus struct {
 	// RankedByAge says that the load balancer leaves the ports of its VIP to older ones. Those that v0.5.0 or an earlier
 	// release has served lack it, and stay ranked by name, so that an upgrade moves no traffic.
 	RankedByAge bool `json:"rankedByAge,omitempty"`
+	// HasPreserved says that the load balancer has or once had PreserveClientAddress. The connections of that time may still be open.
+	HasPreserved bool `json:"hasPreserved,omitempty"`
 }
 
 // AskingGroup is the group that hands a packet to each member of the balancer with that group.

@@ -156,7 +156,7 @@ func full() []model.Object {
 			EgressHosts: []string{"g"},
 			Routed:      []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")},
 			OtherPorts:  []model.OtherPort{{VM: netip.AddrPortFrom(ip, 5), Far: netip.AddrPortFrom(ip, 6), Port: 7, Moves: 8, UDP: true}}},
-		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, RankedByAge: true, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true, Draining: true}}},
+		&model.LoadBalancerStatus{Name: "l", Life: 5, GroupID: 0x6bffffff, RankedByAge: true, HasPreserved: true, Members: []netip.Addr{ip}, Health: []model.MemberHealth{{IP: ip, State: model.MemberDown, Reason: "r", Instance: "i", Passed: true, Draining: true}}},
 		&model.NodeStatus{Hostname: "h", Life: 6, State: model.NodeComplete, Reason: "r", InitRequest: 7, ExternalMAC: model.FirstExternalMAC,
 			Encryption: model.NodeEncryption{Step: model.EncryptionSend, PublicKey: "k"},
 			Uplinks:    []model.UplinkStatus{{Network: "p", Port: "eth0", NICs: "a", NoCarrier: true}}, UplinksKnown: true,

@@ -20,3 +20,13 @@ func TestAStoredMemberStaysDraining(t *testing.T) {
 		t.Errorf("it is stored with version %d, which an earlier release cannot read after a rollback", version)
 	}
 }
+
+func TestAStoredLoadBalancerHasPreservedClientAddresses(t *testing.T) {
+	var got model.LoadBalancerStatus
+	if err := decodeValue(testsample.Read(t, "testdata/format-1-has-preserved.json"), &got); err != nil {
+		t.Fatal(err)
+	}
+	if !got.HasPreserved || versionOf(&got) != schemaVersion {
+		t.Errorf("the status is %+v, in version %d", got, versionOf(&got))
+	}
+}

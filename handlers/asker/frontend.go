@@ -39,7 +39,7 @@ func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.T
 		return // the router has moved
 	}
 	if p.router == loadbalancer.UnknownRequest {
-		if !w.restoreBalanced(site, p) && w.isUnclaimed(db, r, p.segment, now) {
+		if !w.restoreBalanced(site, p) && !w.restoreHairpin(db, r, site, p, now) && w.isUnclaimed(db, r, p.segment, now) {
 			p.router = site.MAC
 			w.refuse(p, site)
 		}

@@ -18,8 +18,9 @@ import (
 
 // Priorities in flow.TableForward of br-tun, above that of routing.
 const (
-	priorityVIP        = flow.PriorityException + 1
-	priorityOwnNetwork = flow.PriorityException + 2
+	priorityVIP = flow.PriorityException + 1 + iota
+	priorityOwnNetwork
+	priorityOncePreserved
 )
 
 // recallMember reads the member that a connection has.
@@ -58,10 +59,16 @@ func (w worker) choosing(db state.View, d rule.Draft, c choice) {
 	served, _ := w.atVIP(db) // the owner on the gateway reports what is lost
 	toVIP := d.ToMAC(w.mac).ToIP(w.vip)
 	request := toVIP.If(reg.NotForGateway)
-	request.In(flow.TableForward, priorityVIP).Do(reg.MemberMTU.Is(uint32(w.mtu)).Load(), act.Resubmit(flow.TableBalanceClient))
-	if !w.preserves {
+	lookUp := []flow.Action{reg.MemberMTU.Is(uint32(w.mtu)).Load(), act.Resubmit(flow.TableBalanceClient)}
+	request.In(flow.TableForward, priorityVIP).Do(lookUp...)
+	if !w.preservesNew {
 		// Clients in the members' network appear as the gateway address, which only the gateway can do for them.
 		request.In(flow.TableForward, priorityOwnNetwork).If(w.segment).Do(handlers.ToGateway...)
+	}
+	if !w.preservesNew && w.preserves {
+		// The TCP connections that have a member here keep it.
+		request.In(flow.TableForward, priorityOncePreserved).If(w.segment).TCP().Do(lookUp...)
+		toVIP.In(flow.TableBalance, flow.PriorityLBInside).If(w.segment).Mark(0).Do(handlers.ToGateway...)
 	}
 	// A connection is new until its first reply, so only the mark says whether it has a member.
 	c.downstream(toVIP.In(flow.TableBalance, flow.PriorityLB).Tracked(flow.CTNew).Mark(0), served)

@@ -19,6 +19,7 @@ func LoadBalancer(db state.Snapshot, l *model.LoadBalancer, groups Numbers) *mod
 	} else {
 		return nil
 	}
+	st.HasPreserved = st.HasPreserved || l.PreserveClientAddress
 	l = db.WithAllMembers(l)
 	st.Members = knownMembers(db, l, st.Members)
 	return Checked(l, &st, nil)

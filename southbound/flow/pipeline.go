@@ -15,7 +15,6 @@ const (
 	TableGwSNATPort   uint8 = 36 // kvnet's own: what begins or ends a connection, after SNAT
 	TableGwOtherPort  uint8 = 37 // kvnet's own: says whether SNAT has kept the source port
 	TableACLEgress    uint8 = 40 // ACL_EGRESS_TABLE
-	TableACLRules     uint8 = 41 // kvnet's own
 	TableACLRecirc    uint8 = 43 // ACL_RECIRC_TABLE
 	TableACLIngress   uint8 = 44 // ACL_INGRESS_TABLE
 	TableACLConntrack uint8 = 45 // ACL_CT_TABLE
