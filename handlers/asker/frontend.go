@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvnet/handlers"
+	"kvnet/handlers/icmp"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/reg"
 	"kvnet/handlers/loadbalancer"
@@ -39,10 +40,7 @@ func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.T
 		return // the router has moved
 	}
 	if p.router == loadbalancer.UnknownRequest {
-		if !w.restoreBalanced(site, p) && !w.restoreHairpin(db, r, site, p, now) && w.isUnclaimed(db, r, p.segment, now) {
-			p.router = site.MAC
-			w.refuse(p, site)
-		}
+		w.takeUnknownRequest(db, r, site, p, now)
 		return
 	}
 	frontends := loadbalancer.Frontends(db, r, p.to.Addr(), p.far)
@@ -69,6 +67,21 @@ func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.T
 	}
 }
 
+// takeUnknownRequest handles a client's segment, which the gateway has also copied to the members.
+func (w *work) takeUnknownRequest(db state.View, r *model.Router, site handlers.Site, p packet, now time.Time) {
+	if w.restoreBalanced(site, p) || w.restoreHairpin(db, r, site, p, now) {
+		return
+	}
+	p.router = site.MAC
+	switch {
+	case w.isUnclaimed(db, r, p.segment, now):
+		w.refuse(p, site)
+	case p.ends: // conntrack does not translate an unknown FIN, so a keepalive recovers the connection for its retransmission
+		zone, _ := model.ZonesOfBalancers(site.Zone)
+		w.send(p, site, segment.keepalive, []flow.Action{act.Translate(zone, flow.TableFlowService)})
+	}
+}
+
 // probeDirect sends a keepalive from the member's own address. The reset of a client that has used another frontend does
 // reach the member, and has the number that the keepalive has acknowledged. So that is one which the member ignores.
 func (w *work) probeDirect(db state.View, r *model.Router, site handlers.Site, p packet) {
@@ -92,6 +105,10 @@ func (w *work) restoreBalanced(site handlers.Site, p packet) bool {
 	w.count(found)
 	zone, _ := model.ZonesOfBalancers(site.Zone)
 	member := search.response.far
+	// A socket of the client for the member itself has answered its probe too, and may have taken the member's tuple.
+	direct := p
+	direct.to = member
+	w.send(direct, site, segment.unreachable, icmp.DeleteEntry(zone))
 	w.send(p, site, segment.keepalive, []flow.Action{flow.CT{Commit: true, Zone: zone, NAT: act.DNAT(member.Addr(), member.Port())}})
 	return true
 }

@@ -62,7 +62,7 @@ a1 table=39,priority=300,ip,reg2=0xac100097,dl_src=fa:00:00:00:00:0a,nw_dst=FIXE
 a1 table=39,priority=300,ip,reg2=0xac100097,dl_src=MAC,nw_src=172.16.0.151,actions=set_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)`
 	bytes := net.HardwareAddr(netip.MustParseAddr(fixed).AsSlice()).String()
 	return strings.NewReplacer("BYTES", bytes, "MAC", mac, "HEX", strings.ReplaceAll(mac, ":", ""), "FIXED", fixed, "TAG", tag, "POP", pop).Replace(errors + fragments + `
-a1 announces 172.16.0.151 of ext-net on "int-to-external": ffffffffffffHEX08060001080006040002HEXac100097ffffffffffffac100097
+a1 announces 172.16.0.151 of ext-net on "int-to-external": ffffffffffffHEX08060001080006040002HEXac100097HEXac100097
 a1 table=31,priority=40700,ip,in_port="int-to-external",vlan_tci=0x0000/0x1fff,nw_dst=172.16.0.151,actions=set_field:fa:00:00:00:00:0a->eth_src,set_field:FIXED->ip_dst,goto_table:32
 a1 table=31,priority=40800,ip,TAG,dl_src=MAC,dl_dst=fa:00:00:00:00:0a,nw_src=FIXED,actions=POPset_field:52:54:00:aa:bb:01->eth_dst,set_field:MAC->eth_src,set_field:172.16.0.151->ip_src,set_field:0xfa000000000a->metadata,resubmit(,88)
 a1 table=31,priority=41000,arp,in_port="int-to-external",arp_tpa=172.16.0.151,arp_op=1,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_NX_ARP_SHA[]->NXM_NX_ARP_THA[],move:NXM_OF_ARP_SPA[]->NXM_OF_ARP_TPA[],set_field:2->arp_op,set_field:MAC->eth_src,set_field:MAC->arp_sha,set_field:172.16.0.151->arp_spa,IN_PORT`)

@@ -41,8 +41,12 @@ func evict(db state.View, site handlers.Site, p punted) []output {
 		ip.SetFlagsFragmentOffset(0, ip.FragmentOffset())
 		setChecksum(ip)
 	}
-	// Force works only on a packet that has just been looked up, and in userspace only if that has translated it.
-	actions := []flow.Action{flow.CT{Zone: zone, NAT: flow.NAT{Kind: flow.NATKnown}}, flow.CT{Commit: true, Force: true, Zone: zone}}
 	_, receiver := p.ip.ends()
-	return frames(packet.Ethernet{Src: site.MAC, Dst: site.MAC}, actions, p.ip.expired(receiver))
+	return frames(packet.Ethernet{Src: site.MAC, Dst: site.MAC}, DeleteEntry(zone), p.ip.expired(receiver))
+}
+
+// DeleteEntry returns the actions for an ICMP error that delete the entry of the request which it quotes.
+func DeleteEntry(zone uint16) []flow.Action {
+	// Force works only on a packet that has just been looked up, and in userspace only if that has translated it.
+	return []flow.Action{flow.CT{Zone: zone, NAT: flow.NAT{Kind: flow.NATKnown}}, flow.CT{Commit: true, Force: true, Zone: zone}}
 }

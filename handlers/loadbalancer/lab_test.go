@@ -96,6 +96,7 @@ func lbD(n int, address string, group uint32, matches ...string) string {
 		switch protocol {
 		case "tcp":
 			rules += rule + fmt.Sprintf(",tcp_flags=+syn-ack,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + rule + fmt.Sprintf(",tcp_flags=-syn-rst,actions=load:%#x->NXM_NX_REG1[],goto_table:250", group)
+			rules += strings.Replace(rule, "+new", "-new+inv", 1) + fmt.Sprintf(",tcp_flags=+fin-syn-rst,actions=load:%#x->NXM_NX_REG1[],goto_table:250", group)
 			rules += connectionService(n, address, group, port)
 		case "icmp":
 			rules += rule + fmt.Sprintf(",icmp_type=8,actions=load:%#x->NXM_NX_REG1[],group:%[1]d", group) + flowService(n, address, group, "")
@@ -251,7 +252,7 @@ A table=33,priority=41601,ct_state=+trk+snat,ip,dl_src=R,nw_dst=FIP,actions=ct(t
 	rules = strings.NewReplacer("FIP", ip, "\nA ", fmt.Sprintf("\na%d ", n), "=R,", "="+routerMAC+",", "GROUP", fmt.Sprintf("%#x", group)).Replace(rules)
 	return rules + lbD(n, ip, group, matches...) +
 		fmt.Sprintf("\na%d table=31,priority=41000,arp,in_port=\"int-to-external\",arp_tpa=%s,arp_op=1,", n, ip) + fmt.Sprintf(answer, "fe:00:00:00:00:02", ip) +
-		fmt.Sprintf("\na%d announces %s of ext-net on \"int-to-external\": fffffffffffffe00000000020806"+"0001080006040002"+"fe0000000002%[3]s"+"ffffffffffff%[3]s", n, ip, hexIP)
+		fmt.Sprintf("\na%d announces %s of ext-net on \"int-to-external\": fffffffffffffe00000000020806"+"0001080006040002"+"fe0000000002%[3]s"+"fe0000000002%[3]s", n, ip, hexIP)
 }
 
 // lb1Rules are all rules of lb1 on gateway a<n>, b<n>.

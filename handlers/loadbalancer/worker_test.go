@@ -126,17 +126,20 @@ func TestOnlyWorkersWithClientsChoose(t *testing.T) {
 
 func TestPreserveClientAddressSaysWhyItHasNoEffect(t *testing.T) {
 	l := newRoutedLab(t)
-	for _, c := range []struct{ network, vip, want string }{
-		{"flat1", "192.168.10.200", "network flat1 is not a tunnel network"},
-		{"net1", "10.99.0.1", "the VIP or a member is outside of network net1"},
-		{"net1", "10.10.0.200", "load balancer lb1 has the same VIP without it"},
-		{"net1", "10.10.0.201", ""},
+	for _, c := range []struct {
+		network, vip, want string
+		tracked            bool
+	}{
+		{"flat1", "192.168.10.200", "network flat1 is not a tunnel network", false},
+		{"net1", "10.99.0.1", "the VIP or a member is outside of network net1", false},
+		{"net1", "10.10.0.200", "load balancer lb1 has the same VIP without it", true}, // its connections may be older than lb1
+		{"net1", "10.10.0.201", "", true},
 	} {
 		lb := balancer("lb2", c.network, c.vip, []string{"10.10.0.11"}, tcp(443, 443))
 		lb.PreserveClientAddress = true
 		put(l, lb, groupID+1)
 		got, tracked := loadbalancer.WhyNotPreserved(l.DB.Snapshot().View, lb), len(linesOn(l, "d1", "table=76,priority=300")) > 0
-		if got != c.want || tracked != (c.want == "") {
+		if got != c.want || tracked != c.tracked {
 			t.Errorf("%s in %s: %q, rules: %t; want %q", c.vip, c.network, got, tracked, c.want)
 		}
 	}

@@ -37,7 +37,7 @@ func onBothUplinks(id string) []string {
 func announced(sw, network, ip, tag string, ports ...string) (lines string) {
 	for _, p := range ports {
 		a := netip.MustParseAddr(ip).As4()
-		lines += fmt.Sprintf("\n%[1]s announces %[2]s of %[3]s on %[4]q: fffffffffffffa000000000a%[5]s08060001080006040002fa000000000a%[6]xffffffffffff%[6]x", sw, ip, network, p, tag, a)
+		lines += fmt.Sprintf("\n%[1]s announces %[2]s of %[3]s on %[4]q: fffffffffffffa000000000a%[5]s08060001080006040002fa000000000a%[6]xfa000000000a%[6]x", sw, ip, network, p, tag, a)
 	}
 	return lines
 }

@@ -29,7 +29,7 @@ func atGateway(n int) string {
 func onWorker(n int, data string) string {
 	bridge, tunnel := map[int]string{1: w1Net1, 2: w2Net1}[n], fmt.Sprintf("d%d", n)
 	return fmt.Sprintf(`
-		%[1]s announces 10.10.0.1 of net1 on br-int-0003e8 of w%[5]d by [load:0x400003e8->NXM_NX_REG4[] resubmit(,60)]: fffffffffffffa000000000a08060001080006040002fa000000000a0a0a0001ffffffffffff0a0a0001
+		%[1]s announces 10.10.0.1 of net1 on br-int-0003e8 of w%[5]d by [load:0x400003e8->NXM_NX_REG4[] resubmit(,60)]: fffffffffffffa000000000a08060001080006040002fa000000000a0a0a0001fa000000000a0a0a0001
 		%[1]s table=15,priority=300,arp,reg4=0x400003e8,arp_tpa=10.10.0.1,arp_op=1,%[2]s
 		%[1]s table=15,priority=300,icmp,reg4=0x400003e8,nw_dst=10.10.0.1,icmp_type=8,icmp_code=0,actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:NXM_OF_IP_SRC[]->NXM_OF_IP_DST[],load:0xff->NXM_NX_IP_TTL[],load:0->NXM_OF_ICMP_TYPE[],set_field:10.10.0.1->ip_src,set_field:fa:00:00:00:00:0a->eth_src,IN_PORT
 		%[3]s table=60,priority=200,reg4=0x400003e8,dl_dst=fa:00:00:00:00:0a,actions=set_field:0x3e8->tun_id,set_field:%[4]s->tun_dst,output:"vxlan"`, bridge, fmt.Sprintf(respond, "10.10.0.1"), tunnel, data, n)

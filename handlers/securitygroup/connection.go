@@ -1,6 +1,7 @@
 package securitygroup
 
 import (
+	"net/netip"
 	"slices"
 
 	"kvnet/handlers"
@@ -77,33 +78,44 @@ func records(bridge rule.Draft, helpers []handlers.ConntrackHelper) {
 
 // expected starts the rules for the connections that a helper expects for the port's control connections of one direction.
 // Conntrack shows them with the addresses and ports of the control connection, so they live as long as a rule allows that one.
-func (v *vm) expected(port rule.Draft, outbound bool) []rule.Draft {
+func (v *vm) expected(port rule.Draft, outbound bool) (out []rule.Draft) {
 	related := port.State(known).Tracked(flow.CTRel).Original()
-	switch {
-	case !v.db.Policy().UsesHelpers():
-	case v.ip.IsValid() && outbound:
-		return []rule.Draft{related.FromIP(v.ip)}
-	case v.ip.IsValid():
-		return []rule.Draft{related.ToIP(v.ip)}
-	case v.Addressless():
+	if !v.db.Policy().UsesHelpers() {
+		return nil
+	}
+	if !v.ip.IsValid() && v.Addressless() {
 		// Only TFTP expects UDP, and always from the server, so the direction of the transfer tells which end has
 		// opened the control connection.
 		requests, replies := sides(port.UDP(), !outbound)
 		return []rule.Draft{requests.Tracked(flow.CTRel), replies.Tracked(flow.CTRel)}
 	}
-	return nil
+	for _, a := range v.addresses() {
+		switch {
+		case !a.IsSingleIP(): // the other end may be in it too
+		case outbound:
+			out = append(out, related.FromIP(a.Addr()))
+		default:
+			out = append(out, related.ToIP(a.Addr()))
+		}
+	}
+	return out
+}
+
+// addresses returns the port's allowed addresses, and its own.
+func (v *vm) addresses() []netip.Prefix {
+	addresses := handlers.AllowedPrefixesIn(v.db.Family(), v.Port)
+	if v.ip.IsValid() && !slices.Contains(addresses, flow.Host(v.ip)) {
+		addresses = append(addresses, flow.Host(v.ip))
+	}
+	return addresses
 }
 
 // errorsAboutReplies admit the ICMP errors that a port's replies cause, such as "fragmentation needed". No list
 // can: on the kernel datapath, Open vSwitch hides the connection's addresses and ports from a packet that is
 // related, but neither new nor a reply.
 func (v *vm) errorsAboutReplies(port rule.Draft) {
-	addresses := handlers.AllowedPrefixesIn(v.db.Family(), v.Port)
-	if v.ip.IsValid() && !slices.Contains(addresses, flow.Host(v.ip)) {
-		addresses = append(addresses, flow.Host(v.ip))
-	}
 	errors := port.In(flow.TableGroupRules, priorityWithoutGroups).If(reg.Ingress).ICMP().State(errorAboutReply)
-	for _, a := range addresses {
+	for _, a := range v.addresses() {
 		errors.To(handlers.MatchPrefix(a)).Goto(flow.TableGroupAllowed)
 	}
 }
@@ -123,9 +135,10 @@ func (v *vm) ownConnections(port rule.Draft) {
 	ingress.Priority(priorityOtherMark).State(plainReply).ToIP(v.ip).Do(v.policies.track(flow.ZoneEmpty, reg.Stateless.Load())...)
 }
 
-// commitAtIngress leaves the commit to the ingress stage of a port, for what its neighbours send to it.
+// commitAtIngress leaves the commit to the ingress stage of a port, for what its neighbours send to it. An entry that exists
+// gets its mark at once, because the ingress stage may see a remapped source port.
 func (v *vm) commitAtIngress(bridges rule.Draft) {
-	inNetwork := bridges.In(flow.TableGroupCommit, flow.PrioritySpecific).If(reg.Zone.Is(uint32(v.zone)))
+	inNetwork := bridges.In(flow.TableGroupCommit, flow.PrioritySpecific).If(reg.Zone.Is(uint32(v.zone))).State(began)
 	for _, mac := range handlers.HeldMACs(v.db, v.Port) {
 		inNetwork.ToMAC(mac).Do(forward)
 	}

@@ -23,7 +23,7 @@ const responderActions = `actions=move:NXM_OF_ETH_SRC[]->NXM_OF_ETH_DST[],move:N
 func snatA(n int, ip string, hexIP string) string {
 	return fmt.Sprintf(`
 		a%[1]d table=31,priority=41000,arp,in_port="int-to-external",arp_tpa=%[2]s,arp_op=1,`+responderActions+`
-		a%[1]d announces %[2]s of ext-net on "int-to-external": fffffffffffffe00000000020806`+`0001080006040002`+`fe0000000002%[3]s`+`ffffffffffff%[3]s`, n, ip, hexIP)
+		a%[1]d announces %[2]s of ext-net on "int-to-external": fffffffffffffe00000000020806`+`0001080006040002`+`fe0000000002%[3]s`+`fe0000000002%[3]s`, n, ip, hexIP)
 }
 
 func snatU(n int, ip string, zone int) string {

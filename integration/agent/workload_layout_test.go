@@ -20,6 +20,8 @@ type siteLayout struct {
 	// openEgress hides a lost conntrack entry at a server, whose response then passes as a new connection.
 	openEgress      bool
 	denied, revoked []forbiddenFlow
+	// sharedPort is the traffic from one source port to one port of web.
+	sharedPort sharedPortOptions
 }
 
 type balancerOptions struct {
@@ -79,6 +81,7 @@ func drawLayout(t *testing.T) siteLayout {
 		l.denied = append(l.denied, forbid(portDenied, portDeniedEgress, oneIn(2) && !l.openEgress))
 		l.revoked = append(l.revoked, forbid(portRevoked, portRevokedEgress, oneIn(2)))
 	}
+	l.sharedPort = sharedPortOptions{preserveClientAddress: oneIn(2), oldest: r.IntN(3)}
 	return l
 }
 
@@ -97,8 +100,8 @@ func (l siteLayout) forbidden() []forbiddenFlow { return slices.Concat(l.denied,
 func (f forbiddenFlow) String() string { return fmt.Sprintf("%q at %s", f.route, stoppedAt[f.port]) }
 
 func (l siteLayout) String() string {
-	return fmt.Sprintf("first workers: %v\nmobile VMs: %v\nload balancers: %+v\nopen egress: %t\ndenied: %v\nrevoked: %v",
-		l.workers, l.mobile, l.balancers, l.openEgress, l.denied, l.revoked)
+	return fmt.Sprintf("first workers: %v\nmobile VMs: %v\nload balancers: %+v\nopen egress: %t\ndenied: %v\nrevoked: %v\none source port: %+v",
+		l.workers, l.mobile, l.balancers, l.openEgress, l.denied, l.revoked, l.sharedPort)
 }
 
 // webApart puts web on w2, and the VMs that talk to it on w1.

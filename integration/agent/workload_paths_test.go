@@ -91,6 +91,7 @@ func (s *workloadSite) paths() (paths []workload.Path) {
 	add(s.balancedRoute("idle floating IP", s.upstream, idleFloatingIP, "idle"), portBalanced, workload.Connect)
 	add(directRoute("tunnel network", s.consumer.NS, s.consumer.ip), 0, workload.DHCP)
 	add(directRoute("provider network", s.appliance.NS, s.appliance.ip), 0, workload.DHCP)
+	paths = append(paths, s.addedPaths...)
 	// No router fragments IPv6.
 	return append(paths, s.path(s.route("floating IP"), portAllowed, workload.FullSize))
 }

@@ -19,7 +19,7 @@ func tcpAndUDPRules(direction string, ports ...int) (rules []testbed.Object) {
 // addGroup creates the security group of all VMs.
 func (s *workloadSite) addGroup() {
 	s.T.Helper()
-	services := []int{portAllowed, portRevoked, portRevokedEgress, portBalanced, portOpening}
+	services := []int{portAllowed, portRevoked, portRevokedEgress, portBalanced, portOpening, portShared}
 	ingress := tcpAndUDPRules("ingress", append(services, portTarget, portDeniedEgress)...)
 	egress := tcpAndUDPRules("egress", append(services, portDenied)...)
 	if s.layout.openEgress {
@@ -35,18 +35,23 @@ func (s *workloadSite) addServices() {
 	s.addBalancer("web", appNetwork, webVIP)
 	s.addBalancer("idle", appNetwork, idleVIP)
 	s.addBalancer("database", backNetwork, databaseVIP)
-	floatingIP := func(floating, fixed netip.Addr) testbed.Object {
-		return testbed.Object{"id": floating, "routerName": "router", "networkName": testbed.External.ID, "floatingIp": floating, "fixedIp": fixed}
-	}
-	s.Create(s.Ctx, "floating-ip", floatingIP(balancerFloatingIP, webVIP))
-	s.Create(s.Ctx, "floating-ip", floatingIP(idleFloatingIP, idleVIP))
-	ofWeb := floatingIP(webFloatingIP, s.web.ip)
+	s.Create(s.Ctx, "floating-ip", workloadFloatingIP(balancerFloatingIP, webVIP))
+	s.Create(s.Ctx, "floating-ip", workloadFloatingIP(idleFloatingIP, idleVIP))
+	ofWeb := workloadFloatingIP(webFloatingIP, s.web.ip)
 	ofWeb["vmName"] = s.web.Name
 	s.Create(s.Ctx, "floating-ip", ofWeb)
 }
 
+func workloadFloatingIP(floating, fixed netip.Addr) testbed.Object {
+	return testbed.Object{"id": floating, "routerName": "router", "networkName": testbed.External.ID, "floatingIp": floating, "fixedIp": fixed}
+}
+
 func (s *workloadSite) addBalancer(name string, n testbed.Network, vip netip.Addr) {
 	s.T.Helper()
+	s.Create(s.Ctx, "loadbalancer", s.balancerBody(name, n, vip))
+}
+
+func (s *workloadSite) balancerBody(name string, n testbed.Network, vip netip.Addr) testbed.Object {
 	options := s.layout.balancers[name]
 	var members []netip.Addr
 	for _, vm := range s.members[name] {
@@ -62,7 +67,7 @@ func (s *workloadSite) addBalancer(name string, n testbed.Network, vip netip.Add
 	if options.healthCheck != "" {
 		body["healthCheck"] = testbed.Object{"type": options.healthCheck, "interval": 2}
 	}
-	s.Create(s.Ctx, "loadbalancer", body)
+	return body
 }
 
 // waitMembersUp waits for the members that failed their checks before anything listened, so that the flows start

@@ -30,6 +30,8 @@ const (
 	// These are like portDenied and portRevoked, but the client's rules stop them.
 	portDeniedEgress  = 86
 	portRevokedEgress = 87
+
+	portShared = 88 // one source port reaches it by every path
 )
 
 var (
@@ -74,6 +76,8 @@ type workloadSite struct {
 	upstream, lanHost, narrowClient, providerHost *netns.NS
 	// addedRoutes are those of the features that have a file of their own.
 	addedRoutes []route
+	// addedPaths have their own kinds of traffic.
+	addedPaths []workload.Path
 
 	traffic *workload.Workload
 	// These pass from one step to a later one.
@@ -116,6 +120,8 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addPlainNetwork()
 	s.addPeer()
 	s.addDistributedFloatingIP(d)
+	s.addOneSourcePort(d)
+	s.addStoppingMember()
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Listening: s.waitMembersUp, Revoke: s.revoke}, s.paths()...)
 	if d.nodes.Combined > 0 { // a dedicated gateway may die, and then relays nothing

@@ -66,8 +66,10 @@ var (
 	failover = workload.Allowance{Gap: 2 * time.Second, Exempt: []workload.Exemption{subscriptionsThroughSNAT, balancedSubscriptions, hairpinSubscriptions}}
 )
 
+var editsAndDrain = []step{{"the edits", editEachField, noLoss}, {"a drain", drainGateway, failover}}
+
 var disturbances = []disturbance{
-	{name: "nothing", nodes: oneGateway, steps: []step{{"a second", nothing, noLoss}}},
+	{name: "nothing", nodes: oneGateway, arrange: keepRemapped, steps: []step{{"a second", nothing, noLoss}}},
 
 	{name: "migration", nodes: oneGateway, steps: []step{{"the migrations", migrateInTurn, handover}}},
 	{name: "migration of a member to its client", short: true, nodes: oneGateway, arrange: preservedClient, steps: []step{
@@ -82,6 +84,9 @@ var disturbances = []disturbance{
 	{name: "migration of a client and two members", nodes: combinedNodes, arrange: clientAndTwoMembers, steps: []step{
 		{"an exchange of workers", migrateTogether, handover},
 		{"the return", migrateTogether, handover},
+	}},
+	{name: "migration of a member with remapped ports", nodes: oneGateway, arrange: remappedMemberMigrates, steps: []step{
+		{"the migration", migrateTogether, handover},
 	}},
 	{name: "migration straight back", nodes: oneGateway, steps: []step{{"the return", migrateAndBack, handover}}},
 	{name: "migration back before the source is removed", nodes: oneGateway, steps: []step{
@@ -112,8 +117,12 @@ var disturbances = []disturbance{
 	}},
 	{name: "failover with lost broadcasts", short: true, nodes: combinedNodes, steps: []step{{"the router's move", drainGatewayUnnoticed, noLoss}}},
 	{name: "drained gateway", nodes: combinedNodes, steps: []step{{"the drain", drainGateway, failover}}},
+	{name: "stopped member after a drain", nodes: twoGateways, arrange: withStoppingMember, steps: []step{{"the stop", stopMemberAfterDrain, failover}}},
 
-	{name: "restarts", nodes: oneGateway, steps: []step{
+	{name: "edits of a load balancer", nodes: twoGateways, arrange: withPreservedClients(false), steps: editsAndDrain},
+	{name: "edits of a load balancer that preserves client addresses", nodes: twoGateways, arrange: withPreservedClients(true), steps: editsAndDrain},
+
+	{name: "restarts", nodes: oneGateway, arrange: keepRemapped, steps: []step{
 		{"that of the server", restartServers, noLoss},
 		{"that of the agents", restartAgents, noLoss},
 		{"that of ovsdb-server", restartDatabases, noLoss},

@@ -162,7 +162,7 @@ func snat5(t *testing.T, internal []network) {
 	for _, f := range frames {
 		a, _ := probe.ParseARP(f.Packet())
 		want := probe.ARP{
-			Reply: true, SenderMAC: outside, SenderIP: snatIP, TargetMAC: broadcast, TargetIP: snatIP,
+			Reply: true, SenderMAC: outside, SenderIP: snatIP, TargetMAC: outside, TargetIP: snatIP,
 			EthernetSource: outside, EthernetTarget: broadcast, Length: 42, HardwareAndLengths: true,
 		}
 		if a != want {

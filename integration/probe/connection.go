@@ -30,7 +30,7 @@ func OpenTCP(ctx context.Context, ns *netns.NS, service netip.AddrPort) (*Connec
 
 // OpenTCPFrom is OpenTCP from a port of the client; 0: any.
 func OpenTCPFrom(ctx context.Context, ns *netns.NS, localPort uint16, service netip.AddrPort) (*Connection, error) {
-	conn, err := dialIn(ctx, ns, &net.Dialer{LocalAddr: &net.TCPAddr{Port: int(localPort)}, Control: reuseAddress}, "tcp", service)
+	conn, err := dialIn(ctx, ns, &net.Dialer{LocalAddr: &net.TCPAddr{Port: int(localPort)}, Control: ReuseAddress}, "tcp", service)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err)
 	}

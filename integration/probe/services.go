@@ -150,7 +150,7 @@ func (s *Service) note(a net.Addr) {
 // AskTCP connects from ns, from local port localPort if it is not 0, and returns
 // the address that the service has seen.
 func AskTCP(ctx context.Context, ns *netns.NS, localPort uint16, service netip.AddrPort) (netip.AddrPort, error) {
-	dialer := net.Dialer{Control: reuseAddress}
+	dialer := net.Dialer{Control: ReuseAddress}
 	if localPort != 0 {
 		dialer.LocalAddr = &net.TCPAddr{Port: int(localPort)}
 	}
@@ -173,7 +173,7 @@ func AskTCP(ctx context.Context, ns *netns.NS, localPort uint16, service netip.A
 // AskUDP sends one datagram from ns and waits for its echo. It asks again each
 // 200 ms until ctx ends, as datagrams may be lost while the way is made.
 func AskUDP(ctx context.Context, ns *netns.NS, localPort uint16, service netip.AddrPort) error {
-	dialer := net.Dialer{Control: reuseAddress}
+	dialer := net.Dialer{Control: ReuseAddress}
 	if localPort != 0 {
 		dialer.LocalAddr = &net.UDPAddr{Port: int(localPort)}
 	}
@@ -229,9 +229,9 @@ func listenUDP(ns *netns.NS, address netip.AddrPort) (net.PacketConn, error) {
 	return conn, err
 }
 
-// reuseAddress lets a client use the same local port for one connection after
-// the other.
-func reuseAddress(_, _ string, c syscall.RawConn) error {
+// ReuseAddress lets a client use the same local port for several connections.
+// It is a Control function of net.Dialer.
+func ReuseAddress(_, _ string, c syscall.RawConn) error {
 	var failed error
 	if err := c.Control(func(fd uintptr) {
 		failed = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)

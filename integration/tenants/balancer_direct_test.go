@@ -76,6 +76,7 @@ func TestAMembersConnectionsAfterAGatewayChange(t *testing.T) {
 		for i, l := range []layoutPair{{vlan, vlan}, {vxlan, geneveBrInt}, {vlan, vxlanOnBrInt}} {
 			s.run(family+", "+l.String(), i == 0, func(s *site) {
 				s.run("direct ones survive", true, func(s *site) { directConnectionsRecover(s, s.newBalancer("red", l)) })
+				s.run("a FIN may come first", true, func(s *site) { clientsCloseAfterMove(s, s.newBalancer("red", l)) })
 				s.run("those of a stopped member are reset", !s.IPv6, func(s *site) { memberStopsAfterMove(s, s.newBalancer("red", l)) })
 			})
 		}
@@ -130,6 +131,19 @@ func directConnectionsRecover(s *site, b *balancer) {
 	for name, c := range held {
 		if err := errors.Join(c.Hear(text, timeout), c.Echo("ping", timeout)); err != nil {
 			s.T.Fatalf("the connection %s: %v", name, err)
+		}
+	}
+}
+
+func clientsCloseAfterMove(s *site, b *balancer) {
+	client, member := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w2, 21)
+	s.setMembers(b, member)
+	held := s.holdOnEachPath(b, client)
+	s.waitUntilAcknowledged(member)
+	s.moveRouter(b.Router)
+	for name, c := range held {
+		if err := c.Shutdown(s.Within(timeout)); err != nil {
+			s.T.Errorf("the connection %s: %v", name, err)
 		}
 	}
 }

@@ -43,6 +43,10 @@ func (s *site) addFileTransfers(l layoutPair) []fileTransfer {
 	client, plain := s.AddVM("client", red.First, w1, 11, only("egress")), s.AddVM("plain", red.First, w2, 12, testsite.InGroups(testsite.EgressOnly))
 	near, far := s.AddVM("near", red.First, w1, 13, only("ingress")), s.AddVM("far", red.Second, w2, 21, only("ingress"))
 	inside, outside := s.AddVM("other", red.First, w2, 14), s.addExternalMachine()
+	virtual := *s.AddVM("virtual", red.First, w2, 15, only("ingress"), testsite.Allowed(red.First.Address(100).String()+"/32"))
+	virtual.Addr = red.First.Address(100)
+	s.AddAddress(&virtual, virtual.Addr)
+	s.NoError(virtual.IP(s.Ctx, "route", "replace", red.First.Prefix(), "dev", "eth0", "src", virtual.Addr.String()))
 	s.Settle()
 	s.ExpectConnection(inside, outside.Addr, outside, red.SNAT)
 	return []fileTransfer{
@@ -50,6 +54,7 @@ func (s *site) addFileTransfers(l layoutPair) []fileTransfer {
 		{s, "through SNAT", client, s.Upstream, red.SNAT, outside, plain},
 		{s, "on one worker", client, near, client.Addr, inside, plain},
 		{s, "through the router", client, far, client.Addr, inside, plain},
+		{s, "at a virtual address", client, &virtual, client.Addr, inside, plain},
 	}
 }
 

@@ -2,6 +2,7 @@ package tenants
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/integration/probe"
 	"kvnet/internal/test/testenv"
 )
 
@@ -172,11 +174,35 @@ func newPeers(s *site, l layoutPair) {
 	)
 	if !s.IPv6 {
 		s.expectNoUpcalls(peerPath{name: "inbound to the SNAT address", from: s.Upstream, protocol: "tcp", to: red.SNAT, port: testsite.TCPPort, denied: true})
+		s.remapPorts(client, members[0])
+		s.expectNoUpcalls(
+			peerPath{name: "outbound beside a remapped port", from: members[0], protocol: "tcp", port: testsite.TCPPort},
+			peerPath{name: "outbound UDP beside a remapped port", from: members[0], protocol: "udp", port: testsite.UDPPort, oneWay: true},
+		)
 	}
 	if size > 2 {
 		s.setMembers(b, members...)
 		s.expectNoUpcalls(peerPath{name: "24 members", from: s.Upstream, protocol: "tcp", to: publicVIP, port: testsite.TCPPort, choices: 256})
 	}
+}
+
+// remapPorts lets two VMs use one source port towards one peer, and waits for the rule of the second one's UDP flow.
+func (s *site) remapPorts(first, second *host) {
+	const port = 30000
+	peer := peers.Address(s.peerPrefix(), 1)
+	server := netip.AddrPortFrom(peer, testsite.UDPPort+1000)
+	harness.ServeUDP(s.T, s.Upstream.NS, server)
+	for _, vm := range []*host{first, second} {
+		s.openFrom(vm, port, peer)
+		s.NoError(probe.AskUDP(s.Within(timeout), vm.NS, port, server))
+	}
+	s.Eventually("the gateway has a rule for the remapped port", func() error {
+		rules, err := s.Node(gw1).Ofctl(s.Ctx, nil, "dump-flows", lab.BrInt, fmt.Sprint("udp,tp_src=", port))
+		if err == nil && !strings.Contains(rules, second.Addr.String()) {
+			return errors.New(rules)
+		}
+		return err
+	})
 }
 
 // expectNoUpcalls warms the caches for each path, and then counts what further connections cost. The limit leaves room
@@ -249,6 +275,9 @@ func (s *site) connectAnew(p peerPath) error {
 		}
 		return errors.Join(err, conn.Close())
 	})
+	if p.oneWay { // or the next datagrams would miss the same megaflow
+		ovs.WaitForUpcalls()
+	}
 	if !p.denied {
 		return err
 	}

@@ -60,9 +60,9 @@ func ReplyFrame(p ARP) []byte {
 }
 
 // GratuitousFrame is the broadcast reply that tells everybody that ip is at mac.
-// It is not padded, as ONOS sends it.
+// It is not padded, as ONOS sends it. Only with mac as its target too does Linux accept it within a second of another change.
 func GratuitousFrame(mac model.MAC, ip netip.Addr) []byte {
-	return arpFrame(Broadcast, ARP{Op: ARPReply, SenderMAC: mac, SenderIP: ip, TargetMAC: Broadcast, TargetIP: ip})[:arpFrameLen]
+	return arpFrame(Broadcast, ARP{Op: ARPReply, SenderMAC: mac, SenderIP: ip, TargetMAC: mac, TargetIP: ip})[:arpFrameLen]
 }
 
 // RARPFrame is the broadcast by which a hypervisor tells switches where a MAC is. It changes no ARP cache.

@@ -15,9 +15,9 @@ var (
 	peer    = netip.MustParseAddr("172.16.0.1")
 )
 
-// The bytes are those that the original sent (captured on the wire).
+// The bytes are those that the original sent (captured on the wire), except for the target MAC of the gratuitous ARP.
 const (
-	gratuitous = "ffffffffffff" + "fe0000000002" + "0806" + "0001080006040002" + "fe0000000002" + "ac100064" + "ffffffffffff" + "ac100064"
+	gratuitous = "ffffffffffff" + "fe0000000002" + "0806" + "0001080006040002" + "fe0000000002" + "ac100064" + "fe0000000002" + "ac100064"
 	request    = "ffffffffffff" + "fe0000000002" + "0806" + "0001080006040001" + "fe0000000002" + "ac100064" + "000000000000" + "ac100001" +
 		"000000000000000000000000000000000000"
 )

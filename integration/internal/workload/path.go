@@ -46,6 +46,8 @@ const (
 const (
 	// Connect opens a connection. It does so at the start too, so that neighbours know the address.
 	Connect Kind = "connect"
+	// Orphaned is an idle connection whose server has stopped by then. Its client sends, and must get a reset.
+	Orphaned Kind = "orphaned TCP"
 	// PathMTU is a download, before which the servers forget the path's MTU.
 	PathMTU Kind = "path MTU discovery"
 	// FullSize is 3,000 IPv4 packets of 1,500 bytes in a second, which routers may fragment. 95% must arrive.
@@ -71,7 +73,8 @@ type Path struct {
 	Servers []*netns.NS
 	// TargetPort is the servers' port, if a load balancer translates it.
 	TargetPort uint16
-	// FirstSourcePort, if set, gives the TCP connections consecutive source ports, so that those of two clients collide in SNAT.
+	// FirstSourcePort, if set, gives the TCP connections consecutive source ports, so that they collide with those of another path.
+	// Such paths open in their order.
 	FirstSourcePort uint16
 	// Kinds has an entry for each flow, and may repeat a kind.
 	Kinds []Kind
@@ -120,6 +123,8 @@ func (p servedPath) open(ctx context.Context, kind Kind) (checker, error) {
 	case Connect:
 		_, err := p.connectWhenReady(ctx, ClientFirst)
 		return checkFunc(p.checkConnect), err
+	case Orphaned:
+		return p.openIdle(ctx, ClientFirst, checkReset)
 	case PathMTU:
 		return checkFunc(p.checkPathMTU), nil
 	case FullSize:

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"kvnet/integration/netns"
+	"kvnet/integration/probe"
 )
 
 // lastID numbers connections and channels. A client sends its id, by which the server's end finds it behind any NAT.
@@ -105,6 +106,7 @@ func (s *Services) Open(ctx context.Context, kind Kind, from *netns.NS, port int
 	dialer := net.Dialer{KeepAlive: -1}
 	if port != 0 {
 		dialer.LocalAddr = &net.TCPAddr{Port: port}
+		dialer.Control = probe.ReuseAddress
 	}
 	var client net.Conn
 	if err := from.Do(func() (err error) {

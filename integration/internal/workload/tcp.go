@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -68,6 +69,16 @@ func checkIdle(ctx context.Context, c *Connection) error {
 		}
 	}
 	return c.shutDown(ctx)
+}
+
+func checkReset(ctx context.Context, c *Connection) error {
+	switch err := c.Verify(ctx); {
+	case err == nil:
+		return errors.New("its server still responds")
+	case !errors.Is(err, syscall.ECONNRESET):
+		return err
+	}
+	return nil
 }
 
 // newConnections keeps opening connections, so that a disturbance meets some of every age. The next check uses and closes them.

@@ -9,6 +9,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -95,21 +96,27 @@ func (w *Workload) open(paths []Path, config Config) error {
 	ctx, cancel := context.WithTimeout(w.ctx, ovs.Patience(startTimeout))
 	defer cancel()
 	flows := make([][]flow, len(paths))
-	var opening errgroup.Group
-	for i, p := range paths {
-		served := servedPath{Path: p, services: w.services, checks: cmp.Or(config.Checks, 1), usedPorts: new(atomic.Int32)}
-		opening.Go(func() error {
-			for _, kind := range p.Kinds {
-				c, err := served.open(ctx, kind)
-				if err != nil {
-					return fmt.Errorf("start %s on %q: %w", kind, p.Name, err)
-				}
-				flows[i] = append(flows[i], flow{kind, p.Name, c})
+	open := func(i int) error {
+		p := servedPath{Path: paths[i], services: w.services, checks: cmp.Or(config.Checks, 1), usedPorts: new(atomic.Int32)}
+		for _, kind := range p.Kinds {
+			c, err := p.open(ctx, kind)
+			if err != nil {
+				return fmt.Errorf("start %s on %q: %w", kind, p.Name, err)
 			}
-			return nil
-		})
+			flows[i] = append(flows[i], flow{kind, p.Name, c})
+		}
+		return nil
 	}
-	err := opening.Wait()
+	var opening errgroup.Group
+	var inOrder error
+	for i, p := range paths {
+		if p.FirstSourcePort == 0 {
+			opening.Go(func() error { return open(i) })
+		} else if inOrder == nil {
+			inOrder = open(i)
+		}
+	}
+	err := errors.Join(inOrder, opening.Wait())
 	w.flows = slices.Concat(flows...)
 	return err
 }
