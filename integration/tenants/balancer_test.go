@@ -308,6 +308,13 @@ func balancedAccess(s *site, b *balancer) {
 	s.NoError(admitted.Echo("within the range", timeout))
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(neighbour)
+	s.Eventually("the excluded client is counted", func() error {
+		drops := s.traffic("loadbalancer", b.Name).Drops
+		if !slices.ContainsFunc(drops, func(d api.Drops) bool { return d.Reason == "sourceRanges" && d.Packets > 0 }) {
+			return fmt.Errorf("the drops are %+v", drops)
+		}
+		return nil
+	})
 }
 
 func (s *site) expectReset(what string, c *probe.Connection) {

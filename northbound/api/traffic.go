@@ -18,7 +18,7 @@ type TrafficCounter struct {
 // Drops counts the packets that were dropped for one reason.
 type Drops struct {
 	// Ingress is towards the port or router, and egress from it.
-	Reason string `json:"reason" validate:"required" enums:"portSecurity,securityGroupEgress,securityGroupIngress,noRoute,bandwidthEgress,bandwidthIngress,blockedPrefix,otherProtocol,dnsLimit,firewallEgress,firewallIngress,floodLimit" example:"securityGroupIngress"`
+	Reason string `json:"reason" validate:"required" enums:"portSecurity,securityGroupEgress,securityGroupIngress,noRoute,bandwidthEgress,bandwidthIngress,blockedPrefix,otherProtocol,dnsLimit,firewallEgress,firewallIngress,floodLimit,sourceRanges" example:"securityGroupIngress"`
 	// Description is the reason in words.
 	Description string `json:"description" validate:"required" example:"security group, ingress"`
 	Packets     uint64 `json:"packets" validate:"required" example:"3"`

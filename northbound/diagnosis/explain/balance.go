@@ -79,8 +79,6 @@ func (f *fabric) whyNotBalancedForPeer(l leg) string {
 		return fmt.Sprintf("load balancer %s has no rule for %s", lb.Name, p.Service())
 	case !slices.ContainsFunc(l.path.Steps, chooses):
 		return fmt.Sprintf("load balancer %s serves peers only while it is ready, and all its members are in the CIDR of network %s", lb.Name, lb.NetworkID)
-	case len(lb.SourceRanges) > 0 && !slices.ContainsFunc(lb.SourceRanges, func(r netip.Prefix) bool { return r.Contains(p.Src) }):
-		return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", p.Src, lb.Name)
 	}
 	return fmt.Sprintf("load balancer %s has no reachable member", lb.Name)
 }

@@ -68,6 +68,9 @@ func (f *fabric) whyDropped(l leg) string {
 	if last.Rule != nil && last.Rule.Owner == foreign {
 		return "it matches a rule that kvnet did not install: " + last.Rule.String()
 	}
+	if lb := f.balancer(l.path.Packet); lb != nil && last.Rule != nil && loadbalancer.ExcludesClient(last.Rule.Table, last.Rule.Priority) {
+		return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", l.path.Packet.Src, lb.Name)
+	}
 	if why := cmp.Or(f.whyNotBalancedForPeer(l), f.whyNotPeered(l)); why != "" {
 		return why
 	}
@@ -100,9 +103,6 @@ func (f *fabric) whyNotRouted(l leg) string {
 	if lb := f.balancer(p); lb != nil {
 		if r := l.path.Last().Rule; r != nil && r.Priority == flow.PriorityLB {
 			return fmt.Sprintf("load balancer %s has no reachable member", lb.Name)
-		}
-		if len(lb.SourceRanges) > 0 && !slices.ContainsFunc(lb.SourceRanges, func(r netip.Prefix) bool { return r.Contains(p.Src) }) {
-			return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", p.Src, lb.Name)
 		}
 		if l.path.Last().Table == flow.TableGwDrop {
 			return fmt.Sprintf("load balancer %s has no rule for %s", lb.Name, p.Service())

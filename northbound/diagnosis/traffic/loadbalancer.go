@@ -19,6 +19,12 @@ func (p *plan) loadBalancer(lb *model.LoadBalancer) {
 			}
 		}
 	}
+	if len(lb.SourceRanges) > 0 {
+		p.out.Drops = []api.Drops{sourceRanges}
+	}
+	for _, r := range rules[counted.Blocked] {
+		p.countDrops(sourceRanges, r.Switch, counterOf(r))
+	}
 	for as, list := range rules {
 		for _, r := range list {
 			parts, balances := desired.OwnerParts(loadbalancer.Name, r.Owner) // else it is a health check

@@ -26,6 +26,7 @@ var (
 	bandwidthEgress  = api.Drops{Reason: "bandwidthEgress", Description: "bandwidth limit, egress"}
 	bandwidthIngress = api.Drops{Reason: "bandwidthIngress", Description: "bandwidth limit, ingress"}
 	dnsLimit         = api.Drops{Reason: "dnsLimit", Description: "limit of DNS queries"}
+	sourceRanges     = api.Drops{Reason: "sourceRanges", Description: "client outside sourceRanges"}
 	floodLimit       = api.Drops{Reason: "floodLimit", Description: "limit of flooded frames"}
 )
 
