@@ -1,15 +1,30 @@
-# These have the names and defaults of deploy/chart, so pass the values that kvnet was installed with.
+# These have the names of deploy/chart. An empty one is taken from the last installation in the namespace, and else from "defaults".
 image:
-  repository: localhost/kvnet
-  tag: latest
-  pullPolicy: IfNotPresent
+  repository: ""
+  tag: ""
+  pullPolicy: ""
   pullSecrets: []
 servers:
-  dataDir: /var/lib/kvnet
+  dataDir: ""
 agents:
-  ovsRunDir: /var/run/openvswitch
-  stateDir: /var/lib/openvswitch/kvnet
+  ovsRunDir: ""
+  stateDir: ""
   cniBinDir: ""
-  nodeSelector: {kubernetes.io/os: linux}
-  tolerations:
-  - {operator: Exists}
+  nodeSelector: {}
+  tolerations: []
+
+defaults:
+  image:
+    repository: localhost/kvnet
+    tag: latest
+    pullPolicy: IfNotPresent
+    pullSecrets: []
+  servers:
+    dataDir: /var/lib/kvnet
+  agents:
+    ovsRunDir: /var/run/openvswitch
+    stateDir: /var/lib/openvswitch/kvnet
+    cniBinDir: /opt/cni/bin
+    nodeSelector: {kubernetes.io/os: linux}
+    tolerations:
+    - {operator: Exists}

@@ -1,4 +1,4 @@
-# The network outside, and the router that leads there.
+# The network outside, and the router that leads there. The router needs the chart's value crds.onosKinds.
 #
 # A NetworkAttachmentDefinition with the annotation network-config is a network of kvnet. No VM is
 # in this one, so it needs no spec.config. It has the name by which the gateways' annotations call

@@ -53,7 +53,7 @@ func TestTheKindFloatingIpOfAForkOfONOSStays(t *testing.T) {
 
 	const chart = "kvnet ../../deploy/chart -n kvnet -f values.yaml --set 'servers.nodes={cp1}' "
 	w.sh("helm install " + chart + "--take-ownership --server-side=false")
-	w.sh("helm template " + chart + "--kube-version 1.34.0 --set crds.floatingIPKind=FloatingIp -s templates/crds.yaml | kubectl apply --server-side --force-conflicts -f -")
+	w.sh("helm template " + chart + "--kube-version 1.34.0 --set crds.onosKinds=true,crds.floatingIPKind=FloatingIp -s templates/crds.yaml | kubectl apply --server-side --force-conflicts -f -")
 	w.sh("kubectl apply --server-side --force-conflicts -k ../../deploy/crds-fork")
 	w.kubectlWith("apply", address)
 
@@ -61,4 +61,33 @@ func TestTheKindFloatingIpOfAForkOfONOSStays(t *testing.T) {
 	w.sh("kubectl config view --raw --flatten >" + kubeconfig)
 	harness.StartServers(w.ctx, t, server.Config{Dir: t.TempDir(), Name: "kvnet", Args: []string{"--kubeconfig", kubeconfig}})
 	w.prints("kubectl get floatingips.kubevirt.io web -o jsonpath='{.kind} {.status.conditions[0].reason}'", "FloatingIp NoEffect")
+}
+
+func TestPluralsMeanTheTeamsKindsInANewCluster(t *testing.T) {
+	w := newEmptyWorld(t)
+	const onosKinds = "echo found $(kubectl get crd -o name | grep -cE '/(floatingips|loadbalancers|securitygroup.*|virtualrouters).kubevirt.io')"
+	const upgrade = "helm upgrade kvnet ../../deploy/chart -n kvnet --reuse-values --set "
+	w.installChart("../../deploy/chart")
+	w.prints(onosKinds, "found 0")
+
+	kubeconfig := t.TempDir() + "/kubeconfig"
+	w.sh("kubectl config view --raw --flatten >" + kubeconfig)
+	harness.StartServers(w.ctx, t, server.Config{Dir: t.TempDir(), Name: "kvnet", Args: []string{"--kubeconfig", kubeconfig, "--security-groups=true"}})
+	w.kubectlWith("apply", `{apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: web}, spec: {vmSelector: {}}}`)
+	w.prints("kubectl get securitygroups web -o jsonpath='{.apiVersion} {.status.conditions[0].status} {.status.conditions[0].message}'", "kvnet.io/v1alpha1 True")
+
+	for _, value := range []string{"true", "false"} { // a cluster that has them keeps them
+		w.sh(upgrade + "crds.onosKinds=" + value)
+		w.prints(onosKinds, "found 5")
+		w.prints("helm get manifest kvnet -n kvnet", "name: virtualrouters.kubevirt.io")
+	}
+}
+
+func TestTheCleanupChartTakesTheValuesOfTheInstallation(t *testing.T) {
+	w := newEmptyWorld(t)
+	w.sh("helm install kvnet ../../deploy/chart -n kvnet -f values.yaml --set 'servers.nodes={cp1},image.repository=registry.example/kvnet,image.tag=v7,servers.dataDir=/srv/kvnet/data'")
+	w.sh("helm uninstall kvnet -n kvnet")
+	const render = "helm install kvnet-cleanup ../../deploy/cleanup -n kvnet --dry-run=server "
+	w.prints(render, `"registry.example/kvnet:v7"`, `"/srv/kvnet"`)
+	w.prints(render+"--set image.tag=v8", `"registry.example/kvnet:v8"`)
 }

@@ -129,7 +129,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "kvnet.labels" . | nindent 4 }}
 ---
-# Tells the cleanup chart where the plugin is.
+# Tells the cleanup chart what was installed, and where.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -139,3 +139,5 @@ metadata:
   annotations: {{- include "kvnet.keep" . | nindent 4 }}
 data:
   binDir: {{ quote $cniBinDir }}
+  {{- $image := merge (dict "tag" (.Values.image.tag | default .Chart.AppVersion)) (pick .Values.image "repository" "pullPolicy" "pullSecrets") }}
+  values: {{ dict "image" $image "servers" (pick .Values.servers "dataDir") "agents" (pick .Values.agents "ovsRunDir" "stateDir" "nodeSelector" "tolerations") | toJson | quote }}

@@ -8,8 +8,18 @@
 {{- fail (printf "kvnet is still installed (pod %s): wait until its pods are gone" .metadata.name) }}
 {{- end }}
 {{- end }}
-{{- $installedIn := lookup "v1" "ConfigMap" .Release.Namespace "kvnet-cni" | dig "data" "binDir" "/opt/cni/bin" }}
-{{- $agents := .Values.agents -}}
+{{- $record := lookup "v1" "ConfigMap" .Release.Namespace "kvnet-cni" | dig "data" dict }}
+{{- $installed := $record.values | default "{}" | fromJson }}
+{{- $_ := set $installed "agents" (merge (dict "cniBinDir" ($record.binDir | default "")) ($installed.agents | default dict)) }}
+{{- $values := deepCopy .Values.defaults }}
+{{- range $source := list $installed .Values }}
+{{- range $section, $fields := $values }}
+{{- range $key, $value := get $source $section | default dict }}
+{{- if $value }}{{ $_ := set $fields $key $value }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $agents := $values.agents -}}
 
 # A pod is ready once its node is clean.
 apiVersion: apps/v1
@@ -32,7 +42,7 @@ spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
       imagePullSecrets:
-      {{- range .Values.image.pullSecrets }}
+      {{- range $values.image.pullSecrets }}
       - name: {{ quote . }}
       {{- end }}
       nodeSelector: {{- toYaml $agents.nodeSelector | nindent 8 }}
@@ -41,15 +51,15 @@ spec:
       {{- range $field, $name := dict "initContainers" "cleanup" "containers" "done" }}
       {{ $field }}:
       - name: {{ $name }}
-        image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
-        imagePullPolicy: {{ $.Values.image.pullPolicy }}
+        image: {{ printf "%s:%s" $values.image.repository ($values.image.tag | default $.Chart.AppVersion) | quote }}
+        imagePullPolicy: {{ $values.image.pullPolicy }}
         args:
         - agent
         - cleanup
         - --ovs-run-dir=/host/ovs
         - --cni-bin-dir=/host/cni
         - --state-dir={{ $agents.stateDir }}
-        - --server-data-dir=/host/data/{{ base $.Values.servers.dataDir }}
+        - --server-data-dir=/host/data/{{ base $values.servers.dataDir }}
         - --wait={{ eq $name "done" }}
         securityContext:
           runAsUser: 0
@@ -67,7 +77,7 @@ spec:
       {{- end }}
       # The parents of the directories that are removed.
       volumes:
-      {{- range $name, $path := dict "ovs" $agents.ovsRunDir "cni" ($agents.cniBinDir | default $installedIn) "state" (dir $agents.stateDir) "data" (dir .Values.servers.dataDir) }}
+      {{- range $name, $path := dict "ovs" $agents.ovsRunDir "cni" $agents.cniBinDir "state" (dir $agents.stateDir) "data" (dir $values.servers.dataDir) }}
       - name: {{ $name }}
         hostPath: {path: {{ quote $path }}, type: DirectoryOrCreate}
       {{- end }}

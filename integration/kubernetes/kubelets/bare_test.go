@@ -108,7 +108,7 @@ func TestTheREADMEOnBareNodes(t *testing.T) {
 		c.Node(node).Run(t, "ovs-vsctl del-br br-phy; ip link delete eth2") // the cluster script's
 	}
 	c.Run(t, uninstall)
-	c.Run(t, hostCleanup(t, "latest"))
+	c.Run(t, hostCleanup(t))
 	for _, node := range c.Nodes {
 		c.requireBare(t, node, before[node])
 	}
@@ -128,9 +128,9 @@ func switchUpdate(t *testing.T, node string) string {
 }
 
 // hostCleanup returns the manual's commands that remove kvnet from the hosts.
-func hostCleanup(t *testing.T, tag string) string {
+func hostCleanup(t *testing.T) string {
 	t.Helper()
-	return strings.ReplaceAll(fromManual(t, "docs/tasks/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace"), "-f values.yaml", "--set image.tag="+tag)
+	return fromManual(t, "docs/tasks/kubernetes.md", "(?s)(helm install kvnet-cleanup .*?)kubectl delete namespace")
 }
 
 func (c *bareCluster) requireBare(t *testing.T, node, before string) {

@@ -203,7 +203,7 @@ func (c *qemuCluster) testRemoval(t *testing.T) {
 	for _, vm := range c.vms {
 		vm.Stop(t)
 	}
-	c.Run(t, withLongTimeouts(hostCleanup(t, "v2")))
+	c.Run(t, withLongTimeouts(hostCleanup(t)))
 	for _, node := range c.Nodes {
 		before, err := os.ReadFile(c.bareHostFile(node))
 		must(t, err)

@@ -16,7 +16,7 @@ func (c *Cluster) Install(t testing.TB, flags ...string) {
 		values = "values-combined.yaml"
 	}
 	c.Run(t, fmt.Sprintf(`helm upgrade --install kvnet deploy/chart -n kvnet --create-namespace --wait --timeout 5m \
-		-f integration/kubernetes/%s %s`, values, strings.Join(flags, " ")))
+		-f integration/kubernetes/%s --set crds.onosKinds=true %s`, values, strings.Join(flags, " ")))
 	c.WaitComplete(t)
 }
 
