@@ -136,6 +136,8 @@ func (l exampleLab) observe(check string) {
 	case diagnosis.NoWayOut:
 		l.decide(onW1)
 		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})
+	case diagnosis.WorkerDown:
+		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeIncomplete})
 	case "GatewayDisconnected":
 		l.output(l.admin, "", l.apply(l.file("node/w1 {type: GATEWAY}")))
 		l.decide(onW1)

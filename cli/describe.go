@@ -63,6 +63,9 @@ func (s Session) describe(ctx context.Context, k *Kind, r row, first bool, known
 	}
 	p.sentences(title, strings.Split(strings.TrimSpace(string(object)), "\n"))
 	var decided [][]string
+	if story.Readiness != nil {
+		decided = append(decided, []string{"readiness:", story.Readiness.String()})
+	}
 	for _, d := range story.Decided {
 		decided = append(decided, []string{d.Name + ":", d.Value})
 	}

@@ -177,26 +177,24 @@ func (s Session) unmet(ctx context.Context, k *Kind, r row, c Condition) (string
 		}
 		return fmt.Sprintf("the JSONPath value is %q", model.Shown(got.String())), nil
 	case Ready:
-		if lb, ok := r.value.(api.LoadBalancer); ok && len(lb.Members) == 0 {
-			return "it has no members", nil
-		}
 		story, err := s.story(ctx, k, r)
-		// A server that programs no switch, such as a restored copy, is the cause of its nodes' states.
-		if n, ok := r.value.(api.Node); ok && text(n.State) != string(model.NodeComplete) && story.RulesError == "" {
-			return strings.TrimSuffix("it is "+text(n.State)+": "+text(n.Reason), ": "), err
-		}
-		return notReady(k, story), err
+		return unreadyOrPending(k, story), err
 	}
 	return "", nil
 }
 
-func notReady(k *Kind, story api.Story) string {
+// unreadyOrPending returns the server's reason why an object is not ready, or else says which of its rules a switch lacks.
+func unreadyOrPending(k *Kind, story api.Story) string {
 	pending := slices.IndexFunc(story.Flows, func(f api.FlowView) bool { return f.State != "installed" })
 	switch {
 	case story.RulesError != "":
 		return api.RulesUnknown + story.RulesError
-	case len(story.Waiting) > 0:
-		return "it waits for " + story.Waiting[0].For
+	case story.Readiness == nil && story.Origin != "":
+		return "the leader does not report readiness: upgrade it"
+	case story.Readiness != nil && !story.Readiness.Ready:
+		return story.Readiness.Reason
+	case k == switches && len(story.Waiting) > 0:
+		return "its rules wait for " + story.Waiting[0].For
 	case pending >= 0:
 		f := story.Flows[pending]
 		return strings.TrimSuffix(fmt.Sprintf("a rule on %s has the state %s: %s", f.Switch, f.State, f.Reason), ": ")

@@ -23,14 +23,14 @@ func TestWaitOutlastsAnAbsentServerAnAbsentObjectAndPendingRules(t *testing.T) {
 			case r.URL.Path == client.Routers.Path:
 				fmt.Fprint(w, `{"routers":[{"name":"r"}]}`)
 			case minute == 2:
-				fmt.Fprint(w, `{"waiting":[{"for":"a gateway"}]}`)
+				fmt.Fprint(w, `{"readiness":{"reason":"waits for a gateway"}}`)
 			case minute == 3:
 				fmt.Fprint(w, `{"flows":[{"state":"installed"},{"switch":"of:1","state":"pending"}]}`)
 			default:
 				fmt.Fprint(w, `{"flows":[{"state":"installed"}]}`)
 			}
 		})
-		for _, want := range []string{"503", `there is no router "r"`, "it waits for a gateway", "a rule on of:1 has the state pending"} {
+		for _, want := range []string{"503", `there is no router "r"`, "waits for a gateway", "a rule on of:1 has the state pending"} {
 			if err := s.Wait(t.Context(), routers, []string{"r"}, Condition{State: Ready, Timeout: 59 * time.Second}); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %s", err, want)
 			}
@@ -76,18 +76,22 @@ func TestAnObjectWithUnknownRulesIsNotReady(t *testing.T) {
 	}
 }
 
-func TestALoadBalancerWithoutMembersIsNotReady(t *testing.T) {
-	for members, want := range map[string]string{`[]`: "it has no members", `["10.0.0.5"]`: "loadbalancer/web condition met"} {
+func TestWaitGivesTheServersAnswer(t *testing.T) {
+	for story, want := range map[string]string{
+		`"readiness":{"reason":"waits for a healthy member"}`:                         "waits for a healthy member",
+		`"readiness":{"ready":true,"degraded":true},"waiting":[{"for":"one member"}]`: "loadbalancer/web condition met",
+		`"origin":"REST"`: "upgrade it",
+	} {
 		s, out := sessionWith(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == client.LoadBalancers.Path {
-				fmt.Fprintf(w, `{%q:[{"name":"web","members":%s}]}`, client.LoadBalancers.Wrapper, members)
+				fmt.Fprintf(w, `{%q:[{"name":"web"}]}`, client.LoadBalancers.Wrapper)
 			} else {
-				fmt.Fprint(w, `{"flows":[{"state":"installed"}]}`)
+				fmt.Fprintf(w, `{%s,"flows":[{"state":"installed"}]}`, story)
 			}
 		})
 		err := s.Wait(t.Context(), loadBalancers, []string{"web"}, Condition{State: Ready})
 		if got := fmt.Sprint(out.String(), err); !strings.Contains(got, want) {
-			t.Errorf("members %s: got %q, want %q", members, got, want)
+			t.Errorf("%s: got %q, want %q", story, got, want)
 		}
 	}
 }

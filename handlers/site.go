@@ -218,6 +218,8 @@ func RequireExternalTag(s Site) *model.Problem { return s.noTag }
 // RequirePeer is met if the MAC of the upstream router is known.
 func RequirePeer(s Site) *model.Problem {
 	switch {
+	case !s.PeerIP.IsValid() && s.External == "":
+		return RequireExternal(s)
 	case !s.PeerIP.IsValid():
 		return s.requireField(false, "peerRouter.ip", "an IPv4 peerRouter.ip")
 	case s.PeerMAC.IsZero():

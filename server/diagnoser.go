@@ -76,6 +76,19 @@ func (d diagnoser) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, erro
 
 func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Finding {
 	d.s.awaitReconnects(ctx)
+	return d.checkWith(ctx, func(sources check.Sources) []api.Finding {
+		if probe {
+			sources.Taps = d.s.taps
+		}
+		if askHosts || d.s.c.ManageBridges {
+			sources.Inventory = d.inventory
+		}
+		return check.Network(ctx, sources)
+	})
+}
+
+// checkWith checks the servers, and then the site if this one is ready to.
+func (d diagnoser) checkWith(ctx context.Context, checkSite func(check.Sources) []api.Finding) []api.Finding {
 	out := d.s.checkServers(ctx)
 	unchecked := func(why error, remedy string) api.Finding {
 		return api.Finding{Severity: api.SeverityProblem, Check: "cluster", Subject: "server " + d.s.c.Name,
@@ -96,27 +109,24 @@ func (d diagnoser) Check(ctx context.Context, probe, askHosts bool) []api.Findin
 	sources := d.sourcesOf(l, d.s.db.Snapshot())
 	sources.Strays = d.s.of.Strays()
 	sources.BGPPeerings = d.s.bgp.Peerings()
-	if probe {
-		sources.Taps = d.s.taps
-	}
-	if askHosts || d.s.c.ManageBridges {
-		sources.Inventory = d.inventory
-	}
-	return append(out, check.Network(ctx, sources)...)
+	return append(out, checkSite(sources)...)
 }
 
 // sourcesOf returns what the check of the site and that of one object have in common.
 func (d diagnoser) sourcesOf(l *leading, db state.Snapshot) check.Sources {
-	return check.Sources{DB: db, Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts, Latest: &d.s.latestCheck,
-		AwaitsVM: l.kubernetes.AwaitsVM, Ignores: l.kubernetes.Ignores, FieldName: l.kubernetes.FieldName}
+	return check.Sources{DB: db, Engine: l.engine, Session: d.s.of.Session, TunnelPorts: d.s.c.TunnelPorts,
+		AwaitsVM: l.kubernetes.AwaitsVM, StoppedVM: l.kubernetes.StoppedVM, Ignores: l.kubernetes.Ignores, FieldName: l.kubernetes.FieldName}
 }
 
 // objectSources has only the state while the leader does not know all rules.
-func (d diagnoser) objectSources(db state.Snapshot) check.Sources {
-	if l, err := d.leader(); err == nil {
-		return d.sourcesOf(l, db)
+func (d diagnoser) objectSources(ctx context.Context, db state.Snapshot) check.Sources {
+	l, err := d.leader()
+	if err != nil {
+		return check.Sources{DB: db}
 	}
-	return check.Sources{DB: db}
+	sources := d.sourcesOf(l, db)
+	sources.RecentInventory = func(n *model.Node) (vswitch.Inventory, bool) { return d.s.inventories.of(ctx, db, n, d.inventory) }
+	return sources
 }
 
 func (d diagnoser) checkKubernetes(k kubernetes.Report) (out []api.Finding) {
@@ -137,5 +147,7 @@ func (d diagnoser) checkKubernetes(k kubernetes.Report) (out []api.Finding) {
 
 func (d diagnoser) inventory(ctx context.Context, n *model.Node) (vswitch.Inventory, error) {
 	remote := hosts.Remote(n.ManagementIP, d.s.c.OVSDBPort, d.s.ovsdbTLS != nil)
-	return vswitch.Inspect(ctx, remote, ovsdb.Config{TLS: d.s.ovsdbTLS, Dial: d.s.inspectionDialer(n.Hostname), CallTimeout: 3 * time.Second})
+	inventory, err := vswitch.Inspect(ctx, remote, ovsdb.Config{TLS: d.s.ovsdbTLS, Dial: d.s.inspectionDialer(n.Hostname), CallTimeout: 3 * time.Second})
+	d.s.inventories.record(n, inventory)
+	return inventory, err
 }

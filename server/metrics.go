@@ -35,7 +35,7 @@ type collector struct{ s *server }
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{revisionDesc, usedDesc, quotaDesc, freeDesc, watchesDesc, badDesc, leadingDesc, termDesc, storedDesc, quorumDesc, storeLeads, votersDesc, lagDesc, delayDesc, switchesDesc, tlsDesc, membersDesc, nodesDesc, encryptionStepDesc, encryptionPendingDesc} {
+	for _, d := range []*prometheus.Desc{revisionDesc, usedDesc, quotaDesc, freeDesc, watchesDesc, badDesc, leadingDesc, termDesc, storedDesc, quorumDesc, storeLeads, votersDesc, lagDesc, delayDesc, switchesDesc, tlsDesc, membersDesc, nodesDesc, problemsDesc, freeAddressesDesc, encryptionStepDesc, encryptionPendingDesc} {
 		ch <- d
 	}
 	(*reconcile.Engine)(nil).Describe(ch)
@@ -78,6 +78,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(termDesc, float64(l.term.Term))
 	c.nodes(ch)
 	c.encryption(ch)
+	c.s.problems.collect(diagnoser{c.s}, ch)
 	l.engine.Collect(ch)
 }
 

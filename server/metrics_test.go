@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
 	"kvnet/server/servertest"
@@ -125,4 +126,29 @@ func TestServerStopsBelowAStreamOfEvents(t *testing.T) {
 	if err := goleak.Find(before); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestOnlyTheAdministratorsFaultsAndPoolsHaveGauges(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	c := start(t, registry)
+	write := func(path, body string) {
+		t.Helper()
+		servertest.Eventually(t, "POST "+path, func() bool {
+			status, _ := servertest.Call(t, c.RESTListen, http.MethodPost, "/onos/kubevirtnetworking/"+path, body)
+			return status == http.StatusCreated
+		})
+	}
+	write("network", `{"networkId":"lan","name":"lan","type":"FLAT","mtu":1500,"cidr":"192.0.2.0/24","gatewayIp":"192.0.2.1","defaultRoute":true,
+		"ipPool":{"start":"192.0.2.10","end":"192.0.2.11"}}`)
+	write("port", `{"vmName":"a","networkId":"lan","macAddress":"02:00:00:00:00:01","ipAddress":"192.0.2.10","securityGroups":["missing"]}`)
+	servertest.Eventually(t, "the pool has one free address, and nothing is a problem", func() bool {
+		return testutil.GatherAndCompare(registry, strings.NewReader(`
+# HELP kvnet_pool_free_addresses Free addresses in a pool of a FLAT or VLAN network.
+# TYPE kvnet_pool_free_addresses gauge
+kvnet_pool_free_addresses{network="lan",pool="ipPool"} 1
+# HELP kvnet_problems Problems of kvnet check with servers, nodes, gateways and switches, by check. Those of tenants' objects do not count.
+# TYPE kvnet_problems gauge
+kvnet_problems{check="node"} 0
+`), "kvnet_pool_free_addresses", "kvnet_problems") == nil
+	})
 }

@@ -25,7 +25,6 @@ import (
 	"kvnet/internal/pause"
 	"kvnet/model/connlog"
 	"kvnet/model/state"
-	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/kubernetes"
 	"kvnet/northbound/rest"
 	"kvnet/northbound/rest/gate"
@@ -58,7 +57,8 @@ type server struct {
 	agents      *agentService           // nil without --agent-listen
 	connections *connlog.Recent         // what agents have reported
 	leading     atomic.Pointer[leading] // nil: not leading
-	latestCheck check.Latest
+	inventories *recentInventories
+	problems    problemGauges
 	stale       chan uint64   // generations of switches that refused ours
 	newest      atomic.Uint64 // generation that a switch has refused ours for
 	passedCalls atomic.Int32  // of other servers that are being answered
@@ -97,7 +97,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := &server{
 		c: c, log: log, db: state.New(), metrics: reconcile.NewMetrics(registry), services: all.NewServices(registry),
-		stale: make(chan uint64, 1), connections: connlog.NewRecent(),
+		stale: make(chan uint64, 1), connections: connlog.NewRecent(), inventories: newRecentInventories(),
 	}
 
 	// The sockets come first: a port that is taken is said before the store is

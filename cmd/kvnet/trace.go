@@ -34,7 +34,7 @@ a real packet on behalf of the sender, and reports how far it and its reply get.
 	q := api.TraceQuery{Protocol: model.ProtocolICMP}
 	f := c.Flags()
 	f.StringVar(&q.From, "from", "", `name of a VM or pod, MAC of a port, IP address, "outside" or "cluster"`)
-	f.StringVar(&q.To, "to", "", "IP address, or name of a VM, a pod, a load balancer or a floating IP; loadbalancer:NAME and floating-ip:NAME name one kind")
+	f.StringVar(&q.To, "to", "", "IP address, or name of a VM, a pod, a load balancer, a floating IP or a router; loadbalancer:NAME, floating-ip:NAME and router:NAME name one kind")
 	f.StringVarP(&c.namespace, "namespace", "n", "", "namespace of the names in --from and --to")
 	f.Uint16Var(&q.Port, "tcp", 0, "trace a TCP packet to this `port`")
 	f.Uint16Var(&q.Port, "udp", 0, "trace a UDP packet to this `port`")

@@ -32,3 +32,19 @@ func ObjectOf(o flow.Owner) (kind model.Kind, key, part string) {
 	}
 	return "", "", ""
 }
+
+// SubjectOf is ObjectOf for the owners of ports and networks. It is zero for all others.
+func SubjectOf(o flow.Owner) model.Ref {
+	if kind, _, _ := ObjectOf(o); kind != "" {
+		return model.Ref{}
+	}
+	handler, name, _ := strings.Cut(string(o), "/")
+	parts, _ := desired.OwnerParts(handler, o)
+	for _, x := range ownersByHandler()[handler] {
+		at := slices.Index(strings.Split(x.pattern, "/"), "=")
+		if (x.kind == model.KindPort || x.kind == model.KindNetwork) && at < len(parts) && begins(name, x.pattern, url.PathEscape(parts[at])) {
+			return model.Ref{Kind: x.kind, Key: parts[at]}
+		}
+	}
+	return model.Ref{}
+}

@@ -127,7 +127,7 @@ func (s *site) settle() error {
 		flowErr = s.awaitFlows(fresh, slices.Concat(fresh, slices.DeleteFunc(without(others, fresh), unrelated)))
 	}
 	clear(s.touched)
-	return errors.Join(traceErr, flowErr, s.await(s.checkClusterIngress), s.await(s.checkNames), s.await(s.checkPlainNetworks))
+	return errors.Join(traceErr, flowErr, s.await(s.checkClusterIngress), s.await(s.checkNames), s.await(s.checkPlainNetworks), s.awaitStates(s.verdicts()))
 }
 
 func (s *site) awaitGuests() error {

@@ -115,9 +115,12 @@ func siteKinds() []kind {
 		{"tunnels/in-turn", 1, (*site).moveTunnelsInTurn},
 		{"plain/flood", 1, unlessQuarantined((*site).floodPlain)},
 		{"plain/bystander", 1, unlessQuarantined((*site).restartBystander)},
+		{"fault/cables", 1, (*site).pullExternalCables},
+		{"fault/link", 1, (*site).stopLink},
 	}
 	if !testing.Short() { // kvnet check waits six seconds for lost probes
-		all = append(all, kind{"uplink/mtu", 1, (*site).narrowUplink})
+		all = append(all, kind{"uplink/mtu", 1, (*site).narrowUplink},
+			kind{"fault/silence", 1, (*site).silenceExternalPorts}, kind{"fault/worker", 1, (*site).pullWorkerCable})
 	}
 	return all
 }

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { act, create, createShop, eventually, group, labURL, network, nodesComplete, read, remove, replace, router } from './lab.mjs';
 import { launch, StatusPage } from './status.mjs';
 
-const phone = { width: 390, height: 844 };
+const phone = { width: 360, height: 800 };
 let browser, status, page;
 
 before(async () => {
@@ -54,6 +54,7 @@ async function pictureOnPhone(name) {
   const desktop = page.viewportSize();
   await page.setViewportSize(phone);
   await status.picture(`phone-${name}`);
+  assert.deepEqual(await status.clippedTexts(), [], `${name} clips text`);
   await page.setViewportSize(desktop);
 }
 
@@ -163,6 +164,39 @@ test('an object has the same state in all views', async (t) => {
   const reason = await result('groupless').locator('.reason').boundingBox();
   assert.ok(reason.x + reason.width <= phone.width && reason.width > phone.width / 2, 'the warning is not readable on a phone');
   await status.picture('phone-objects');
+});
+
+test('a router that loses its way out shows that in every view, and nobody opens the overview', async (t) => {
+  const whole = router('shop/edge', 10, ['shop/front', 'shop/back']);
+  t.after(() => replace('router', 'shop/edge', whole));
+  await status.go('#/router/shop/edge');
+  await page.route('**/kvnet/v1/check', (route) => route.abort());
+  await replace('router', 'shop/edge', { ...whole, external: undefined, peerRouter: undefined });
+  await status.sees('external', status.region('Findings'));
+  await status.go('#/floating-ip/shop/admin');
+  await status.sees('external', status.region('Findings'));
+  await status.go('#/search');
+  await result('shop/edge').locator('.badge.problem').waitFor();
+  await status.go('#/topology?namespace=shop');
+  await vertex('shop/edge').and(page.locator('.problem')).waitFor();
+  await status.picture('topology-no-way-out');
+});
+
+test('a name that two ports have offers both', async (t) => {
+  const macs = [await startVM(t, 'twin-a', 'shop/back', '10.2.0.41', ['shop/db']), await startVM(t, 'twin-b', 'shop/front', '10.1.0.41', ['shop/db'])];
+  await replace('port', macs[0], { vmName: 'twin', networkId: 'shop/back', macAddress: macs[0], ipAddress: '10.2.0.41', securityGroups: ['shop/db'] });
+  await replace('port', macs[1], { vmName: 'twin', networkId: 'shop/front', macAddress: macs[1], ipAddress: '10.1.0.41', securityGroups: ['shop/db'] });
+  await status.go('#/port/twin');
+  for (const address of ['10.2.0.41', '10.1.0.41']) await status.sees(address);
+});
+
+test('no view clips text on a phone', async () => {
+  const views = ['', 'search', 'topology?namespace=shop', 'events', 'top', 'router/shop/edge', 'network/shop/front', 'port/web-1', 'node/w1',
+    'loadbalancer/shop/www', 'floating-ip/shop/admin', 'security-group/shop/web', 'trace?from=web-1&to=router:shop/edge'];
+  for (const view of views) {
+    await status.go(`#/${view}`);
+    await pictureOnPhone(`view-${view.split(/[/?]/)[0] || 'overview'}`);
+  }
 });
 
 test('a steady rate is shown as steady, although the counters of rules lag', async () => {
@@ -287,10 +321,10 @@ test('the status page and Swagger UI link to each other, also behind a proxy', a
   const proxied = await StatusPage.open(browser, `${labURL}/servers/${name}`);
   t.after(() => proxied.page.close());
   await proxied.signIn();
-  await link('API', proxied.page.locator('header')).click();
-  await proxied.page.getByRole('link', { name: 'Status page' }).click();
-  await proxied.page.getByLabel('User').waitFor();
-  assert.equal(proxied.page.url(), `${labURL}/servers/${name}/ui/`);
+  const [docs] = await Promise.all([proxied.page.waitForEvent('popup'), link('API', proxied.page.locator('header')).click()]);
+  await docs.getByRole('link', { name: 'Status page' }).click();
+  await docs.getByLabel('User').waitFor();
+  assert.equal(docs.url(), `${labURL}/servers/${name}/ui/`);
   assert.deepEqual(proxied.faults, []);
 });
 

@@ -69,6 +69,26 @@ export class StatusPage {
     assert.ok(await this.page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
   }
 
+  /** Returns the texts that lie outside the window or a box around them, and to which nothing scrolls. */
+  clippedTexts() {
+    return this.page.evaluate(() => {
+      const clipped = [];
+      const walker = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT);
+      for (let text = walker.nextNode(); text; text = walker.nextNode()) {
+        if (!text.data.trim() || !text.parentElement.checkVisibility() || text.parentElement.closest('title, option')) continue;
+        const range = document.createRange();
+        range.selectNode(text);
+        const { right } = range.getBoundingClientRect();
+        let box = text.parentElement;
+        while (box.parentElement && getComputedStyle(box).overflowX === 'visible') box = box.parentElement;
+        const { overflowX, textOverflow } = getComputedStyle(box);
+        const isReachable = ['auto', 'scroll'].includes(overflowX) || textOverflow === 'ellipsis';
+        if (!isReachable && right > Math.min(box.getBoundingClientRect().right, innerWidth) + 1) clipped.push(text.data);
+      }
+      return clipped;
+    });
+  }
+
   /** Waits until every part of the view has loaded. */
   loaded() {
     return this.page.locator('[aria-busy]').first().waitFor({ state: 'detached' });

@@ -23,7 +23,7 @@ type TraceQuery struct {
 
 // CutKind splits a destination such as floating-ip:shop. The kind is empty if it has none.
 func CutKind(destination string) (model.Kind, string) {
-	for _, kind := range []model.Kind{model.KindLoadBalancer, model.KindFloatingIP} {
+	for _, kind := range []model.Kind{model.KindLoadBalancer, model.KindFloatingIP, model.KindRouter} {
 		if name, ok := strings.CutPrefix(destination, string(kind)+":"); ok {
 			return kind, name
 		}
@@ -110,6 +110,27 @@ func (c *Checkup) Sort() {
 	c.Findings = slices.CompactFunc(c.Findings, func(a, b Finding) bool { return reflect.DeepEqual(a, b) })
 }
 
+// Readiness says whether an object works. The conditions Ready and Degraded in Kubernetes say the same.
+type Readiness struct {
+	// Whether it does what it is for, if only in part.
+	Ready bool `json:"ready" validate:"required"`
+	// Whether a part of it does not work.
+	Degraded bool `json:"degraded,omitempty"`
+	// The main reason why it is not ready, or is degraded.
+	Reason string `json:"reason,omitempty" example:"waits for a healthy member"`
+} // @name Readiness
+
+// String returns the state and its reason.
+func (r Readiness) String() string {
+	switch {
+	case !r.Ready:
+		return "not ready: " + r.Reason
+	case r.Degraded:
+		return "degraded: " + r.Reason
+	}
+	return "ready"
+}
+
 // Finding is one cause of trouble, with its effects and its remedy.
 type Finding struct {
 	Severity string `json:"severity" validate:"required" enums:"problem,warning,skipped"`
@@ -127,8 +148,6 @@ type Finding struct {
 	Key string `json:"key,omitempty" example:"w1"`
 	// The other objects that found and affects name.
 	Links []Link `json:"links,omitempty"`
-	// In the description of an object: when a check of the whole site saw it. It is absent if the finding is current.
-	CheckedAt time.Time `json:"checkedAt,omitzero" format:"date-time"`
 } // @name Finding
 
 // SentenceFor says what a finding means for an object that it concerns.

@@ -91,6 +91,8 @@ type Story struct {
 	Spec json.RawMessage `json:"spec,omitempty" swaggertype:"object"`
 	// Where the spec comes from: REST, or an object of Kubernetes.
 	Origin string `json:"origin" validate:"required" example:"REST"`
+	// Whether the object works. It is absent if its rules are not known.
+	Readiness *Readiness `json:"readiness,omitempty"`
 	// The status: what kvnet has chosen or observed, and related objects.
 	Decided []Detail `json:"decided,omitempty"`
 	// The problems and warnings of the check that concern the object, the worst first.

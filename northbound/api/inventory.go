@@ -8,10 +8,11 @@ type ObjectSummary struct {
 	// The key for describe: the name or id; for a port, its MAC.
 	Key string `json:"key" validate:"required" example:"fa:16:3e:00:00:01"`
 	// The display name: the key; for a port, the name of its VM; for a security group, also its name.
-	Name      string   `json:"name" validate:"required" example:"blue/web-1"`
-	Addresses []string `json:"addresses,omitempty" example:"10.1.0.10"`
-	Details   []string `json:"details,omitempty" example:"on worker-1"`
-	// It is absent if nothing is known to be wrong.
+	Name      string    `json:"name" validate:"required" example:"blue/web-1"`
+	Addresses []string  `json:"addresses,omitempty" example:"10.1.0.10"`
+	Details   []string  `json:"details,omitempty" example:"on worker-1"`
+	Readiness Readiness `json:"readiness" validate:"required"`
+	// That of its worst finding. It is absent if nothing is known to be wrong.
 	Severity string `json:"severity,omitempty" enums:"problem,warning"`
 	// What is wrong.
 	Reason string `json:"reason,omitempty"`
@@ -47,6 +48,8 @@ type Vertex struct {
 	External bool `json:"external,omitempty"`
 	// The floating IPs that forward to the object.
 	FloatingIPs []string `json:"floatingIps,omitempty" example:"203.0.113.20"`
+	// Those of them that have a finding, or are not ready.
+	FaultyFloatingIPs []ObjectSummary `json:"faultyFloatingIps,omitempty"`
 	// The nodes that answer for them, if their external network has distributedFloatingIps.
 	Distributions []AddressDistribution `json:"distributions,omitempty"`
 	Omitted       *Omitted              `json:"omitted,omitempty"`

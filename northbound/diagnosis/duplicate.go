@@ -104,7 +104,7 @@ func isOnlyMember(lb *model.LoadBalancer, p *model.Port) bool {
 
 // sharedNodeAddress warns of an address that a node has in common with another, as after a copy of its entry.
 func sharedNodeAddress(db state.Snapshot, n *model.Node) lint.Findings {
-	for other := range db.Nodes() {
+	for _, other := range slices.Concat(slices.Collect(db.NodesByAddress(n.DataIP)), slices.Collect(db.NodesByAddress(n.ManagementIP))) {
 		switch {
 		case other.Hostname == n.Hostname:
 		case other.DataIP == n.DataIP && n.DataIP.IsValid():

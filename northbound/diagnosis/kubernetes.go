@@ -9,6 +9,10 @@ var (
 		Name: "UnreadAnnotation", Severity: lint.Advisory, Field: "metadata.annotations",
 		Summary: "kvnet does not read an annotation, or a part of it.",
 	}
+	MisplacedLabel = &lint.Check{
+		Name: "MisplacedLabel", Severity: lint.Advisory, Field: "metadata.labels",
+		Summary: "A selector names a label that a VirtualMachine has only in its own metadata, and not in its template.",
+	}
 	EmptyValue = &lint.Check{
 		Name: "EmptyValue", Severity: lint.Advisory, Field: "spec",
 		Summary: "A key has no value, so it counts as absent.",
@@ -124,7 +128,7 @@ var (
 )
 
 var kubernetesChecks = lint.Table{
-	UnreadAnnotation, EmptyValue, InvalidValue, LimitExceeded, PoolExhausted, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
+	UnreadAnnotation, MisplacedLabel, EmptyValue, InvalidValue, LimitExceeded, PoolExhausted, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
 	MissingInterface, OmittedRoute, PodRangeOverlap, NeedsRouteExternal6,

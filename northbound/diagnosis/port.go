@@ -49,11 +49,19 @@ func closedPort(db state.Snapshot, p *model.Port) lint.Findings {
 	if len(p.SecurityGroups) > 0 || !db.Policy().Enforced() {
 		return nil
 	}
-	policies, _ := db.FirewallPoliciesOf(p)
-	if slices.ContainsFunc(policies, func(policy *model.FirewallPolicy) bool { return policy.Action == model.FirewallAllow }) {
+	if !IsClosed(db, p) {
 		return lint.Found("the port has no security group, so its %s has only the traffic that firewall policies allow", p.WorkloadKind())
 	}
 	return lint.Found("the port has no security group, so its %s has no traffic but DHCP and ARP", p.WorkloadKind())
+}
+
+// IsClosed reports whether neither a security group nor a firewall policy can allow any traffic of a port.
+func IsClosed(db state.Snapshot, p *model.Port) bool {
+	if len(p.SecurityGroups) > 0 || !db.Policy().Enforced() {
+		return false
+	}
+	policies, _ := db.FirewallPoliciesOf(p)
+	return !slices.ContainsFunc(policies, func(policy *model.FirewallPolicy) bool { return policy.Action == model.FirewallAllow })
 }
 
 // sourceWarnings says where port security does not treat the addresses of a port as they are written.

@@ -27,18 +27,6 @@ func unroutedPrefixes(db state.Snapshot, r *model.Router) lint.Findings {
 	return lint.FromTexts(decide.LintRouteExternal(db.View, r))
 }
 
-// noWayOut says that the host of a router on the node egress does not forward. The router still joins its networks.
-func noWayOut(db state.Snapshot, r *model.Router) lint.Findings {
-	if r.External == nil || !db.Network(r.External.NetworkID).IsNodeEgress() {
-		return nil
-	}
-	gateway := gatewayOf(db, r)
-	if fault := decide.EgressFault(db.View, gateway.Key); !fault.IsZero() {
-		return lint.Found("VMs have no way out through gateway %s: %s", gateway.Key, fault.Cause).CausedBy(gateway, "")
-	}
-	return nil
-}
-
 // unfitGateway warns of a requested gateway that does not get the router.
 func unfitGateway(db state.Snapshot, r *model.Router) lint.Findings {
 	if r.Gateway == "" {
@@ -111,23 +99,4 @@ func unfit(db state.Snapshot, r *model.Router) string {
 		return faults[0].Message
 	}
 	return ""
-}
-
-// disconnectedGateway says that a router's gateway can't be reached.
-// If the last write names another gateway, that is still to be decided.
-func disconnectedGateway(db state.Snapshot, written *model.Router) lint.Findings {
-	r, st := db.Router(written.Name), db.RouterStatus(written.Name)
-	if r == nil || st == nil || r.GatewayWrite != st.GatewayWrite {
-		return nil
-	}
-	n := db.Node(st.Gateway)
-	if n == nil || db.Switch(n.GatewayDPID()) == nil || decide.Heard(db, n) {
-		return nil
-	}
-	remedy := "changes wait until it is back, or until the router's gateway field names another"
-	if r.Origin != (model.Origin{}) { // its object in Kubernetes has no such field
-		remedy = AskAdministrator
-	}
-	return lint.Found("the router is on node %s, which is not connected: its switch is down or unreachable; %s", model.Shown(n.Hostname), remedy).
-		CausedBy(model.RefOf(n), "")
 }

@@ -19,6 +19,7 @@ const (
 	NoUplink             = "NoUplink"
 	NoWayOut             = "NoWayOut"
 	PeeringWaiting       = "PeeringWaiting"
+	WorkerDown           = "WorkerDown"
 )
 
 // Checks has every check.
@@ -74,7 +75,7 @@ var stateChecks = lint.Table{
 		Example: "network/app {dnses: [10.1.0.1]}",
 	},
 	{
-		Name: MTUExceedsUnderlay, Severity: lint.Degraded, Field: "mtu", Run: lint.For(exceedsUnderlay), ForPlain: true,
+		Name: MTUExceedsUnderlay, Severity: lint.Degraded, Field: "mtu", Run: lint.For(exceedsUnderlay), ForPlain: true, OfNode: true,
 		Summary: "The network between the nodes does not carry the MTU.",
 		Example: "network/app {mtu: 9000}",
 	},
@@ -105,10 +106,10 @@ var stateChecks = lint.Table{
 		NotInKubernetes: "no team writes a Node, which gets the event",
 	},
 	{
-		Name: "SharedNodeAddress", Severity: lint.OnWrite, Field: "dataIp", Run: lint.For(sharedNodeAddress),
+		Name: "SharedNodeAddress", Severity: lint.Blocking, Field: "dataIp", Run: lint.For(sharedNodeAddress),
 		Summary:         "Two nodes have one address.",
 		Example:         "node/w2 {integrationBridge: null}",
-		NotInKubernetes: lint.NoWriter,
+		NotInKubernetes: "no team writes a Node, which gets the event",
 	},
 
 	// Security groups
@@ -288,13 +289,13 @@ var stateChecks = lint.Table{
 		Example: "router/edge {routeExternal6: true}",
 	},
 	{
-		Name: NoWayOut, Severity: lint.Degraded, Field: "external", Run: lint.For(noWayOut),
-		Summary: "The node of a router does not forward its traffic to the outside.",
+		Name: NoWayOut, Severity: lint.Degraded, Field: "external", Run: noWayOut, OfNode: true,
+		Summary: "The node of a router, floating IP or load balancer does not reach the outside, or one of its networks.",
 		Example: "network/out {physicalNetwork: kvnet-egress}; router/edge {description: edited}",
 	},
 	{
-		Name: "GatewayDisconnected", Severity: lint.Degraded, Field: "gateway", Run: lint.For(disconnectedGateway),
-		Summary: "A router's gateway is not connected.",
+		Name: "GatewayDisconnected", Severity: lint.Degraded, Field: "gateway", Run: disconnectedGateway,
+		Summary: "The gateway of a router, floating IP or load balancer is not connected.",
 		Example: "router/edge {description: edited}",
 	},
 	{
@@ -367,6 +368,12 @@ var stateChecks = lint.Table{
 	},
 
 	// Several kinds
+	{
+		Name: WorkerDown, Severity: lint.Degraded, Field: "deviceId", Run: workerDown, OfNode: true, ForPlain: true,
+		Summary:         "The node of a port, of a floating IP's VM or of a member has lost its switch, or its uplink to the VM's network.",
+		Example:         "port/web {vmName: www}",
+		NotInKubernetes: "a VM gets the warning UnfitNode",
+	},
 	{
 		Name: "AddressInUse", Severity: lint.Degraded, Field: "ipAddress", Run: lint.Join(addressConflicts, ipv6Conflict),
 		Summary:         "An older object or a node has the address.",

@@ -80,7 +80,7 @@ func ingressConflict(in source.Input, o *source.Object, ports []*model.Port) str
 		namespace = n.Labels
 	}
 	var proxy, optOut string
-	switch pod := o.VM.Labels.Pod; {
+	switch pod := o.VM.Labels.OfPod(); {
 	case istio.HasSidecar(pod, namespace):
 		proxy = "Istio's sidecar"
 		optOut = "label " + istio.InjectLabel + `: "false"`

@@ -47,6 +47,14 @@ func awaitsVM(in source.Input, p *model.Port) bool {
 	return o != nil && o.Err == nil && o.VM != nil && in.Listed(source.Instances) && o.VM.Phase != source.PhaseRunning
 }
 
+// StoppedVM is that of readiness.Site.
+func (w *Watcher) StoppedVM(p *model.Port) *model.Problem {
+	if a := w.now.Load(); a != nil && a.session != nil {
+		return stoppedVM(a.session.inputs.Latest(), p)
+	}
+	return nil
+}
+
 // Ignores reports whether the origin of a stored object names an advisory check in kvnet.io/ignore-warnings.
 func (w *Watcher) Ignores(origin model.Origin, check string) bool {
 	a := w.now.Load()

@@ -56,7 +56,7 @@ type reporter struct {
 	patience time.Duration
 	gate     *restoreGate
 
-	problems  func() []*model.Problem
+	problems  func() waitsByObject
 	refusalOf func(state.View, *source.Object) string
 	outcomeOf func(*team.Object) *outcome
 
@@ -119,9 +119,7 @@ func (r *reporter) round() {
 	waits := waitsByObject{}
 	// Without an object that has a status, nobody pays for the list.
 	if r.problems != nil && slices.ContainsFunc(source.Kinds, func(k *source.Kind) bool { return k.Reports && r.objects.Snapshot().Len(k) > 0 }) {
-		for _, p := range r.problems() {
-			waits[p.Object] = append(waits[p.Object], p)
-		}
+		waits = r.problems()
 	}
 	before := *r.waits.Swap(&waits)
 	for _, either := range []waitsByObject{before, waits} {

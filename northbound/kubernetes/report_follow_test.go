@@ -34,7 +34,7 @@ func newStatusLab(t *testing.T) *statusLab {
 	l := &statusLab{teamLab: newTeamLab(t), shown: map[types.UID]string{}}
 	l.whole = true
 	l.journal.patience = time.Hour
-	l.reporter.problems = func() []*model.Problem { return l.problems }
+	l.reporter.problems = func() waitsByObject { return byObject(l.problems) }
 	l.stored, _ = l.db.Subscribe()
 	t.Cleanup(l.stored.Close)
 	l.decided = l.db.Snapshot().Fork()
@@ -186,4 +186,12 @@ func TestAnObjectThatIsDeletedWhileInvalidLeavesNothingStored(t *testing.T) {
 	wantEqual(t, "while invalid", l.db.Snapshot().Keys(model.KindRouter), "[a]")
 	l.delete(source.Routers, "a")
 	wantEqual(t, "afterwards", l.db.Snapshot().Keys(model.KindRouter), "[]")
+}
+
+func byObject(problems []*model.Problem) waitsByObject {
+	out := waitsByObject{}
+	for _, p := range problems {
+		out[p.Object] = append(out[p.Object], p)
+	}
+	return out
 }

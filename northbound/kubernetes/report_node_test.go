@@ -49,7 +49,7 @@ func TestAFailoverShowsInTheNodesEventAndTheRoutersCondition(t *testing.T) {
 	if failed, other := failovers(db.Snapshot(), "gw1"), failovers(db.Snapshot(), "gw2"); failed != "; its routers moved to gw2" || other != "" {
 		t.Errorf("the events end with %q and %q", failed, other)
 	}
-	if reason, message := condition(readiness.Of(db.Snapshot(), r, nil)); reason != reasonReady || message != "gateway gw1 has failed; the router moved to gw2" {
+	if reason, message := condition(readiness.Site{DB: db.Snapshot()}.Of(r)); reason != reasonReady || message != "gateway gw1 has failed; the router moved to gw2" {
 		t.Errorf("the condition is %s: %s", reason, message)
 	}
 }

@@ -30,7 +30,8 @@ const (
 
 // statusOf is what the status of an object has to say in the place of the present one. refusal is why the object can't have what
 // it wants; empty: it can. ok is false as long as nobody knows.
-func statusOf(db state.Snapshot, o *source.Object, warnings warning.List, refusal string, waits []*model.Problem) (next source.Status, ok bool) {
+func statusOf(site readiness.Site, o *source.Object, warnings warning.List, refusal string) (next source.Status, ok bool) {
+	db := site.DB
 	next = o.Status
 	next.ObservedGeneration = o.Generation
 	next.SpecWithBlanks = o.SpecWithBlanks
@@ -44,7 +45,7 @@ func statusOf(db state.Snapshot, o *source.Object, warnings warning.List, refusa
 		case !isStoredFor(o, stored):
 			return next, false
 		default:
-			c.Reason, c.Message = condition(readiness.WithFindings(db, stored, waits, warnings.Findings()))
+			c.Reason, c.Message = condition(site.WithFindings(stored, warnings.Findings()))
 		}
 		if c.Reason == reasonReady {
 			c.Status = metav1.ConditionTrue
@@ -76,7 +77,7 @@ func readyRule(db state.Snapshot, group model.Object, o *source.Object, warnings
 		case r.Origin.UID != string(o.UID):
 			return reasonNoEffect, fmt.Sprintf("security group %s has another rule with the id %s", group.Key(), model.Shown(r.ID))
 		default:
-			return condition(readiness.WithFindings(db, groupOfOne(o), nil, warnings.Findings()))
+			return condition(readiness.Site{DB: db}.WithFindings(groupOfOne(o), warnings.Findings()))
 		}
 	}
 	return reasonWaiting, fmt.Sprintf("waits to be added to security group %s", group.Key())
@@ -123,18 +124,23 @@ type statusInput struct {
 	warnings warning.List
 }
 
-type waitsByObject map[model.Ref][]*model.Problem
+type waitsByObject = map[model.Ref][]*model.Problem
+
+// site adds what only Kubernetes knows to the store.
+func (in statusInput) site() readiness.Site {
+	waits := func(ref model.Ref) []*model.Problem {
+		in.DB.ReadInput(ref)
+		return slices.Concat(deletedRouter(in.Input, ref), in.waits[ref])
+	}
+	return readiness.Site{DB: in.DB, Waits: waits, StoppedVM: func(p *model.Port) *model.Problem { return stoppedVM(in.Input, p) }}
+}
 
 // statusPatch returns a merge patch for the status of an object, or nil, and its Ready condition, or nil.
 func statusPatch(o *source.Object, in statusInput) (patch any, ready *metav1.Condition) {
 	if o.Kind.IsOptional() {
 		return teamStatus(o, in)
 	}
-	var waits []*model.Problem
-	if o.Wanted != nil {
-		waits = slices.Concat(deletedDependencies(in.Input, o), in.waits[model.Ref{Kind: o.Kind.Makes, Key: o.Wanted.Key()}])
-	}
-	s, ok := statusOf(in.DB, o, slices.Concat(in.warnings, o.Warnings), in.refusal, waits)
+	s, ok := statusOf(in.site(), o, slices.Concat(in.warnings, o.Warnings), in.refusal)
 	if !ok {
 		return nil, nil
 	}

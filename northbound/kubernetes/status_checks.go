@@ -12,6 +12,8 @@ import (
 	"kvnet/model/defaults"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/readiness"
+	"kvnet/northbound/kubernetes/internal/firewall"
 	"kvnet/northbound/kubernetes/internal/source"
 	"kvnet/northbound/kubernetes/internal/team"
 	"kvnet/northbound/kubernetes/internal/warning"
@@ -84,8 +86,16 @@ func teamWarnings(o *source.Object, in statusInput) warning.List {
 
 func vmWarnings(in source.Input, vm *source.Object) (out warning.List) {
 	ports := in.PortsOf(vm)
-	if joined := in.VM(vm.Path()); len(ports) > 0 && joined != nil && joined.VM != nil && diagnosis.SwitchDown(in.DB.View, joined.VM.Node) {
-		out.Add(diagnosis.UnfitNode, "the switch of node %s is down or unreachable, so the %s may have no traffic: %s", joined.VM.Node, ports[0].WorkloadKind(), diagnosis.AskAdministrator)
+	if joined := in.VM(vm.Path()); len(ports) > 0 && joined != nil && joined.VM != nil {
+		for _, p := range ports {
+			if why := diagnosis.WhyWorkerIsDown(in.DB, in.DB.Node(joined.VM.Node), p.NetworkID); why != "" {
+				out.Add(diagnosis.UnfitNode, "%s, so the %s may have no traffic: %s", why, p.WorkloadKind(), diagnosis.AskAdministrator)
+				break
+			}
+		}
+	}
+	if len(ports) > 0 {
+		out = append(out, misplacedLabels(in, in.VM(vm.Path()))...)
 	}
 	for _, p := range ports {
 		for _, f := range vmChecks.Run(in.DB, p, lint.Advisory).Renamed(func(path string) string { return vmFieldName(vm.VM, p, path) }) {
@@ -95,6 +105,27 @@ func vmWarnings(in source.Input, vm *source.Object) (out warning.List) {
 			default:
 				out.Add(f.Check, "interface %q: %s", p.Origin.Part, f)
 			}
+		}
+	}
+	return out
+}
+
+// misplacedLabels names the labels in a VirtualMachine's own metadata that would change what selects it. vm may be nil.
+func misplacedLabels(in source.Input, vm *source.Object) (out warning.List) {
+	if vm == nil || vm.VM == nil {
+		return nil
+	}
+	keys, with := vm.VM.MisplacedLabels()
+	if len(keys) == 0 {
+		return nil
+	}
+	selectors := firewall.SelectorsBetween(in, vm, with)
+	for _, o := range in.TeamSelectors(vm.Namespace, vm.VM.Labels, with) {
+		selectors = append(selectors, o.Spec.VMSelector())
+	}
+	for _, key := range keys {
+		if slices.ContainsFunc(selectors, func(s team.Selector) bool { return slices.Contains(s.Keys(), key) }) {
+			out.Add(diagnosis.MisplacedLabel, "a selector names the label %s, which is not read in the VirtualMachine's own metadata: move it to spec.template.metadata.labels", key)
 		}
 	}
 	return out
@@ -133,7 +164,7 @@ const conditionDegraded = "Degraded"
 
 func setDegraded(conditions *[]metav1.Condition, o *source.Object, warnings warning.List) {
 	c := metav1.Condition{Type: conditionDegraded, Status: metav1.ConditionFalse, ObservedGeneration: o.Generation, Reason: "None"}
-	faults := slices.DeleteFunc(slices.Clone(warnings), func(w warning.Warning) bool { return w.Check.Severity != lint.Degraded })
+	faults := slices.DeleteFunc(slices.Clone(warnings), func(w warning.Warning) bool { return !readiness.Degrades(w.Check) })
 	if len(faults) > 0 {
 		c.Status, c.Reason, c.Message = metav1.ConditionTrue, faults[0].Check.Name, source.JoinFirst(dedup.List(faults.Texts()))
 	}

@@ -123,18 +123,11 @@ func teamCondition(ref team.Ref, in statusInput, warnings []*model.Problem) (rea
 		if o == nil || model.OriginOf(o).UID != string(last.uid) {
 			return "", ""
 		}
-		in.DB.ReadInput(model.RefOf(o))
-		waits := in.waits[model.RefOf(o)]
-		if f, ok := o.(*model.FloatingIP); ok {
-			if cause := unreachableVM(in.Input, f); cause != nil { // the port's worker follows from it
-				waits = slices.Concat(cause, slices.DeleteFunc(slices.Clone(waits), func(p *model.Problem) bool { return p.Code == model.CodeNoWorker }))
-			}
-		}
 		findings := in.warnings.Findings()
 		if isDefaultGroup(ref, key) {
 			findings = diagnosis.Findings(in.DB, o, lint.Blocking)
 		}
-		r := readiness.WithFindings(in.DB, o, waits, findings)
+		r := in.site().WithFindings(o, findings)
 		// A network works without its default groups, as it does with --security-groups=false.
 		if !r.Ready() && !isDefaultGroup(ref, key) {
 			r.Notes = append(r.Notes, conflicts...)

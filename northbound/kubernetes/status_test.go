@@ -32,8 +32,10 @@ func TestObjectsSayHowTheyFare(t *testing.T) {
 		{Code: model.CodeWaiting, Object: model.Ref{Kind: model.KindRouter, Key: "a"}, Message: "a gateway"},
 		{Code: model.CodeWaiting, Object: model.Ref{Kind: model.KindLoadBalancer, Key: "web"}, Part: "10.10.0.31", Message: "its worker"},
 	})
-	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), Problems: func() []*model.Problem { return *problems.Load() }})
+	watchingWith(t, Config{Kubeconfig: s.kubeconfig(), Problems: func() waitsByObject { return byObject(*problems.Load()) }})
 	s.apply(file(t, "networks.yaml"))
+	s.apply("kind: SecurityGroup\nmetadata: {name: sg-web}\nspec: {id: sg-web, name: sg-web}")
+	s.apply("kind: SecurityGroupRule\nmetadata: {name: web}\nspec: {id: web, securityGroupId: sg-web, direction: ingress}")
 	s.apply(file(t, "vm.yaml"))
 	s.apply(strings.NewReplacer("vm1", "vm2", ":31", ":32", ".31", ".32").Replace(file(t, "vm.yaml")))
 	s.apply(strings.Replace(router1("a"), "mac:", "internal: [tenant-a], mac:", 1))
@@ -74,7 +76,7 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 	if err := db.Replace(1, []model.Object{r, &model.RouterStatus{Name: "a", Life: 1, Gateway: "gw2"}}); err != nil {
 		t.Fatal(err)
 	}
-	next, ok := statusOf(db.Snapshot(), o, nil, "", nil)
+	next, ok := statusOf(readiness.Site{DB: db.Snapshot()}, o, nil, "")
 	if !ok || next.Gateway != "gw2" || next.PeerMAC != "" || len(next.Conditions) != 3 || next.Conditions[1].ObservedGeneration != 3 {
 		t.Errorf("%+v", next)
 	}
@@ -83,10 +85,10 @@ func TestTheStatusOfARouterTellsWhatWasDecided(t *testing.T) {
 	}
 	// A client of REST has the router now.
 	r.Origin = model.Origin{}
-	if _, ok := statusOf(db.Snapshot(), o, nil, "", nil); ok {
+	if _, ok := statusOf(readiness.Site{DB: db.Snapshot()}, o, nil, ""); ok {
 		t.Error("something is said about the router of somebody else")
 	}
-	if next, _ := statusOf(db.Snapshot(), o, nil, source.ErrByREST.Error(), nil); !strings.Contains(next.Conditions[1].Message, "written by REST") {
+	if next, _ := statusOf(readiness.Site{DB: db.Snapshot()}, o, nil, source.ErrByREST.Error()); !strings.Contains(next.Conditions[1].Message, "written by REST") {
 		t.Errorf("%+v", next)
 	}
 }
@@ -103,11 +105,11 @@ func TestWhatWorksIsNotSaidToHaveNoEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	for f, want := range map[*model.FloatingIP]string{older: reasonReady, newer: reasonNoEffect} {
-		if reason, message := condition(readiness.Of(db.Snapshot(), f, nil)); reason != want {
+		if reason, message := condition(readiness.Site{DB: db.Snapshot()}.Of(f)); reason != want {
 			t.Errorf("floating IP %s: %s %s, want %s", f.ID, reason, message, want)
 		}
 	}
-	if _, message := condition(readiness.Of(db.Snapshot(), r, nil)); strings.Contains(message, "gateway gone") {
+	if _, message := condition(readiness.Site{DB: db.Snapshot()}.Of(r)); strings.Contains(message, "gateway gone") {
 		t.Errorf("a router that has left the gateway that it named says %q", message)
 	}
 }

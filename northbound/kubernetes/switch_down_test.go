@@ -37,3 +37,25 @@ func TestATeamLearnsThatASwitchIsDown(t *testing.T) {
 		t.Errorf("a Router has no such field:\n%s", l.told())
 	}
 }
+
+func TestATeamLearnsThatItsRouterHasNoWayOut(t *testing.T) {
+	l := newRestoreLab(t)
+	l.apply("", file(t, "nodes.yaml"))
+	vm := guest{name: "vm", network: "app"}
+	l.apply("blue", teamYAML(team.KindNetwork, "app", "{cidr: 10.10.0.0/24}"), teamYAML(team.KindRouter, "edge", "{networks: [app], external: outside}"),
+		vm.machine(), vm.instance(runningOn("w1", macOf(1))), teamYAML(team.KindFloatingIP, "vm", "{vm: vm}"))
+	r := l.db.Snapshot().Router("blue/edge")
+	l.storeDecision(&model.RouterStatus{Name: r.Name, Life: r.Created, Gateway: "gw1", PeerIP: r.Peer.IP, PeerMAC: upstreamMAC, PeerWrite: r.Peer.Write})
+	for _, isCut := range []bool{false, true, false} {
+		hop := model.NextHop{NetworkID: r.External.NetworkID, IP: r.Peer.IP, Reachable: []string{"gw1"}}
+		if isCut {
+			hop.Reachable, hop.Unreachable = nil, hop.Reachable
+		}
+		l.db.NextHopObserved(hop)
+		l.drain()
+		router, floating := l.status(team.KindRouter, "blue/edge"), l.status(team.KindFloatingIP, "blue/vm")
+		if !strings.Contains(router, `"reason":"Ready"`) || strings.Contains(router, "[NoWayOut]") != isCut || strings.Contains(floating, `"reason":"Ready"`) == isCut {
+			t.Errorf("cut off: %t\nthe Router: %s\nthe FloatingIP: %s", isCut, router, floating)
+		}
+	}
+}

@@ -79,7 +79,7 @@ type Config struct {
 	// Diagnoser traces and checks; nil: there are no such calls.
 	Diagnoser Diagnoser
 	// CheckSources adds what only the leader knows to a state, for the findings of objects; nil: it adds nothing.
-	CheckSources func(state.Snapshot) check.Sources
+	CheckSources func(context.Context, state.Snapshot) check.Sources
 	// Traffic reads counters; nil: there are no such routes and metrics.
 	Traffic TrafficReader
 	// Session returns nil for a switch that is not connected. Without it, a plain network is described without its MACs.

@@ -35,7 +35,7 @@ func (s *Server) diagnoseRoutes() []route {
 		{method: http.MethodGet, path: ownPath + "/describe/:kind/:key", output: true, by: leaderOnly, readsRules: true, handle: s.story},
 		{method: http.MethodGet, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, readsRules: true, handle: s.trace},
 		{method: http.MethodPost, path: ownPath + "/trace", output: true, by: leaderOnly, costly: true, readsRules: true, handle: s.traceLive},
-		{method: http.MethodGet, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, readsRules: true, handle: s.check},
+		{method: http.MethodGet, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, readsRules: true, handle: s.check},
 		{method: http.MethodPost, path: ownPath + "/check", output: true, stateless: true, by: leaderOnly, costly: true, readsRules: true, handle: s.checkLive},
 		{method: http.MethodPost, path: ownPath + "/internals", output: true, stateless: true, by: leaderIfAsked, handle: s.internals},
 	}
@@ -54,7 +54,13 @@ func (s *Server) diagnoseRoutes() []route {
 // @x-added     true
 // @x-rules     true
 // @Router      /kvnet/v1/check [get]
-func (s *Server) check(c *gin.Context) error { return s.answerCheck(c, false) }
+func (s *Server) check(c *gin.Context) error {
+	hosts, err := asked(c, "hosts")
+	if err != nil {
+		return err
+	}
+	return answerShared(s, c, s.costly, func(ctx context.Context) (api.Checkup, error) { return s.checkup(ctx, false, hosts), nil })
+}
 
 // checkLive is what `kvnet check` calls.
 //
@@ -69,15 +75,17 @@ func (s *Server) check(c *gin.Context) error { return s.answerCheck(c, false) }
 // @x-added     true
 // @x-rules     true
 // @Router      /kvnet/v1/check [post]
-func (s *Server) checkLive(c *gin.Context) error { return s.answerCheck(c, true) }
-
-func (s *Server) answerCheck(c *gin.Context, probe bool) error {
+func (s *Server) checkLive(c *gin.Context) error {
 	hosts, err := asked(c, "hosts")
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), diagnoseTimeout)
 	defer cancel()
+	return s.answer(c, http.StatusOK, s.checkup(ctx, true, hosts))
+}
+
+func (s *Server) checkup(ctx context.Context, probe, hosts bool) api.Checkup {
 	out := api.Checkup{Findings: append([]api.Finding{}, s.diagnoser.Check(ctx, probe, hosts)...)}
 	db := s.db.Snapshot()
 	for n := range db.Nodes() {
@@ -90,7 +98,7 @@ func (s *Server) answerCheck(c *gin.Context, probe bool) error {
 	}
 	out.Time = time.Now()
 	out.Sort()
-	return s.answer(c, http.StatusOK, out)
+	return out
 }
 
 // internals is a POST so that only admins get it: the log names accounts and their addresses.

@@ -17,7 +17,7 @@ import (
 
 func (s *Server) dryRunRoutes() []route {
 	return []route{
-		{method: http.MethodPost, path: ownPath + "/dry-run", input: true, bulk: true, output: true, costly: true, handle: s.dryRun},
+		{method: http.MethodPost, path: ownPath + "/dry-run", input: true, bulk: true, output: true, stages: true, handle: s.dryRun},
 	}
 }
 

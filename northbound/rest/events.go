@@ -133,7 +133,7 @@ const maxPastEvents = 1000
 // @Param       kind    query string  false "only events about this kind" Enums(router,network,port,floating-ip,security-group,loadbalancer,node,firewall-policy,api-config)
 // @Param       namespace query string false "only events about the objects of this namespace, and about floating IPs that had none"
 // @Param       offset  query integer false "the number of latest events to skip" minimum(0) maximum(1073741824)
-// @Param       limit   query integer false "the size of the page" minimum(0) maximum(1000) default(1000)
+// @Param       limit   query integer false "the size of the page" minimum(0) maximum(1000) default(1000) extensions(x-example=20)
 // @Param       objects query bool    false "false leaves out old and new, the whole objects" default(true)
 // @Success     200 {object} object{events=[]api.PastEvent} "the events"
 // @Failure     400

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 
@@ -38,7 +39,7 @@ func (s *Server) inventoryRoutes() []route {
 // @x-added true
 // @Router  /kvnet/v1/inventory [get]
 func (s *Server) inventory(c *gin.Context) error {
-	return s.answer(c, http.StatusOK, inventory.Count(s.db.Snapshot()))
+	return answerShared(s, c, nil, func(context.Context) (api.Inventory, error) { return inventory.Count(s.db.Snapshot()), nil })
 }
 
 // search finds objects of all kinds.
@@ -70,7 +71,7 @@ func (s *Server) search(c *gin.Context) (err error) {
 	if q.Limit, err = queryCount(c, "limit", defaultSearchLimit, maxSearchLimit); err != nil {
 		return err
 	}
-	return s.answer(c, http.StatusOK, inventory.Search(s.site(), q))
+	return answerShared(s, c, nil, func(ctx context.Context) (api.SearchResult, error) { return inventory.Search(s.site(ctx), q), nil })
 }
 
 // topology returns the graph that the status page draws.
@@ -102,24 +103,26 @@ func (s *Server) topology(c *gin.Context) error {
 	default:
 		return badRequest("router, network and namespace cannot be used together")
 	}
-	graph := inventory.Topology(s.site(), scope)
-	if len(graph.Vertices) == 0 {
-		return refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(name))
-	}
-	return s.answer(c, http.StatusOK, graph)
+	return answerShared(s, c, nil, func(ctx context.Context) (api.Topology, error) {
+		graph := inventory.Topology(s.site(ctx), scope)
+		if len(graph.Vertices) == 0 {
+			return graph, refuse(http.StatusNotFound, "there is no %s %q", kind, model.Shown(name))
+		}
+		return graph, nil
+	})
 }
 
 // site returns the current state with the findings of its objects.
-func (s *Server) site() inventory.Site {
+func (s *Server) site(ctx context.Context) inventory.Site {
 	db := s.db.Snapshot()
-	return inventory.Site{Snapshot: db, Findings: check.Objects(s.checkSources(db))}
+	return inventory.Site{Snapshot: db, StateOf: check.Objects(s.checkSources(ctx, db))}
 }
 
-func (s *Server) checkSources(db state.Snapshot) check.Sources {
+func (s *Server) checkSources(ctx context.Context, db state.Snapshot) check.Sources {
 	if s.leaderSources == nil {
 		return check.Sources{DB: db}
 	}
-	return s.leaderSources(db)
+	return s.leaderSources(ctx, db)
 }
 
 func queryScope(c *gin.Context) api.Scope {

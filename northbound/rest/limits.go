@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"time"
@@ -54,9 +55,16 @@ func bodyTooLong(limit int64) *apiError {
 // turn waits for a place among the requests that are worked on. Reads and writes
 // have places of their own, so that a store that doesn't answer stops no read.
 func (s *Server) turn(c *gin.Context, places chan struct{}) error {
+	err := s.takePlace(c.Request.Context(), places)
+	if err == nil {
+		callOf(c).places = places
+	}
+	return err
+}
+
+func (s *Server) takePlace(ctx context.Context, places chan struct{}) error {
 	select {
 	case places <- struct{}{}:
-		callOf(c).places = places
 		return nil
 	default:
 	}
@@ -64,10 +72,9 @@ func (s *Server) turn(c *gin.Context, places chan struct{}) error {
 	defer t.Stop()
 	select {
 	case places <- struct{}{}:
-		callOf(c).places = places
 		return nil
 	case <-t.C:
-	case <-c.Request.Context().Done():
+	case <-ctx.Done():
 	}
 	s.metrics.refused.WithLabelValues("concurrent").Inc()
 	return &apiError{code: http.StatusServiceUnavailable, retryAfter: 1, message: "too many concurrent requests"}

@@ -259,3 +259,12 @@ func TestHeadersAreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestADryRunPassesWhileViewsOfTheWholeSiteRun(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, func(c *Config) { c.Limits.Wait = time.Millisecond })
+	for range cap(l.server.costly) {
+		l.server.costly <- struct{}{}
+	}
+	l.must(200, "POST", "/kvnet/v1/dry-run", `{"requests":[{"method":"POST","path":"`+networksPath+`","body":`+networkBody("1")+`}]}`)
+}

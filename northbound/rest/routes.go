@@ -42,8 +42,10 @@ type route struct {
 	long bool
 	// changes: a GET that changes something, so it is checked and audited like a write.
 	changes bool
-	// costly: the call may read all rules of switches or copy the store, so few run at a time.
+	// costly: the call may read all rules of switches, so few run at a time.
 	costly bool
+	// stages: the call copies the store, so few run at a time, however many costly ones do.
+	stages bool
 	// readsRules: the response depends on the leader's desired rules, which lag behind the store.
 	readsRules bool
 	by         answerer
@@ -197,9 +199,12 @@ func (s *Server) pass(c *gin.Context, r *route) error {
 	}
 	if !r.long {
 		places := s.readers
-		if r.costly {
+		switch {
+		case r.costly:
 			places = s.costly
-		} else if r.needsAdmin() {
+		case r.stages:
+			places = s.staging
+		case r.needsAdmin():
 			places = s.writers
 		}
 		if err := s.turn(c, places); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/gin-gonic/gin"
 	"golang.org/x/sync/singleflight"
 
+	"kvnet/internal/coalesce"
 	"kvnet/model"
 	"kvnet/model/connlog"
 	"kvnet/model/defaults"
@@ -45,7 +46,7 @@ type Server struct {
 	members        Members
 	keeper         Cluster
 	diagnoser      Diagnoser
-	leaderSources  func(state.Snapshot) check.Sources
+	leaderSources  func(context.Context, state.Snapshot) check.Sources
 	traffic        TrafficReader
 	session        func(model.DPID) *openflow.Session
 	connections    *connlog.Recent
@@ -64,6 +65,9 @@ type Server struct {
 	readers, writers chan struct{}
 	// costly are those of requests that read all rules of switches.
 	costly chan struct{}
+	// staging are those of dry runs and transactions, which copy the store.
+	staging chan struct{}
+	shared  coalesce.Group[string, []byte]
 	// streams limits the open streams of events.
 	streams chan struct{}
 	// captures limits the running captures. They end once stopping is set.
@@ -128,6 +132,7 @@ func New(c Config) (*Server, error) {
 		capturer:       c.Capturer,
 		captures:       make(chan struct{}, maxCaptures),
 		costly:         make(chan struct{}, maxCostly),
+		staging:        make(chan struct{}, maxCostly),
 		feed:           events.NewFeed(c.DB, func([]model.Change) {}, c.Limits.Events, m.events, c.Logger),
 		streams:        make(chan struct{}, c.Limits.Events.Streams),
 		lists:          &listCache{limit: maxCachedLists},

@@ -57,7 +57,7 @@ func (s *Server) story(c *gin.Context) error {
 		return err
 	}
 	rules, rulesErr := s.diagnoser.RulesOf(kind, key)
-	out, err := describe.Object(db, o, view.Object(db, o), text, rules, check.Object(s.checkSources(db), o))
+	out, err := describe.Object(db, o, view.Object(db, o), text, rules, check.Object(s.checkSources(c.Request.Context(), db), o))
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (s *Server) story(c *gin.Context) error {
 		return err
 	}
 	if rulesErr != nil {
-		out.RulesError = rulesErr.Error()
+		out.Readiness, out.RulesError = nil, rulesErr.Error()
 		out.Warnings = append(out.Warnings, api.RulesUnknown+out.RulesError)
 	}
 	return s.answer(c, http.StatusOK, out)

@@ -20,7 +20,7 @@ import (
 // @Tags        diagnosis
 // @Produce     json
 // @Param       from query string true "the name of a VM, the MAC of a port, an IP address, the word outside, or the word cluster for the client of an ordinary Service" extensions(x-example=app1)
-// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP, in that order; loadbalancer:NAME and floating-ip:NAME name one kind" extensions(x-example=203.0.113.5)
+// @Param       to   query string true "an IP address, or the name of a VM, a load balancer, a floating IP or a router, in that order; loadbalancer:NAME, floating-ip:NAME and router:NAME name one kind" extensions(x-example=203.0.113.5)
 // @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
 // @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)
@@ -40,7 +40,7 @@ func (s *Server) trace(c *gin.Context) error { return s.answerTrace(c, false) }
 // @Tags        diagnosis
 // @Produce     json
 // @Param       from query string true "the name of a VM, the MAC of a port, an IP address, the word outside, or the word cluster for the client of an ordinary Service" extensions(x-example=app1)
-// @Param       to   query string true "an IP address, or the name of a VM, a load balancer or a floating IP, in that order; loadbalancer:NAME and floating-ip:NAME name one kind" extensions(x-example=203.0.113.5)
+// @Param       to   query string true "an IP address, or the name of a VM, a load balancer, a floating IP or a router, in that order; loadbalancer:NAME, floating-ip:NAME and router:NAME name one kind" extensions(x-example=203.0.113.5)
 // @Param       tcp  query integer false "the TCP destination port; without tcp and udp the packet is a ping" minimum(1) maximum(65535)
 // @Param       udp  query integer false "the UDP destination port" minimum(1) maximum(65535)
 // @Param       sourcePort query integer false "the source port" minimum(1) maximum(65535)

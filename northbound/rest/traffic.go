@@ -21,7 +21,7 @@ func (s *Server) trafficRoutes() []route {
 		return nil
 	}
 	return []route{
-		{method: http.MethodGet, path: ownPath + "/traffic/:kind", output: true, by: leaderOnly, costly: true, handle: s.listTraffic},
+		{method: http.MethodGet, path: ownPath + "/traffic/:kind", output: true, by: leaderOnly, handle: s.listTraffic},
 		{method: http.MethodGet, path: ownPath + "/traffic/:kind/:key", output: true, by: leaderOnly, handle: s.getTraffic},
 	}
 }
@@ -46,11 +46,10 @@ func (s *Server) listTraffic(c *gin.Context) error {
 	if err != nil {
 		return err
 	}
-	items, err := s.readTraffic(c, selectionOf(c, s.db.Snapshot()).objects(kind)...)
-	if err != nil {
-		return err
-	}
-	return s.answer(c, http.StatusOK, api.TrafficList{Items: items})
+	return answerShared(s, c, s.costly, func(ctx context.Context) (api.TrafficList, error) {
+		items, err := s.readTraffic(ctx, selectionOf(c, s.db.Snapshot()).objects(kind)...)
+		return api.TrafficList{Items: items}, err
+	})
 }
 
 // getTraffic is what `kvnet describe` and the status page call.
@@ -83,7 +82,7 @@ func (s *Server) getTraffic(c *gin.Context) error {
 	if o == nil {
 		return refuse(http.StatusNotFound, "%s %q not found", kind, model.Shown(key))
 	}
-	items, err := s.readTraffic(c, o)
+	items, err := s.readTraffic(c.Request.Context(), o)
 	if err != nil {
 		return err
 	}
@@ -115,8 +114,8 @@ func trafficKind(c *gin.Context) (model.Kind, error) {
 	return kind, nil
 }
 
-func (s *Server) readTraffic(c *gin.Context, objects ...model.Object) ([]api.Traffic, error) {
-	items, err := s.traffic(c.Request.Context(), objects)
+func (s *Server) readTraffic(ctx context.Context, objects ...model.Object) ([]api.Traffic, error) {
+	items, err := s.traffic(ctx, objects)
 	if err != nil {
 		return nil, unavailable("the counters cannot be read until a leader is ready", err)
 	}

@@ -15,7 +15,7 @@ import (
 
 func (s *Server) transactionRoutes() []route {
 	return []route{
-		{method: http.MethodPost, path: ownPath + "/transaction", input: true, output: true, costly: true, handle: s.transaction},
+		{method: http.MethodPost, path: ownPath + "/transaction", input: true, output: true, stages: true, handle: s.transaction},
 	}
 }
 

@@ -47,6 +47,8 @@ type Filter struct {
 	Owner  flow.Owner
 	// Picks reports whether an owner is meant. It must not block.
 	Picks func(flow.Owner) bool
+	// Keeps reports whether the problem of a picked owner is meant. It must not block.
+	Keeps func(*model.Problem) bool
 	// Failed leaves out rules that are installed or pending.
 	Failed bool
 	// WithoutRemovals leaves out owners that wait for a lost switch only to remove rules from it.
@@ -54,6 +56,8 @@ type Filter struct {
 }
 
 func (f Filter) state(s RuleState) bool { return !f.Failed || s == StateRefused || s == StateConflict }
+
+func (f Filter) keeps(p *model.Problem) bool { return f.Keeps == nil || f.Keeps(p) }
 
 func (f Filter) owner(o flow.Owner) bool {
 	if f.Picks != nil && !f.Picks(o) {
@@ -151,7 +155,7 @@ func (e *Engine) Problems(f Filter) []OwnerProblem {
 		out = e.pickProblems(e.planner.Catalog.Problems(), f)
 	}
 	for _, t := range e.selected(f.Switch) {
-		out = append(out, t.problems(f)...)
+		out = append(out, slices.DeleteFunc(t.problems(f), func(w OwnerProblem) bool { return !f.keeps(w.Problem) })...)
 	}
 	return sortedProblems(out)
 }

@@ -57,7 +57,7 @@ func appendGroupViews(out []RuleView, s *switchsync.Snapshot, ids []uint32, filt
 
 func (e *Engine) pickProblems(all []plan.Problem, f Filter) (out []OwnerProblem) {
 	for _, p := range all {
-		if f.owner(p.Owner) {
+		if f.owner(p.Owner) && f.keeps(p.Problem) {
 			out = append(out, OwnerProblem{p.Owner, e.withAwaitedNodes(p.Problem)})
 		}
 	}

@@ -57,20 +57,21 @@ groups:
     annotations:
       summary: The server on {{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space.
       description: Writes fail below 128 MiB. Free some space.
-  - alert: KvnetNodeNotComplete
-    expr: kvnet_nodes{state!="COMPLETE"} > 0
-    for: 10m
+  - alert: KvnetProblem
+    # Without the instance, a change of leader does not start the wait again.
+    expr: max by (check) (kvnet_problems) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: kvnet check finds {{ $value }} problems in its check {{ $labels.check }}.
+      description: Run `kvnet check`, which names each cause and its fix.
+  - alert: KvnetPoolExhausted
+    expr: max by (network, pool) (kvnet_pool_free_addresses) == 0
+    for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $value }} {{ $labels.type }} nodes are {{ $labels.state }}."
-      description: Run `kvnet get nodes` and `kvnet describe node NAME`.
-  - alert: KvnetBGPSessionDown
-    expr: kvnet_bgp_session_up == 0
-    for: 10m
-    labels: {severity: warning}
-    annotations:
-      summary: The server on {{ $labels.instance }} has no BGP session with {{ $labels.peer }}.
-      description: Run `kvnet check`.
+      summary: The {{ $labels.pool }} of network {{ $labels.network }} has no free address.
+      description: New routers, floating IPs and VMs get none there. Widen the pool, or delete what is unused.
   - alert: KvnetBGPPeerLost
     expr: max by (peer) (kvnet_bgp_session_up) == 0
     for: 1m
@@ -78,19 +79,6 @@ groups:
     annotations:
       summary: No server has a BGP session with {{ $labels.peer }}.
       description: That peer drops the routes to routed prefixes and floating IPs after bgp.restartTime. Run `kvnet check`.
-  - alert: KvnetEncryptionIncomplete
-    expr: max(kvnet_encryption_pending_nodes) > 0
-    for: 15m
-    labels: {severity: warning}
-    annotations:
-      summary: Tunnel encryption is not fully on or off on {{ $value }} nodes.
-      description: Tunnels may be in plaintext, or a node may have none. Run `kvnet check`.
-  - alert: KvnetRulesRejected
-    expr: increase(kvnet_refusals_total[15m]) > 0
-    labels: {severity: warning}
-    annotations:
-      summary: A switch rejected rules.
-      description: Run `kvnet check`.
   - alert: KvnetRecomputeDiffers
     expr: kvnet_recompute_differences > 0
     labels: {severity: warning}

@@ -41,12 +41,14 @@ type Sources struct {
 	BGPPeerings []model.BGPPeering
 	// AwaitsVM reports whether the VM of a port is known to be stopped or starting. It may be nil.
 	AwaitsVM func(*model.Port) bool
+	// StoppedVM is that of readiness.Site.
+	StoppedVM func(*model.Port) *model.Problem
 	// Ignores reports whether a Kubernetes object silences a check. It may be nil.
 	Ignores func(origin model.Origin, check string) bool
 	// FieldName returns the path at which a Kubernetes object has a field of what is stored for it. It may be nil.
 	FieldName func(stored model.Object, path string) string
-	// Latest passes findings from Network to Object. It may be nil.
-	Latest *Latest
+	// RecentInventory is Inventory for the check of one node. It may be nil.
+	RecentInventory func(*model.Node) (vswitch.Inventory, bool)
 }
 
 const (
@@ -66,8 +68,6 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 	for n := range s.DB.Nodes() {
 		if !c.unsupported(n.Hostname) {
 			do(func() { c.host(ctx, n) })
-			c.agentReport(n, time.Now())
-			c.connectionLog(n)
 		}
 	}
 	for d := range c.bridges {
@@ -78,27 +78,57 @@ func Network(ctx context.Context, s Sources) []api.Finding {
 			do(func() { c.plainNetwork(ctx, n) })
 		}
 	}
-	c.filteredVLANs()
-	c.narrowUplinks()
-	c.nodes()
-	c.contestedPorts()
-	c.connectionCopies()
-	c.encryption()
-	c.gateways()
-	c.switches()
-	c.strays()
-	c.holdDowns(c.Engine.HoldDowns())
-	waits := c.waits(nil)
+	c.infrastructure()
+	waits := c.waits(reconcile.Filter{})
 	c.objects(waits)
 	c.policy()
 	c.bindings()
-	c.learningBridges()
 	_ = g.Wait() // what fails is a finding
-	roots := c.roots()
-	if s.Latest != nil && s.Taps == nil && ctx.Err() == nil {
-		s.Latest.keep(roots, newObjectChecker(s, s.byObject(waits)))
+	c.explain(c.results)
+	return c.rootCauses()
+}
+
+// Infrastructure returns the findings of Network that are for the site's operators: those about nodes, gateways and
+// switches, and none about the mistakes of tenants. It asks no host or switch.
+func Infrastructure(s Sources) []api.Finding {
+	c := &checker{Sources: s, bridges: handlers.Bridges(s.DB.View)}
+	c.infrastructure()
+	for n := range s.DB.Nodes() {
+		c.warnings(n)
 	}
-	return published(roots)
+	c.allWaiting(c.waits(reconcile.Filter{Keeps: func(p *model.Problem) bool { return p.Code == model.CodeNoGateway }}))
+	return c.rootCauses()
+}
+
+func (c *checker) infrastructure() {
+	c.nodes()
+	c.reportsOfHosts()
+	c.gatewayCount()
+	c.gateways()
+	c.switches()
+	c.strays()
+}
+
+// reportsOfHosts checks what the wanted nodes and their agents have reported, also against the wanted networks.
+func (c *checker) reportsOfHosts() {
+	c.filteredVLANs()
+	c.narrowUplinks()
+	c.encryption()
+	if c.only != nil && c.only.Kind() != model.KindNode {
+		return
+	}
+	for n := range c.wantedNodes() {
+		if !c.unsupported(n.Hostname) {
+			c.agentReport(n, time.Now())
+			c.connectionLog(n)
+		}
+	}
+	c.contestedPorts()
+	c.connectionCopies()
+	c.learningBridges()
+	if c.Engine != nil {
+		c.holdDowns(c.Engine.HoldDowns())
+	}
 }
 
 type checker struct {
@@ -107,6 +137,8 @@ type checker struct {
 	bridges map[model.DPID]handlers.Bridge
 	// only is the object whose findings are wanted; nil: all.
 	only model.Object
+	// results are those of the checked objects that are not ready, or are degraded.
+	results []objectResult
 	// classifiers have the first table of switches. Only the goroutine that sends test packets uses them.
 	classifiers map[model.DPID]*trace.Bridge
 

@@ -1,6 +1,10 @@
 package check
 
 import (
+	"cmp"
+	"iter"
+	"slices"
+
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
@@ -8,11 +12,11 @@ import (
 )
 
 // unfitNodes reports the gateways that leave their own VMs' distributed floating IPs to others. A drain has its own warning.
-func (c *checker) unfitNodes() {
+func (c *checker) unfitNodes(floatingIPs iter.Seq[*model.FloatingIP]) {
 	type cause struct{ hostname, text string }
 	findings, db := map[cause]*finding{}, c.DB
 	db.View = db.CacheFacts()
-	for f := range db.FloatingIPs() {
+	for f := range floatingIPs {
 		n := distribution.UnfitNode(db.View, f)
 		if n == nil || n.Drained || n.Cordoned {
 			continue
@@ -35,4 +39,15 @@ func (c *checker) unfitNode(n *model.Node, r *model.Router, why string) *finding
 		}
 	}
 	return f
+}
+
+// lacksFloatingNetwork reports whether a network distributes floating IPs, but not to a node.
+func (c *checker) lacksFloatingNetwork(n *model.Node) bool {
+	status := cmp.Or(c.DB.NodeStatus(n.Hostname), &model.NodeStatus{})
+	for network := range c.DB.Networks() {
+		if network.DistributedFloatingIPs && !slices.Contains(status.FloatingNetworks, network.ID) {
+			return true
+		}
+	}
+	return false
 }

@@ -20,6 +20,9 @@ func (c *checker) encryption() {
 		c.unencryptableNetworks()
 		c.fragmentedNetworks()
 	}
+	if c.only != nil && c.only.Kind() != model.KindNode {
+		return
+	}
 	names := map[netip.Addr]string{}
 	for n := range c.DB.Nodes() {
 		names[n.DataIP] = n.Hostname
@@ -32,7 +35,7 @@ func (c *checker) encryption() {
 }
 
 func (c *checker) unencryptableNetworks() {
-	for n := range c.DB.Networks() {
+	for n := range c.wantedNetworks() {
 		if n.HasUnencryptableTunnel() {
 			c.addFor(problem, checkEncryption, model.RefOf(n), fmt.Sprintf("%s cannot be encrypted", n.Type),
 				"move its VMs to a VXLAN or GENEVE network, and delete it").affects("the encryption of all tunnels")
@@ -43,7 +46,7 @@ func (c *checker) unencryptableNetworks() {
 // fragmentedNetworks warns under the check mtu, because a finding of checkEncryption means that tunnels are not protected.
 func (c *checker) fragmentedNetworks() {
 	plaintext, known := defaults.MaxTunnelMTU(c.DB.View)
-	if !known {
+	if !known || c.only != nil {
 		return
 	}
 	fitting := defaults.UnfragmentedMTU(plaintext, c.DB.TunnelFamily())

@@ -33,6 +33,7 @@ const (
 	faultOVSDB                           // a node's database does not respond
 	faultCarrier                         // a node's uplink to the physical network part is down
 	faultUplink                          // a gateway's probes get no response through that uplink
+	faultWayOut                          // a gateway does not reach something that a router needs
 	faultSegment                         // test frames are lost on that uplink or beyond it
 	faultEndpoint                        // they are lost at this node, and not at its peer
 	faultTunnels                         // a node's tunnels drop everything

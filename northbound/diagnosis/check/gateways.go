@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,21 +15,11 @@ import (
 
 // gateways checks that each gateway could run each router, and that there is a standby.
 func (c *checker) gateways() {
-	c.gatewayCount()
-	c.unfitNodes()
+	c.unfitNodes(c.DB.FloatingIPs())
 	serving := 0
 	for n := range c.DB.Gateways() {
-		c.gatewayFaults(n)
-		if fault := decide.EgressFault(c.DB.View, n.Hostname); !fault.IsZero() { // also before the first router
-			c.egressFinding(n.Hostname, fault)
-		}
-		if routers := len(slices.Collect(c.DB.RoutersByGateway(n.Hostname))); n.Cordoned && !n.Drained && routers > 0 {
-			c.addFor(warning, "gateway", model.RefOf(n), "the node is cordoned, but runs "+spelling.Count(routers, "router")+", whose traffic pauses if it stops",
-				"routers stay if no other gateway can take them, and on the node egress; to move those too: kvnet gateway drain "+quote.Operand(n.Hostname))
-		}
-		if n.Drained {
-			c.addFor(warning, "gateway", model.RefOf(n), c.drainedText(n), "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
-		} else if c.DB.NodeState(n.Hostname) == model.NodeComplete {
+		c.gateway(n)
+		if !n.Drained && c.DB.NodeState(n.Hostname) == model.NodeComplete {
 			serving++
 		}
 	}
@@ -37,6 +28,20 @@ func (c *checker) gateways() {
 		c.add(warning, "gateway", "all routers", "only one gateway is available, so routers cannot fail over",
 			c.addGateway("another")).
 			causedBy(c.gatewayOutages()...).affects("gateway redundancy")
+	}
+}
+
+func (c *checker) gateway(n *model.Node) {
+	c.gatewayFaults(n, c.DB.Routers())
+	if fault := decide.EgressFault(c.DB.View, n.Hostname); !fault.IsZero() { // also before the first router
+		c.egressFinding(n.Hostname, fault)
+	}
+	if routers := len(slices.Collect(c.DB.RoutersByGateway(n.Hostname))); n.Cordoned && !n.Drained && routers > 0 {
+		c.addFor(warning, "gateway", model.RefOf(n), "the node is cordoned, but runs "+spelling.Count(routers, "router")+", whose traffic pauses if it stops",
+			"routers stay if no other gateway can take them, and on the node egress; to move those too: kvnet gateway drain "+quote.Operand(n.Hostname))
+	}
+	if n.Drained {
+		c.addFor(warning, "gateway", model.RefOf(n), c.drainedText(n), "when its maintenance is over: kvnet gateway undrain "+quote.Operand(n.Hostname))
 	}
 }
 
@@ -89,9 +94,9 @@ func (c *checker) gatewayOutages() (faults []fault) {
 
 // gatewayFaults reports what a gateway does not reach of all that routers need. That is a problem if one of
 // those routers runs there or had to leave. Otherwise it only keeps them from failing over.
-func (c *checker) gatewayFaults(gateway *model.Node) {
+func (c *checker) gatewayFaults(gateway *model.Node, routers iter.Seq[*model.Router]) {
 	byLink, texts := map[gatewayLink]*finding{}, map[gatewayLink][]string{}
-	for r := range c.DB.Routers() {
+	for r := range routers {
 		for _, x := range decide.FaultsOn(c.DB, r, gateway) {
 			link := linkOf(x)
 			if byLink[link] == nil {
@@ -162,7 +167,7 @@ func (c *checker) gatewayFinding(gateway string, x decide.GatewayFault) (f *find
 		f = add(on(gateway, "ip -s link show %s; check its cable, and the VLANs of its port on the physical switch", x.Uplinks[0].Intf)).
 			establishes(faultUplink.onUplinks(gateway, physicalOf(x)...)...)
 	}
-	return f.causedBy(faultControl.on(gateway)).causedBy(faultCarrier.onUplinks(gateway, physicalOf(x)...)...)
+	return f.establishes(faultWayOut.on(gateway)).causedBy(faultControl.on(gateway)).causedBy(faultCarrier.onUplinks(gateway, physicalOf(x)...)...)
 }
 
 func (c *checker) egressFinding(gateway string, fault model.EgressFault) *finding {

@@ -32,7 +32,7 @@ func TestASiteWithManyGatewaysIsToldToChooseAFew(t *testing.T) {
 			must(t, db.Replace(1, nodes))
 			db.HostsObserved([]state.Observation{{Hostname: "n0", Host: &model.Host{Hostname: "n0", Agent: model.AgentReport{Version: "v1"}}}})
 			c := &checker{DB: db.Snapshot()}
-			c.gateways()
+			c.gatewayCount()
 			found := c.rootCauses()
 			if tc.remedy == "" {
 				expect(t, found)

@@ -30,6 +30,14 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 			c.reachOVSDB(n)).causedBy(faultControl.on(n.Hostname), faultOVSDB.on(n.Hostname))
 		return
 	}
+	c.hostSettings(n, inventory)
+	for _, i := range inventory.Ports {
+		c.plug(n.Hostname, i)
+	}
+}
+
+// hostSettings checks all of an inventory but its ports.
+func (c *checker) hostSettings(n *model.Node, inventory vswitch.Inventory) {
 	for _, b := range inventory.Bridges {
 		if _, ok := c.bridges[b.DPID]; ok && !leftToHost(inventory, b) {
 			c.bridge(n.Hostname, b)
@@ -43,9 +51,6 @@ func (c *checker) host(ctx context.Context, n *model.Node) {
 			"upgrade it, or run kvnet agent, which purges them; ovs-appctl revalidator/purge ends a stall").affectsObjects(linkToNode(n.Hostname))
 	}
 	c.datapathBugs(n, inventory)
-	for _, i := range inventory.Ports {
-		c.plug(n.Hostname, i)
-	}
 }
 
 // leftToHost reports whether a bridge is the host's own, and only shares its datapath id with the one that kvnet uses instead.

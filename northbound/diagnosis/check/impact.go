@@ -28,6 +28,22 @@ func (c *checker) wantedPorts() iter.Seq[*model.Port] {
 	return c.wanted(c.DB.Ports(), func(*model.Port) bool { return true })
 }
 
+// wantedNodes returns the nodes whose findings may concern c.only.
+func (c *checker) wantedNodes() iter.Seq[*model.Node] {
+	if n, ok := c.only.(*model.Node); ok {
+		return slices.Values([]*model.Node{n})
+	}
+	return c.DB.Nodes()
+}
+
+// wantedNetworks returns the networks whose findings may concern c.only.
+func (c *checker) wantedNetworks() iter.Seq[*model.Network] {
+	if n, ok := c.only.(*model.Network); ok {
+		return slices.Values([]*model.Network{n})
+	}
+	return c.DB.Networks()
+}
+
 // portsOn returns the ports whose VMs run on a node.
 func (c *checker) portsOn(hostname string) []*model.Port {
 	c.locatePorts.Do(func() {

@@ -159,7 +159,7 @@ func (c *checker) reachOVSDB(n *model.Node) string {
 // carriers reports the uplinks of a node that are down. That is a warning on a worker where no VM uses them.
 func (c *checker) carriers(n *model.Node, host *model.Host) {
 	for _, p := range n.PhysIntfs {
-		if !c.isDown(n, p) {
+		if !diagnosis.UplinkDown(c.DB.View, n, p) {
 			continue
 		}
 		severity, vms := warning, c.vmsBehind(n.Hostname, p.Network)
@@ -177,12 +177,4 @@ func (c *checker) carriers(n *model.Node, host *model.Host) {
 			establishes(faultCarrier.onUplinks(n.Hostname, p.Network)...).affectsObjects(vms...).withEvidence(found).
 			causedBy(faultSetup.on(n.Hostname)) // an interface that does not exist is down too
 	}
-}
-
-func (c *checker) isDown(n *model.Node, p model.PhysicalIntf) bool {
-	if n.IsGateway() {
-		return decide.Carrier(c.DB.View, n, p) == decide.ConditionFailed
-	}
-	i := c.DB.Interface(n.Hostname, p.Intf)
-	return i != nil && !i.Up
 }

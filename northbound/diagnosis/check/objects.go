@@ -2,29 +2,35 @@ package check
 
 import (
 	"fmt"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/model"
-	"kvnet/model/decide"
 	"kvnet/model/defaults"
 	"kvnet/northbound/api"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/readiness"
 	"kvnet/southbound/reconcile"
 )
 
 // objects checks what clients have written.
 func (c *checker) objects(waits []reconcile.OwnerProblem) {
+	byObject := readiness.WaitsByObject(waits)
+	site := c.readinessSite(func(ref model.Ref) []*model.Problem { return byObject[ref] })
 	for _, kind := range model.WantedKinds {
 		for o := range c.DB.Objects(kind) {
-			c.object(o)
+			c.object(site, o)
 		}
 	}
 	c.allWaiting(waits)
 }
 
-func (c *checker) object(o model.Object) {
-	c.warnings(o)
+func (c *checker) object(site readiness.Site, o model.Object) readiness.Result {
+	result := site.WithFindings(o, slices.DeleteFunc(c.warnings(o), func(f lint.Finding) bool { return f.Check.Severity < lint.Degraded }))
+	if result.Reason() != nil && !result.Idle {
+		c.results = append(c.results, objectResult{o, result})
+	}
 	switch x := o.(type) {
 	case *model.Network:
 		c.pool(x)
@@ -35,10 +41,11 @@ func (c *checker) object(o model.Object) {
 	case *model.Router:
 		c.flooding(x)
 	}
+	return result
 }
 
-// warnings reports the findings of the table of checks.
-func (c *checker) warnings(o model.Object) {
+// warnings reports and returns the findings of the table of checks.
+func (c *checker) warnings(o model.Object) lint.Findings {
 	all := diagnosis.Findings(c.DB, o, lint.Advisory)
 	if c.FieldName != nil {
 		all = all.Renamed(func(path string) string { return c.FieldName(o, path) })
@@ -48,7 +55,12 @@ func (c *checker) warnings(o model.Object) {
 		switch name := found.Check.Name; {
 		case c.Ignores != nil && c.Ignores(c.originOf(found.Object), name):
 		case found.Check.Code != "": // many ports share it, so it is summarised
-		case name == diagnosis.NoWayOut, name == diagnosis.MTUExceedsUnderlay: // the node has the finding
+		case found.Check.OfNode:
+		case found.Check.Severity == lint.Blocking && o.Kind() == model.KindNode:
+			f := c.addFor(problem, "node", found.Object, found.String(), "correct it: "+c.edit(found.Object))
+			for _, other := range found.Related {
+				f.mentions(api.LinkTo(other, other.String()))
+			}
 		case name == diagnosis.ConnectionsNotCopied: // no edit of the port helps
 			c.addFor(warning, "object", found.Object, found.String(), "remove the cause before the next migration: docs/reference/connections.md#live-migration").
 				affectsObjects(linkToVM(c.DB.PortByKey(found.Object.Key)))
@@ -80,6 +92,7 @@ func (c *checker) warnings(o model.Object) {
 			f.causedBy(faultControl.on(p.Cause.Key))
 		}
 	}
+	return all
 }
 
 // migrationTargets warns of a migration that would cut a VM off. Only the CNI plugin can refuse one.
@@ -97,17 +110,20 @@ func (c *checker) migrationTargets(p *model.Port) {
 	}
 }
 
-// pool reports a network that has no address left. A pool of one address is a placeholder, since ONOS requires the field.
+// pool reports a network that has no address left.
 func (c *checker) pool(n *model.Network) {
-	if first, last := decide.PoolRange(n); first != last && decide.AddressPoolOf(c.DB.View, n).Free() == 0 {
-		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its address pool %s-%s is exhausted", first, last),
-			"delete unused ports and floating IPs, or widen "+diagnosis.FieldToWiden(n)+": "+c.edit(model.RefOf(n))).
-			affects("new VMs and other objects that need an address in it")
-	}
-	if n.HasFloatingPool() && decide.FloatingPoolOf(c.DB.View, n).Free() == 0 {
-		c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its floatingPool %s-%s is exhausted", n.FloatingPool.Start, n.FloatingPool.End),
-			"delete unused floating IPs, or widen floatingPool: "+c.edit(model.RefOf(n))).
-			affects("new floating IPs")
+	for _, pool := range diagnosis.PoolsOf(c.DB.View, n) {
+		switch {
+		case pool.Free > 0:
+		case pool.Floating:
+			c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its floatingPool %s-%s is exhausted", pool.Start, pool.End),
+				"delete unused floating IPs, or widen floatingPool: "+c.edit(model.RefOf(n))).
+				affects("new floating IPs")
+		default:
+			c.addFor(problem, "pool", model.RefOf(n), fmt.Sprintf("its address pool %s-%s is exhausted", pool.Start, pool.End),
+				"delete unused ports and floating IPs, or widen "+diagnosis.FieldToWiden(n)+": "+c.edit(model.RefOf(n))).
+				affects("new VMs and other objects that need an address in it")
+		}
 	}
 }
 

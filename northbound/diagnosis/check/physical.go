@@ -11,6 +11,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/internal/dedup"
 	"kvnet/model"
+	"kvnet/northbound/diagnosis"
 	"kvnet/southbound/flow"
 	"kvnet/southbound/tap"
 	"kvnet/southbound/trace"
@@ -136,7 +137,7 @@ func (c *checker) brokenSegments(results map[*model.Network]map[path]bool) {
 func (c *checker) lacksCarrier(node *model.Node, n *model.Network) bool {
 	physical := c.physicalNetworks(node.Hostname, n.ID)
 	return len(physical) > 0 && !slices.ContainsFunc(node.PhysIntfs, func(p model.PhysicalIntf) bool {
-		return slices.Contains(physical, p.Network) && !c.isDown(node, p)
+		return slices.Contains(physical, p.Network) && !diagnosis.UplinkDown(c.DB.View, node, p)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/model"
 	"kvnet/model/uplinks"
+	"kvnet/northbound/diagnosis"
 )
 
 // This file checks that uplinks and physical switches carry the MTU of provider networks.
@@ -77,7 +78,10 @@ func (c *checker) isNarrow(node *model.Node, uplink model.PhysicalIntf, n *model
 
 // narrowUplinks reports the uplinks whose MTU is below that of their networks. It is a warning for a node that VMs could move to.
 func (c *checker) narrowUplinks() {
-	for n := range c.DB.Networks() {
+	for n := range c.wantedNetworks() {
+		if n.Type.IsTunnel() || !c.hasNarrowUplink(n) { // usersOf reads all ports of the network
+			continue
+		}
 		users, spare := c.usersOf(n)
 		for _, e := range users {
 			c.narrowUplinksOf(e, n, problem)
@@ -86,6 +90,18 @@ func (c *checker) narrowUplinks() {
 			c.narrowUplinksOf(e, n, warning)
 		}
 	}
+}
+
+// hasNarrowUplink reports whether any uplink of a wanted node is too narrow for a network.
+func (c *checker) hasNarrowUplink(n *model.Network) bool {
+	for node := range c.wantedNodes() {
+		for _, uplink := range node.PhysIntfs {
+			if _, narrow := c.isNarrow(node, uplink, n); narrow {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (c *checker) narrowUplinksOf(e endpoint, n *model.Network, severity string) {
@@ -110,7 +126,7 @@ func (c *checker) mtuEndpoints(n *model.Network, total int) []endpoint {
 	isUnusable := func(e endpoint) bool {
 		return !c.controls(e.dpid()) || slices.ContainsFunc(c.phyIntfs(e, n), func(p model.PhysicalIntf) bool {
 			_, narrow := c.isNarrow(e.node, p, n) // it has its finding, and would hide the faults of its peers
-			return narrow || c.isDown(e.node, p)
+			return narrow || diagnosis.UplinkDown(c.DB.View, e.node, p)
 		})
 	}
 	ends := slices.DeleteFunc(users, isUnusable)

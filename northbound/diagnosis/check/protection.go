@@ -111,7 +111,7 @@ func (c *checker) unreadNode(check, node, result string) *finding {
 // learningBridges reports the bridges on which NORMAL delivers frames, by the reason.
 func (c *checker) learningBridges() {
 	var unknown, unguarded, handMade []string
-	for n := range c.DB.Nodes() {
+	for n := range c.wantedNodes() {
 		for _, s := range handlers.SwitchesOn(c.DB.View, n.Hostname) {
 			switch name := (handlers.Bridge{Node: s.Worker, Name: s.Name}).String(); {
 			case !s.Learning, c.unsupported(n.Hostname):

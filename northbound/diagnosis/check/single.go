@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -9,77 +10,137 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/northbound/api"
+	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/readiness"
 	"kvnet/southbound/reconcile"
 	"kvnet/southbound/vswitch"
 )
 
-// Object returns the problems and warnings of Network that concern one object, the worst first. It asks no host or
-// switch, and reads only what the object depends on. The other findings come from Sources.Latest. Sources.Engine may be nil.
-func Object(s Sources, o model.Object) []api.Finding {
-	waitsOf := func(ref model.Ref) []reconcile.OwnerProblem {
-		return s.byObject(s.waits(all.OwnersOf(ref.Kind, ref.Key)))(ref)
+// State is what the check says of one object.
+type State struct {
+	Readiness api.Readiness
+	// Findings are the problems and warnings of Network that concern the object, the worst first.
+	Findings []api.Finding
+}
+
+// Object returns the state of one object. It reads only what the object depends on, and no switch. Sources.Engine may be nil.
+func Object(s Sources, o model.Object) State {
+	ofOwners := func(ref model.Ref) []reconcile.OwnerProblem {
+		return byObject(s.waits(reconcile.Filter{Picks: all.OwnersOf(ref.Kind, ref.Key)}))(ref)
 	}
-	return newObjectChecker(s, waitsOf).findings(o)
+	ofCause := func(ref model.Ref) []reconcile.OwnerProblem {
+		// Causes may replace the router of an unresolved next hop by its network or gateway.
+		mayBeCause := func(p *model.Problem) bool { return p.Cause == ref || p.Code == model.CodeNoNextHop }
+		return byCause(s.waits(reconcile.Filter{Keeps: mayBeCause}))(ref)
+	}
+	return newObjectChecker(s, ofOwners, ofCause).state(o)
 }
 
 // Objects is Object for a caller that asks about many objects.
-func Objects(s Sources) func(model.Object) []api.Finding {
-	return newObjectChecker(s, s.byObject(s.waits(nil))).findings
+func Objects(s Sources) func(model.Object) State {
+	waits := s.waits(reconcile.Filter{})
+	return newObjectChecker(s, byObject(waits), byCause(waits)).state
 }
 
 // objectChecker holds what the checks of single objects share.
 type objectChecker struct {
 	Sources
-	waitsOf waitsByObject
+	// waitsOf returns what the rules of an object wait for, and waitsFor the rules that wait for it.
+	waitsOf, waitsFor waitsByObject
 	// bridges reads the whole site, so it is called only to name a faulty switch.
 	bridges func() map[model.DPID]handlers.Bridge
 }
 
-func newObjectChecker(s Sources, waitsOf waitsByObject) *objectChecker {
-	x := &objectChecker{Sources: s, waitsOf: waitsOf}
+func newObjectChecker(s Sources, waitsOf, waitsFor waitsByObject) *objectChecker {
+	x := &objectChecker{Sources: s, waitsOf: waitsOf, waitsFor: waitsFor}
 	x.bridges = sync.OnceValue(func() map[model.DPID]handlers.Bridge { return handlers.Bridges(s.DB.View) })
 	return x
 }
 
-// waitsByObject returns what the rules of a port, router, load balancer or floating IP wait for.
 type waitsByObject func(model.Ref) []reconcile.OwnerProblem
 
-func (s Sources) byObject(waits []reconcile.OwnerProblem) waitsByObject {
+func byObject(waits []reconcile.OwnerProblem) waitsByObject {
+	return indexed(waits, func(w reconcile.OwnerProblem) model.Ref { return cmp.Or(w.Problem.Object, all.SubjectOf(w.Owner)) })
+}
+
+func byCause(waits []reconcile.OwnerProblem) waitsByObject {
+	return indexed(waits, func(w reconcile.OwnerProblem) model.Ref { return w.Problem.Cause })
+}
+
+func indexed(waits []reconcile.OwnerProblem, refOf func(reconcile.OwnerProblem) model.Ref) waitsByObject {
 	index := map[model.Ref][]reconcile.OwnerProblem{}
 	for _, w := range waits {
-		owner := w.Problem.Object
-		if p := s.portOf(w.Owner); p != nil {
-			owner = model.RefOf(p)
-		}
-		index[owner] = append(index[owner], w)
+		index[refOf(w)] = append(index[refOf(w)], w)
 	}
 	return func(ref model.Ref) []reconcile.OwnerProblem { return index[ref] }
 }
 
-func (x *objectChecker) findings(o model.Object) []api.Finding {
-	result := api.Checkup{Findings: x.Latest.complete(x, o, x.current(o))}
-	result.Sort()
-	return result.Findings
-}
-
-// current returns the findings that follow from the state and from the rules that wait.
-func (x *objectChecker) current(o model.Object) []api.Finding {
+func (x *objectChecker) state(o model.Object) State {
 	ref := model.RefOf(o)
 	c := &checker{Sources: x.Sources, only: o}
 	for _, hostname := range c.nodesOf(o) {
 		x.node(c, hostname)
 	}
-	c.object(o)
-	if p, ok := o.(*model.Port); ok {
-		c.storedInterfaces(p)
-		c.bindings()
-	}
-	waits := x.waitsOf(ref)
+	x.surroundings(c, o)
+	result := c.object(x.readinessSite(func(ref model.Ref) []*model.Problem { return readiness.WaitsByObject(x.waitsOf(ref))[ref] }), o)
+	waits := slices.Concat(x.waitsOf(ref), x.waitsFor(ref))
 	if slices.ContainsFunc(waits, func(w reconcile.OwnerProblem) bool { return w.Problem.Cause.Kind == model.KindSwitch }) {
 		c.bridges = x.bridges()
 	}
 	c.allWaiting(waits)
-	return published(slices.DeleteFunc(c.roots(), func(f *finding) bool { return !slices.Contains(f.concerned, ref) }))
+	c.explain(c.results)
+	concerning := api.Checkup{Findings: published(slices.DeleteFunc(c.roots(), func(f *finding) bool { return !slices.Contains(f.concerned, ref) }))}
+	concerning.Sort()
+	return State{publishedReadiness(result), concerning.Findings}
+}
+
+// surroundings runs those checks of the infrastructure whose findings may concern an object.
+func (x *objectChecker) surroundings(c *checker, o model.Object) {
+	routed := func(o model.Object) {
+		if r, n := diagnosis.Routing(c.DB, o); n != nil {
+			c.gatewayFaults(n, slices.Values([]*model.Router{r}))
+		}
+	}
+	switch o := o.(type) {
+	case *model.Node:
+		x.hostOf(c, o)
+	case *model.Network:
+		c.reportsOfHosts()
+		for r := range c.DB.RoutersByExternal(o.ID) {
+			routed(r)
+		}
+		for r := range c.DB.RoutersByInternal(o.ID) {
+			c.flooding(r)
+		}
+	case *model.Port:
+		c.storedInterfaces(o)
+		c.bindings()
+	case *model.FloatingIP:
+		routed(o)
+		c.unfitNodes(slices.Values([]*model.FloatingIP{o}))
+	default:
+		routed(o)
+	}
+}
+
+// hostOf runs the checks of a node beyond its connections and uplinks.
+func (x *objectChecker) hostOf(c *checker, n *model.Node) {
+	c.reportsOfHosts()
+	if n.IsGateway() {
+		c.gateway(n)
+	}
+	if n.IsCombined() && c.lacksFloatingNetwork(n) {
+		c.unfitNodes(c.DB.FloatingIPs())
+	}
+	if x.RecentInventory == nil || c.unsupported(n.Hostname) {
+		return
+	}
+	if inventory, ok := x.RecentInventory(n); ok {
+		if slices.ContainsFunc(inventory.Bridges, func(b vswitch.BridgeSettings) bool { return len(b.Controllers) > 0 && !b.Secure }) {
+			c.bridges = x.bridges()
+		}
+		c.hostSettings(n, inventory)
+	}
 }
 
 // node checks a node that c's object needs. The node's outage is the object's too.

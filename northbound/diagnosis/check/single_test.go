@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/reconcile"
+	"kvnet/southbound/vswitch"
 )
 
 // siteWithLinkDown has two VMs on a worker whose switches work. The link of the second is down.
@@ -44,49 +43,47 @@ func siteWithLinkDown(t *testing.T) (c *checker, healthy, down *model.Port) {
 
 func TestAnObjectHasOnlyItsOwnFindings(t *testing.T) {
 	c, healthy, down := siteWithLinkDown(t)
-	expect(t, Object(c.Sources, healthy))
-	expect(t, Object(c.Sources, down), "problem plug: its link is down")
-	expect(t, Objects(c.Sources)(down), "problem plug: its link is down")
+	expect(t, Object(c.Sources, healthy).Findings)
+	for _, got := range []State{Object(c.Sources, down), Objects(c.Sources)(down)} {
+		expect(t, got.Findings, "problem plug: its link is down")
+		if got.Readiness.Ready {
+			t.Error("a port whose link is down is ready")
+		}
+	}
 }
 
-func TestAnObjectKeepsWhatOnlyTheCheckOfTheSiteSees(t *testing.T) {
-	c, healthy, down := siteWithLinkDown(t)
-	synctest.Test(t, func(t *testing.T) {
-		c.Latest = &Latest{}
-		c.storedInterfaces(down)
-		c.add(warning, "hosts", "node w1", "a host has said so", "correct the host").affectsObjects(linkToVM(healthy))
-		c.Latest.keep(c.roots(), newObjectChecker(c.Sources, c.byObject(nil)))
-
-		expect(t, Object(c.Sources, healthy), "warning hosts: a host has said so")
-		expect(t, Object(c.Sources, down), "problem plug: its link is down")
-		edited := *healthy
-		expect(t, Object(c.Sources, &edited))
-		time.Sleep(latestLifetime + time.Second)
-		expect(t, Object(c.Sources, healthy))
-	})
+func TestANodeHasWhatOnlyItsHostKnows(t *testing.T) {
+	c, _, _ := siteWithLinkDown(t)
+	c.RecentInventory = func(*model.Node) (vswitch.Inventory, bool) { return vswitch.Inventory{AgentStopped: true}, true }
+	expect(t, Object(c.Sources, c.DB.Node("w1")).Findings, "warning node: its agent is not running")
 }
 
-func TestAFindingThatAnotherObjectCausesEndsWithThatObjectsOwn(t *testing.T) {
+func TestAnObjectHasTheFindingsOfRulesThatWaitForIt(t *testing.T) {
 	c, healthy, _ := siteWithLinkDown(t)
-	c.Latest = &Latest{}
 	network := c.DB.Network("red")
 	waits := []reconcile.OwnerProblem{{
 		Owner:   desired.OwnerOf("switching", "port", healthy.Key()),
 		Problem: &model.Problem{Code: model.CodeInvalid, Cause: model.RefOf(network), Field: "mtu", Message: "its mtu is invalid"},
 	}}
-	c.allWaiting(waits)
-	waiting := newObjectChecker(c.Sources, c.byObject(waits))
-	c.Latest.keep(c.roots(), waiting)
-	expect(t, waiting.findings(network), "warning waiting: its mtu is invalid")
-	expect(t, Object(c.Sources, network))
+	expect(t, newObjectChecker(c.Sources, byObject(waits), byCause(waits)).state(network).Findings, "warning waiting: its mtu is invalid")
+	expect(t, Object(c.Sources, network).Findings)
 }
 
 func TestAPortWithoutItsFirewallPolicyHasAProblem(t *testing.T) {
 	c, healthy, down := siteWithLinkDown(t)
 	waits := []reconcile.OwnerProblem{{Owner: desired.OwnerOf("securitygroup", "port", healthy.Key()), Problem: model.NotFound(model.KindFirewallPolicy, "team")}}
-	x := newObjectChecker(c.Sources, c.byObject(waits))
-	expect(t, x.findings(healthy), "problem waiting: it does not exist | VM vm1")
-	expect(t, x.findings(down), "problem plug: its link is down")
+	x := newObjectChecker(c.Sources, byObject(waits), byCause(waits))
+	expect(t, x.state(healthy).Findings, "problem waiting: it does not exist | VM vm1")
+	expect(t, x.state(down).Findings, "problem plug: its link is down")
+}
+
+func TestNodesWithOneAddressAreAProblemOfBoth(t *testing.T) {
+	first, second := worker(), &model.Node{Hostname: "w2", Type: model.NodeWorker}
+	first.DataIP, second.DataIP = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.1")
+	c := checkerOf(t, first, second)
+	c.warnings(first)
+	c.warnings(second)
+	expect(t, c.rootCauses(), "problem node: of node w1 is also used by node w2", "problem node: of node w2 is also used by node w1")
 }
 
 func TestAFindingLinksToTheObjectsThatItNames(t *testing.T) {

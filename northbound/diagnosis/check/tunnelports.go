@@ -22,7 +22,7 @@ func (c *checker) contestedPorts() {
 	} {
 		remedy := fmt.Sprintf("restart all servers with --%s=%d, in the chart servers.settings.%[1]s=%[2]d; tunnels pause until all nodes have changed",
 			tunnel.flag, decide.FreeTunnelPort(c.DB, tunnel.standard))
-		for n := range c.DB.Nodes() {
+		for n := range c.wantedNodes() {
 			h := c.DB.Host(n.Hostname)
 			if h == nil || h.TunnelPorts == nil {
 				continue

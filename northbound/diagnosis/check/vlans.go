@@ -11,7 +11,7 @@ import (
 
 // filteredVLANs reports the VLAN networks whose frames a node's Linux bridge drops.
 func (c *checker) filteredVLANs() {
-	for node := range c.DB.Nodes() {
+	for node := range c.wantedNodes() {
 		host := c.DB.Host(node.Hostname)
 		if host == nil {
 			continue
@@ -25,7 +25,7 @@ func (c *checker) filteredVLANs() {
 }
 
 func (c *checker) missingVLANs(node string, uplink model.PhysicalIntf, allowed uplinks.VLANs, filter uplinks.VLANFilter) {
-	for n := range c.DB.Networks() {
+	for n := range c.wantedNetworks() {
 		if n.VLAN() == 0 || !slices.Contains(c.physicalNetworks(node, n.ID), uplink.Network) {
 			continue
 		}

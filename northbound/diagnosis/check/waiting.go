@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"kvnet/handlers"
 	"kvnet/handlers/all"
@@ -17,12 +16,12 @@ import (
 	"kvnet/southbound/reconcile"
 )
 
-// waits returns what the rules of the picked owners wait for, or those of all owners.
-func (s Sources) waits(picks func(flow.Owner) bool) []reconcile.OwnerProblem {
+// waits returns what the rules of some owners wait for.
+func (s Sources) waits(f reconcile.Filter) []reconcile.OwnerProblem {
 	if s.Engine == nil {
 		return nil
 	}
-	return diagnosis.Causes(s.DB, s.Engine.Problems(reconcile.Filter{Picks: picks}))
+	return diagnosis.Causes(s.DB, s.Engine.Problems(f))
 }
 
 // allWaiting reports each thing that rules wait for once. It is a problem if a whole router, load balancer
@@ -84,13 +83,8 @@ func partOf(p *model.Problem) string {
 
 // portOf returns the port for which an owner exists, or nil if there is none or it belongs to another object.
 func (s Sources) portOf(o flow.Owner) *model.Port {
-	if kind, _, _ := all.ObjectOf(o); kind != "" {
-		return nil
-	}
-	for part := range strings.SplitSeq(string(o), "/") {
-		if mac, err := model.ParseMAC(part); err == nil && all.OwnersOf(model.KindPort, part)(o) {
-			return s.DB.Port(mac)
-		}
+	if ref := all.SubjectOf(o); ref.Kind == model.KindPort {
+		return s.DB.PortByKey(ref.Key)
 	}
 	return nil
 }

@@ -112,12 +112,12 @@ func TestANamespaceBeforeAnIDWithoutOneMeansThatTenantsObject(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"blue/front": "10.0.1.100", "green/front": "10.0.2.100", "blue/own": "192.0.2.1", "blue/public": "192.0.2.2"} {
-		if got, _, err := destination(db.Snapshot(), name, model.IPv4); err != nil || got.String() != want {
+		if got, _, err := destination(db.Snapshot(), name, machine{}, model.IPv4); err != nil || got.String() != want {
 			t.Errorf("%s means %s, %v; want %s", name, got, err, want)
 		}
 	}
 	for _, name := range []string{"red/front", "red/own", "red/public", "/own"} {
-		if got, _, err := destination(db.Snapshot(), name, model.IPv4); err == nil {
+		if got, _, err := destination(db.Snapshot(), name, machine{}, model.IPv4); err == nil {
 			t.Errorf("%s means %s, which is another tenant's", name, got)
 		}
 	}

@@ -82,7 +82,7 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 		return from, p, nil
 	}
 	var network string
-	if p.Dst, network, err = destination(db, q.To, family); err != nil {
+	if p.Dst, network, err = destination(db, q.To, from, family); err != nil {
 		return from, p, err
 	}
 	if err := linkLocalSource(from, &p); err != nil {
@@ -161,7 +161,7 @@ func sender(db state.Snapshot, name string, family model.Family) (machine, netip
 }
 
 // destination returns the address that a name stands for, and the network of a VM or a balancer.
-func destination(db state.Snapshot, name string, family model.Family) (ip netip.Addr, network string, err error) {
+func destination(db state.Snapshot, name string, from machine, family model.Family) (ip netip.Addr, network string, err error) {
 	ip = parseAddress(name)
 	balancer := loadBalancerNamed(db, name)
 	if ports := vmname.Ports(db, name); len(ports) > 0 {
@@ -183,16 +183,20 @@ func destination(db state.Snapshot, name string, family model.Family) (ip netip.
 		if ip = f.FloatingIP; family == model.IPv6 {
 			return ip, "", invalid("to: floating IP %s has no IPv6 address: IPv6 is routed without NAT, so trace to the VM or the load balancer", f.ID)
 		}
+	} else if r := routerNamed(db, name); r != nil && !ip.IsValid() {
+		if ip = gatewayAddress(db.In(family), r, from); !ip.IsValid() {
+			return ip, "", invalid("to: router %s has no network with an %s gateway address", r.Name, family)
+		}
 	}
 	if !family.Has(ip) || !ip.IsGlobalUnicast() && !ip.IsLinkLocalUnicast() {
-		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP or a unicast IP address", model.Shown(name))
+		return ip, "", invalid("to: %q is not a VM, a load balancer, a floating IP, a router or a unicast IP address", model.Shown(name))
 	}
 	return ip, network, nil
 }
 
 // loadBalancerNamed returns the load balancer that a destination may stand for, or nil.
 func loadBalancerNamed(db state.Snapshot, destination string) *model.LoadBalancer {
-	if kind, name := api.CutKind(destination); kind != model.KindFloatingIP {
+	if kind, name := api.CutKind(destination); kind == "" || kind == model.KindLoadBalancer {
 		return db.LoadBalancer(storedID(db, name))
 	}
 	return nil
@@ -200,10 +204,28 @@ func loadBalancerNamed(db state.Snapshot, destination string) *model.LoadBalance
 
 // floatingIPNamed returns the floating IP that a destination may stand for, or nil.
 func floatingIPNamed(db state.Snapshot, destination string) *model.FloatingIP {
-	if kind, name := api.CutKind(destination); kind != model.KindLoadBalancer {
+	if kind, name := api.CutKind(destination); kind == "" || kind == model.KindFloatingIP {
 		return db.FloatingIP(storedID(db, name))
 	}
 	return nil
+}
+
+// routerNamed returns the router that a destination may stand for, or nil.
+func routerNamed(db state.Snapshot, destination string) *model.Router {
+	if kind, name := api.CutKind(destination); kind == "" || kind == model.KindRouter {
+		return db.Router(name)
+	}
+	return nil
+}
+
+// gatewayAddress returns an address at which a router answers pings: that in the sender's network, if it has one.
+func gatewayAddress(db state.View, r *model.Router, from machine) (ip netip.Addr) {
+	for _, id := range r.Internal {
+		if n := db.Network(id); n != nil && n.GatewayIP.IsValid() && (!ip.IsValid() || from.network != nil && from.network.ID == id) {
+			ip = n.GatewayIP
+		}
+	}
+	return ip
 }
 
 // namesakes returns a note for each object that has the name of a destination, and that the trace has not chosen. A

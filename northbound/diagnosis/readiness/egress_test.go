@@ -14,6 +14,7 @@ func TestARouterSaysThatItsHostHasNoWayOut(t *testing.T) {
 	err := db.Replace(1, []model.Object{
 		r,
 		&model.RouterStatus{Name: r.Name, Life: 1, Gateway: "w1"},
+		&model.Node{Hostname: "w1", Type: model.NodeWorker, EnableGateway: true, PhysIntfs: []model.PhysicalIntf{{Network: model.NodeEgress, Intf: "egress"}}},
 		&model.Network{ID: "egress", Type: model.NetworkFLAT, PhysicalNetwork: model.NodeEgress},
 	})
 	if err != nil {
@@ -22,7 +23,7 @@ func TestARouterSaysThatItsHostHasNoWayOut(t *testing.T) {
 	says := func(p *model.Problem) bool { return p.Message == "VMs have no way out through gateway w1: no route" }
 	for _, fault := range []model.EgressFault{{Cause: "no route"}, {}} {
 		db.HostsObserved([]state.Observation{{Hostname: "w1", Host: &model.Host{Hostname: "w1", EgressFault: fault}}})
-		if result := Of(db.Snapshot(), r, nil); slices.ContainsFunc(result.Notes, says) == fault.IsZero() {
+		if result := (Site{DB: db.Snapshot()}).Of(r); slices.ContainsFunc(result.Notes, says) == fault.IsZero() {
 			t.Errorf("with the fault %q: %+v", fault.Cause, result)
 		}
 	}

@@ -2,19 +2,24 @@
 package readiness
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"kvnet/handlers"
+	"kvnet/handlers/all"
 	"kvnet/handlers/loadbalancer"
 	"kvnet/internal/fieldtext"
 	"kvnet/model"
 	"kvnet/model/decide"
+	"kvnet/model/defaults"
 	"kvnet/model/relation"
 	"kvnet/model/state"
 	"kvnet/northbound/api/lint"
 	"kvnet/northbound/diagnosis"
+	"kvnet/southbound/reconcile"
 )
 
 // Result says how an object works.
@@ -23,48 +28,95 @@ type Result struct {
 	Blocking []*model.Problem
 	// Notes concern a part of it. They explain Blocking if there are any.
 	Notes []*model.Problem
+	// Degrading are the findings which say that a part of it does not work.
+	Degrading lint.Findings
+	// Idle says that it is not ready by its owner's choice, as behind a stopped VM.
+	Idle bool
 }
 
 // Ready reports whether the object works, if only in part.
 func (r Result) Ready() bool { return len(r.Blocking) == 0 }
 
-// Of evaluates an object. waits are what its rules wait for, from diagnosis.Causes.
-func Of(db state.Snapshot, o model.Object, waits []*model.Problem) Result {
-	return WithFindings(db, o, waits, diagnosis.Findings(db, o, lint.Degraded))
+// Reason returns the main problem of an object that is not ready, or is degraded. It is nil for all others.
+func (r Result) Reason() *model.Problem {
+	switch {
+	case !r.Ready():
+		return r.Blocking[0]
+	case len(r.Degrading) > 0:
+		return r.Degrading[0].Problem()
+	}
+	return nil
+}
+
+// Degrades reports whether the finding of a check makes its object degraded.
+func Degrades(c *lint.Check) bool { return c.Severity == lint.Degraded }
+
+// Site has all from which readiness follows. Its functions may be nil.
+type Site struct {
+	DB state.Snapshot
+	// Waits returns what the rules of an object wait for, as in WaitsByObject.
+	Waits func(model.Ref) []*model.Problem
+	// StoppedVM says that the VM of a port does not run, or has its link down. Only Kubernetes knows that.
+	StoppedVM func(*model.Port) *model.Problem
+}
+
+// WaitsByObject sorts the results of diagnosis.Causes by the object whose readiness they concern.
+func WaitsByObject(waits []reconcile.OwnerProblem) map[model.Ref][]*model.Problem {
+	out := map[model.Ref][]*model.Problem{}
+	for _, w := range waits {
+		ref := cmp.Or(w.Problem.Object, all.SubjectOf(w.Owner))
+		// The rules of a network also wait for its nodes and ports, which say so themselves.
+		if ref.Kind != "" && (ref.Kind != model.KindNetwork || w.Problem.Cause == ref) {
+			out[ref] = append(out[ref], w.Problem)
+		}
+	}
+	return out
+}
+
+// Of evaluates an object.
+func (s Site) Of(o model.Object) Result {
+	return s.WithFindings(o, diagnosis.Findings(s.DB, o, lint.Degraded))
 }
 
 // WithFindings is Of for a caller that selects or renames the object's findings.
-func WithFindings(db state.Snapshot, o model.Object, waits []*model.Problem, findings lint.Findings) Result {
-	var whole, parts []*model.Problem
-	for _, p := range waits {
-		switch {
-		case p.Part != "":
-			parts = append(parts, p)
-		case !slices.ContainsFunc(whole, func(q *model.Problem) bool { return *q == *p }): // several handlers may wait for one thing
-			whole = append(whole, p)
-		}
+func (s Site) WithFindings(o model.Object, findings lint.Findings) Result {
+	r := s.evaluate(o, findings)
+	r.Degrading = slices.DeleteFunc(slices.Clone(findings), func(f lint.Finding) bool { return !Degrades(f.Check) })
+	return r
+}
+
+func (s Site) evaluate(o model.Object, findings lint.Findings) Result {
+	db := s.DB
+	whole, parts := s.waitsOf(o)
+	if stopped := s.stoppedVM(o); stopped != nil { // the port's worker follows from it
+		whole = slices.DeleteFunc(whole, func(p *model.Problem) bool { return p.Code == model.CodeNoWorker })
+		return Result{Blocking: append([]*model.Problem{stopped}, whole...), Idle: len(whole) == 0}
 	}
 	if len(whole) > 0 {
 		return Result{Blocking: whole}
 	}
 	if p := noEffect(db, o); p != nil {
-		return Result{Blocking: []*model.Problem{p}}
+		return Result{Blocking: []*model.Problem{p}, Idle: isIdle(db, o)}
 	}
-	if missing := append(missingNetworks(db, o), targetProblems(db, o)...); len(missing) > 0 {
-		return Result{Blocking: missing}
+	if own := ownProblems(db, o); len(own) > 0 {
+		return Result{Blocking: own}
+	}
+	if f, ok := o.(*model.FloatingIP); ok {
+		if r := s.ofTarget(f); !r.Ready() {
+			return r
+		}
 	}
 	if p := missingUplink(db, o); p != nil {
 		return Result{Blocking: []*model.Problem{p}}
 	}
-	warnings := findings.Bounded().Problems()
-	if slices.ContainsFunc(findings, func(f lint.Finding) bool { return f.Check.Severity == lint.Blocking }) {
-		return Result{Blocking: warnings}
+	if i := slices.IndexFunc(findings, func(f lint.Finding) bool { return blocks(db, o, f) }); i >= 0 {
+		return Result{Blocking: slices.Concat(findings[i:i+1], findings[:i], findings[i+1:]).Bounded().Problems()}
 	}
 	switch x := o.(type) {
 	case *model.LoadBalancer:
 		parts = append(parts, idleMembers(db, x)...)
 		if !hasWorkingMember(db, x, parts) {
-			return Result{[]*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a healthy member")}, parts}
+			return Result{Blocking: []*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a healthy member")}, Notes: parts}
 		}
 	case *model.Router:
 		if why := routesNothing(db, x); len(why) > 0 {
@@ -75,7 +127,118 @@ func WithFindings(db state.Snapshot, o model.Object, waits []*model.Problem, fin
 			parts = append(parts, model.Problemf(model.CodeWarning, failed, "gateway %s has failed; the router moved to %s", failed.Key, st.Gateway))
 		}
 	}
-	return Result{Notes: append(parts, warnings...)}
+	return Result{Notes: append(parts, findings.Bounded().Problems()...)}
+}
+
+// waitsOf returns what all of an object waits for, and what only a part of it does. A lost switch holds up only the
+// objects of its own node.
+func (s Site) waitsOf(o model.Object) (whole, parts []*model.Problem) {
+	if s.Waits == nil {
+		return nil, nil
+	}
+	for _, p := range s.Waits(model.RefOf(o)) {
+		switch {
+		case p.Part != "", p.Code == model.CodeSwitchOffline && !s.carries(model.DeviceID(p.Cause.Key), o):
+			parts = append(parts, p)
+		case !slices.ContainsFunc(whole, func(q *model.Problem) bool { return *q == *p }): // several handlers may wait for one thing
+			whole = append(whole, p)
+		}
+	}
+	return whole, parts
+}
+
+// carries reports whether a switch is on the node of a port, or of an object's router.
+func (s Site) carries(sw model.DeviceID, o model.Object) bool {
+	_, n := diagnosis.Routing(s.DB, o)
+	if p, ok := o.(*model.Port); ok {
+		n = s.DB.Node(handlers.PlaceOf(s.DB.View, p).Worker)
+	}
+	d, _ := sw.DPID()
+	return n != nil && slices.Contains(state.NodeBridges(n), d)
+}
+
+// stoppedVM returns Site.StoppedVM for a port, or for the port of a floating IP.
+func (s Site) stoppedVM(o model.Object) *model.Problem {
+	p, _ := o.(*model.Port)
+	if f, ok := o.(*model.FloatingIP); ok {
+		p = s.DB.PortOfFloatingIP(f)
+	}
+	if p == nil || s.StoppedVM == nil {
+		return nil
+	}
+	return s.StoppedVM(p)
+}
+
+// blocks reports whether a finding keeps its object from being ready. Without a way out, a router still joins its
+// networks, but a floating IP does nothing. An upstream router whose MAC is given may only be ignoring the probes.
+func blocks(db state.Snapshot, o model.Object, f lint.Finding) bool {
+	if ip, ok := o.(*model.FloatingIP); ok && f.Check.Name == diagnosis.NoWayOut {
+		peer := db.Router(ip.RouterName).Peer
+		return peer == nil || peer.MAC.IsZero()
+	}
+	return f.Check.Severity == lint.Blocking
+}
+
+// isIdle reports whether an object without effect is a reserved floating IP, or a Service none of whose VMs is ready.
+func isIdle(db state.Snapshot, o model.Object) bool {
+	if f, ok := o.(*model.FloatingIP); ok {
+		return diagnosis.Unused(db, f) == ""
+	}
+	return model.OriginOf(o).Kind == defaults.ServiceOrigin
+}
+
+// ownProblems returns what the state alone shows of an object. The handlers do not wait for a missing network, because
+// what is left still has rules.
+func ownProblems(db state.Snapshot, o model.Object) (out []*model.Problem) {
+	for _, r := range relation.Missing(db, o) {
+		if r.Kind == model.KindNetwork {
+			out = append(out, model.NotFound(r.Kind, r.Key))
+		}
+	}
+	switch x := o.(type) {
+	case *model.Node:
+		if s := db.NodeState(x.Hostname); s != model.NodeComplete {
+			why := strings.TrimSuffix(fmt.Sprintf("it is %s: %s", s, db.NodeReason(x.Hostname)), ": ")
+			out = append(out, model.Problemf(model.CodeNoEffect, model.RefOf(x), "%s", why))
+		}
+	case *model.Port:
+		vm := model.Workload(x.QualifiedVMName())
+		for _, id := range MissingGroups(db, x) {
+			group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
+			out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, vm))
+		}
+		if list := decide.InterfacesOf(db, x); len(list) > 0 && !slices.ContainsFunc(list, func(i *model.Interface) bool { return i.Up }) {
+			out = append(out, model.Problemf(model.CodeWaiting, model.RefOf(x), "the link of %s to be up", vm))
+		}
+	}
+	return out
+}
+
+// ofTarget says whether the port or load balancer of a floating IP works. It names no cause that may be another namespace's.
+func (s Site) ofTarget(f *model.FloatingIP) Result {
+	target := diagnosis.TargetOf(s.DB, f)
+	if target == nil {
+		return Result{}
+	}
+	if own := ownProblems(s.DB, target); len(own) > 0 {
+		return Result{Blocking: own}
+	}
+	ref, r := model.RefOf(target), s.evaluate(target, nil)
+	p, isPort := target.(*model.Port)
+	var why *model.Problem
+	switch {
+	case isPort && diagnosis.IsClosed(s.DB, p):
+		why = model.Problemf(model.CodeBlocked, ref, "%s to get a security group", model.Workload(p.QualifiedVMName()))
+	case r.Ready():
+		return Result{}
+	case isPort:
+		why = model.Problemf(model.CodeBlocked, ref, "the port of %s to be ready", model.Workload(p.QualifiedVMName()))
+	case r.Blocking[0].Code == model.CodeNoMember, r.Blocking[0].Code == model.CodeNoEffect:
+		why = model.Problemf(model.CodeNoMember, ref, "a healthy member of %s", ref)
+	default:
+		why = model.Problemf(model.CodeBlocked, ref, "%s to be ready", ref)
+	}
+	return Result{Blocking: []*model.Problem{why}, Idle: r.Idle}
 }
 
 // routesNothing says why a router with routeExternal routes none of its networks.
@@ -109,38 +272,6 @@ func noEffect(db state.Snapshot, o model.Object) *model.Problem {
 		return nil
 	}
 	return &model.Problem{Code: model.CodeNoEffect, Cause: model.RefOf(o), Message: why}
-}
-
-// missingNetworks returns the networks that a stored object needs and that do not exist. The handlers do
-// not wait for these, because what is left still has rules.
-func missingNetworks(db state.Snapshot, o model.Object) (out []*model.Problem) {
-	for _, r := range relation.Missing(db, o) {
-		if r.Kind == model.KindNetwork {
-			out = append(out, model.NotFound(r.Kind, r.Key))
-		}
-	}
-	return out
-}
-
-// targetProblems says why the port or load balancer to which a floating IP forwards does not work. It is empty for other kinds.
-func targetProblems(db state.Snapshot, o model.Object) (out []*model.Problem) {
-	f, ok := o.(*model.FloatingIP)
-	if !ok {
-		return nil
-	}
-	if p := db.PortOfFloatingIP(f); p != nil {
-		out = missingNetworks(db, p)
-		for _, id := range MissingGroups(db, p) {
-			group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
-			out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, model.Workload(p.QualifiedVMName())))
-		}
-	} else if names := diagnosis.BalancersBehind(db, f); len(names) > 0 {
-		b := db.LoadBalancer(names[0])
-		if out = missingNetworks(db, b); !hasWorkingMember(db, b, idleMembers(db, b)) {
-			out = append(out, model.Problemf(model.CodeNoMember, model.RefOf(b), "a healthy member of %s", model.RefOf(b)))
-		}
-	}
-	return out
 }
 
 // MissingGroups returns the security groups that a port names and that do not exist, if groups are enforced.
@@ -188,13 +319,14 @@ func idleMembers(db state.Snapshot, b *model.LoadBalancer) []*model.Problem {
 	return out
 }
 
-// hasWorkingMember reports whether a load balancer has a member that exists and has none of the problems.
+// hasWorkingMember reports whether a load balancer has a member whose port works, and that has none of the problems.
 func hasWorkingMember(db state.Snapshot, b *model.LoadBalancer, problems []*model.Problem) bool {
 	failing := make(map[string]bool, len(problems))
 	for _, p := range problems {
 		failing[p.Part] = true
 	}
 	return slices.ContainsFunc(b.Members, func(ip netip.Addr) bool {
-		return !failing[ip.String()] && db.HolderOfAddress(b.NetworkID, ip) != nil
+		p := db.HolderOfAddress(b.NetworkID, ip)
+		return !failing[ip.String()] && p != nil && len(ownProblems(db, p)) == 0 && !diagnosis.IsClosed(db, p)
 	})
 }

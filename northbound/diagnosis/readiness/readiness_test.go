@@ -34,6 +34,7 @@ func TestTheMainReasonWhyAnObjectIsNotReady(t *testing.T) {
 		"a router without SNAT":   {[]model.Object{router(false, "n")}, nil, ""},
 		"SNAT without a gateway":  {[]model.Object{router(true, "n")}, nil, model.CodeNoGateway},
 		"a missing network":       {[]model.Object{router(false, "n", "gone")}, nil, model.CodeNotFound},
+		"a lost switch elsewhere": {[]model.Object{router(false, "n")}, []*model.Problem{{Code: model.CodeSwitchOffline}}, ""},
 		"a reserved floating IP":  {[]model.Object{&model.FloatingIP{ID: "f", RouterName: "r"}, router(false, "n")}, nil, model.CodeNoEffect},
 	} {
 		db := state.New()
@@ -41,7 +42,8 @@ func TestTheMainReasonWhyAnObjectIsNotReady(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got model.ProblemCode
-		if r := Of(db.Snapshot(), x.objects[0], x.waits); !r.Ready() {
+		site := Site{DB: db.Snapshot(), Waits: func(model.Ref) []*model.Problem { return x.waits }}
+		if r := site.Of(x.objects[0]); !r.Ready() {
 			got = r.Blocking[0].Code
 		}
 		if got != x.want {

@@ -31,6 +31,7 @@ func Build(directories ...string) (map[string][]byte, error) {
 			if err := complete(method, op); err != nil {
 				return nil, fmt.Errorf("%s %s: %w", method, path, err)
 			}
+			typeExamples(op)
 			added[op] = take(op, "x-added")
 		}
 	}

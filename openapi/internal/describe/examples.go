@@ -58,6 +58,15 @@ func (r repeat) of(original *spec.Operation) *spec.Operation {
 	return &op
 }
 
+// typeExamples gives the examples of integers their type. swag reads every extension as a string.
+func typeExamples(op *spec.Operation) {
+	for _, p := range op.Parameters {
+		if text, ok := p.Extensions.GetString(exampleKey); ok && p.Type == "integer" {
+			p.Extensions[exampleKey] = json.Number(text)
+		}
+	}
+}
+
 // addExamples gives each request body its example.
 func addExamples(docs map[string]*spec.Swagger) error {
 	var unused map[string]json.RawMessage

@@ -49,6 +49,7 @@ func Connect(kubeconfig string, ns *netns.NS) (API, error) {
 		return nil, fmt.Errorf("read the kubeconfig: %w", err)
 	}
 	config.QPS, config.Timeout = -1, patience
+	config.UserAgent = "virt-controller" // the API server names the manager of fields after it
 	if ns != nil {
 		config.Dial = ns.Dial
 	}

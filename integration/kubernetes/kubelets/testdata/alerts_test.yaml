@@ -13,17 +13,15 @@ tests:
   - {series: 'kvnet_store_used_bytes{instance="cp1"}', values: 79x120}
   - {series: 'kvnet_store_quota_bytes{instance="cp1"}', values: 100x120}
   - {series: 'kvnet_store_disk_free_bytes{instance="cp1"}', values: 600000000x120}
-  - {series: 'kvnet_nodes{type="WORKER",state="COMPLETE"}', values: 2x120}
-  - {series: 'kvnet_nodes{type="WORKER",state="INCOMPLETE"}', values: 0x80 1x4 0x30}
+  - {series: 'kvnet_problems{instance="cp1",check="node"}', values: 0x80 1x3 0x30}
+  - {series: 'kvnet_pool_free_addresses{instance="cp1",network="lan",pool="ipPool"}', values: 1x120}
   - {series: 'kvnet_bgp_session_up{instance="cp1",peer="203.0.113.1"}', values: 1x80 0x4 1x30}
   - {series: 'kvnet_bgp_session_up{instance="cp2",peer="203.0.113.1"}', values: 1x120}
-  - {series: 'kvnet_refusals_total', values: 3x120}
   - {series: 'kvnet_elections_won_total{instance="cp1"}', values: 0x80 3x40}
   - {series: 'kvnet_stalled_seconds_total{instance="cp1"}', values: 0+0.5x120}
   - {series: 'kvnet_store_syncs_total{instance="cp1"}', values: 0+100x120}
   - {series: 'kvnet_store_slow_syncs_total{instance="cp1"}', values: 0+5x120}
   - {series: 'kvnet_recompute_differences', values: 0x120}
-  - {series: 'kvnet_encryption_pending_nodes', values: 0x80 3x4 0x30}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="w1"}', values: 1296000x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="not-enrolled"}', values: 0x120}
   - {series: 'kvnet_agent_task_failing{instance="w1",task="filter"}', values: 0x80 1x4 0x30}
@@ -43,15 +41,15 @@ tests:
   - {series: 'kvnet_store_used_bytes{instance="cp1"}', values: 81x120}
   - {series: 'kvnet_store_quota_bytes{instance="cp1"}', values: 100x120}
   - {series: 'kvnet_store_disk_free_bytes{instance="cp1"}', values: 500000000x120}
-  - {series: 'kvnet_nodes{type="WORKER",state="INIT"}', values: 1x120}
+  - {series: 'kvnet_problems{instance="cp1",check="gateway"}', values: 1x107 stale}
+  - {series: 'kvnet_problems{instance="cp2",check="gateway"}', values: _x108 1x12}
+  - {series: 'kvnet_pool_free_addresses{instance="cp1",network="lan",pool="ipPool"}', values: 0x120}
   - {series: 'kvnet_bgp_session_up{instance="cp1",peer="203.0.113.1"}', values: 0x120}
-  - {series: 'kvnet_refusals_total', values: 0x105 1x15}
   - {series: 'kvnet_elections_won_total{instance="cp1"}', values: 0+1x120}
   - {series: 'kvnet_stalled_seconds_total{instance="cp1"}', values: 0+2x120}
   - {series: 'kvnet_store_syncs_total{instance="cp1"}', values: 0+100x120}
   - {series: 'kvnet_store_slow_syncs_total{instance="cp1"}', values: 0+20x120}
   - {series: 'kvnet_recompute_differences', values: 1x120}
-  - {series: 'kvnet_encryption_pending_nodes', values: 1x120}
   - {series: 'kvnet_agent_certificate_expiry_timestamp_seconds{instance="w1"}', values: 500000x120}
   - {series: 'kvnet_agent_task_failing{instance="w1",task="filter"}', values: 1x120}
   - {series: 'kvnet_agent_conntrack_entries{instance="w1",zone="1"}', values: 91x120}
@@ -68,11 +66,9 @@ tests:
     - {value: 1, labels: '{alertname="KvnetStoreNoQuorum"}'}
     - {value: 1, labels: '{alertname="KvnetStoreAlmostFull"}'}
     - {value: 1, labels: '{alertname="KvnetDiskAlmostFull"}'}
-    - {value: 1, labels: '{alertname="KvnetNodeNotComplete"}'}
-    - {value: 1, labels: '{alertname="KvnetBGPSessionDown"}'}
+    - {value: 1, labels: '{alertname="KvnetProblem"}'}
+    - {value: 1, labels: '{alertname="KvnetPoolExhausted"}'}
     - {value: 1, labels: '{alertname="KvnetBGPPeerLost"}'}
-    - {value: 1, labels: '{alertname="KvnetEncryptionIncomplete"}'}
-    - {value: 1, labels: '{alertname="KvnetRulesRejected"}'}
     - {value: 1, labels: '{alertname="KvnetRecomputeDiffers"}'}
     - {value: 1, labels: '{alertname="KvnetCertificateNotRenewed"}'}
     - {value: 1, labels: '{alertname="KvnetAgentTaskFailing"}'}

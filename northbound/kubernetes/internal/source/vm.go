@@ -44,8 +44,9 @@ type VM struct {
 	// uid is that of the instance, or of the VirtualMachine.
 	uid string
 	// Phase is that of the instance; empty for a template.
-	Phase  string
-	Labels team.Labels
+	Phase        string
+	Labels       team.Labels
+	labelSources labelSources
 	// ready is the Ready condition of the instance.
 	ready bool
 	Grace MigrationGrace
@@ -271,13 +272,14 @@ func readVM(m *metav1.ObjectMeta, raw []byte) (*VM, error) {
 	out := &VM{uid: string(m.UID)}
 	if t := o.Spec.Template; t != nil {
 		spec, annotations = t.Spec, t.Metadata.Annotations
-		out.Labels = launcherLabels(&metav1.ObjectMeta{Name: m.Name, Labels: t.Metadata.Labels, Annotations: annotations}, spec.Hostname)
+		out.labelSources = templateLabels(m, &metav1.ObjectMeta{Name: m.Name, Labels: t.Metadata.Labels, Annotations: annotations}, spec.Hostname)
 		out.Receiver = o.Spec.RunStrategy == "WaitAsReceiver"
 	} else {
-		out.Labels = launcherLabels(m, spec.Hostname)
+		out.labelSources = instanceLabels(m, spec.Hostname)
 		out.readStatus(&o.Status)
 		out.readReadiness(&o.Status, spec.ReadinessProbe, m.DeletionTimestamp != nil)
 	}
+	out.Labels = out.labelSources.labels(nil)
 	out.readInterfaces(&spec, m.Namespace, &o.Status)
 	out.Linkerd = annotations[LinkerdAnnotation] == "enabled"
 	out.readAddresses(annotations[AddressesAnnotation])

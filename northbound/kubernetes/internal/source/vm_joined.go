@@ -23,6 +23,7 @@ func join(machine, instance *Object) *Object {
 	}
 	vm := *instance.VM
 	vm.Annotations = machine.VM.Annotations // which are the later ones
+	vm.followTemplate(machine.VM)
 	vm.Running = true
 	vm.Started = instance.VM.Addresses
 	whole.VM = &vm

@@ -33,7 +33,7 @@ func (t Translator) claims(o *Object, spec *ServiceSpec) bool {
 
 // SelectsPodOf reports whether Kubernetes makes a VM's pod an endpoint of the Service, and forwards a port there.
 func (s *ServiceSpec) SelectsPodOf(vm Labels) bool {
-	return len(s.Selector) > 0 && len(s.Ports) > 0 && s.Type != "ExternalName" && labels.ValidatedSetSelector(s.Selector).Matches(labels.Set(vm.Pod))
+	return len(s.Selector) > 0 && len(s.Ports) > 0 && s.Type != "ExternalName" && labels.ValidatedSetSelector(s.Selector).Matches(labels.Set(vm.OfPod()))
 }
 
 // HasTCP reports whether one of the Service's ports is TCP.

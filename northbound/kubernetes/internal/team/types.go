@@ -104,10 +104,20 @@ type VM struct {
 
 // Labels are what selectors see of a VM.
 type Labels struct {
-	// Pod has the labels of its launcher pod: its own, and KubeVirt's.
+	// Pod has its own, which follow its template, and those that KubeVirt gives its launcher pod.
 	Pod map[string]string
 	// Instance has its own if KubeVirt replaces one of them, and is nil otherwise. A selector may match either set.
 	Instance map[string]string
+	// Started has those of the launcher pod if the VM's template has changed since its start, and is nil otherwise.
+	Started map[string]string
+}
+
+// OfPod returns the labels that Kubernetes sees on the VM's pod.
+func (l Labels) OfPod() map[string]string {
+	if l.Started != nil {
+		return l.Started
+	}
+	return l.Pod
 }
 
 func (l Labels) match(s labels.Selector) bool {

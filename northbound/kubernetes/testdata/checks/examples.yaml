@@ -43,6 +43,18 @@ examples:
 - check: IdleSourceRange
   says: 'loadBalancerSourceRanges 0.0.0.0/32 admits no client'
   objects: [*app, *vm, {<<: *service, spec: {<<: *balanced, loadBalancerSourceRanges: [0.0.0.0/32]}}]
+- check: MisplacedLabel
+  says: 'the label suspect, which is not read in the VirtualMachine''s own metadata: move it to spec.template'
+  objects:
+  - *app
+  - {<<: *policy, spec: {priority: 1, action: Deny, namespaceSelector: {}, vmSelector: {matchLabels: {suspect: "yes"}}, egress: [{}]}}
+  - {<<: *vm, metadata: {name: web, labels: {suspect: "yes"}}}
+- check: MisplacedLabel
+  says: 'the label tier,'
+  objects:
+  - *app
+  - {<<: *group, spec: {vmSelector: {matchLabels: {tier: web}}, ingress: [{}]}}
+  - {<<: *vm, metadata: {name: web, labels: {owner: me, tier: web}}}
 - check: InvalidValue
   says: 'ingress[0].cluster is false, so the rule admits nobody'
   objects: [{<<: *group, spec: {vmSelector: {}, ingress: [{protocol: TCP, port: 22, cluster: false}]}}]

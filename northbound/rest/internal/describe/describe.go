@@ -14,21 +14,22 @@ import (
 	"kvnet/northbound/api"
 	"kvnet/northbound/api/fields"
 	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/rest/internal/inventory"
 )
 
 // Object returns the description of o, without events. body is its REST form, and text the JSON of that.
-func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport, findings []api.Finding) (api.Story, error) {
+func Object(db state.Snapshot, o model.Object, body any, text json.RawMessage, rules api.FlowsReport, checked check.State) (api.Story, error) {
 	spec, err := specOf(body, text)
 	var problems []string
-	for _, f := range findings {
+	for _, f := range checked.Findings {
 		if f.Severity == api.SeverityProblem {
 			problems = append(problems, f.SentenceFor(model.RefOf(o)))
 		}
 	}
 	securityRules := inventory.SecurityRules(db, o)
 	return api.Story{
-		Findings: findings, GroupNames: groupNames(db, o, securityRules),
+		Readiness: &checked.Readiness, Findings: checked.Findings, GroupNames: groupNames(db, o, securityRules),
 		Object: text, Spec: spec, Origin: originOf(o), Decided: detailsOf(db, o), SecurityRules: securityRules,
 		Problems: problems, Warnings: diagnosis.Standing(db, o), FirewallRules: inventory.FirewallRules(db, o),
 		Flows: rules.Flows, Waiting: rules.Waiting, Switches: switchNames(db, o, rules.Flows),

@@ -142,6 +142,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		for _, route := range decide.UpstreamRoutes(db.View, x) {
 			d.add("upstream route to "+route.Destination.String(), "via "+route.Nexthop.String())
 		}
+		d.add("answers pings at", pingAddresses(db, x)...)
 		d.peerings(db, x)
 		for n := range db.Gateways() {
 			for _, fault := range decide.GatewayFaults(db, x, n) {
@@ -154,7 +155,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		d.distribution(db, x)
 		d.site(db, x.RouterName)
 		if p := db.PortOfFloatingIP(x); p != nil {
-			d.add("forwards to port", p.Key())
+			d.addLinks("forwards to port", api.LinkTo(model.RefOf(p), cmp.Or(p.QualifiedVMName(), p.Key())))
 		} else {
 			d.add("forwards to load balancer", diagnosis.BalancersBehind(db, x)...)
 		}
@@ -233,6 +234,16 @@ func (d *details) site(db state.Snapshot, router string) {
 	}
 }
 
+// pingAddresses returns the gateway addresses of a router's networks.
+func pingAddresses(db state.Snapshot, r *model.Router) (addresses []string) {
+	for _, id := range r.Internal {
+		if n := db.Network(id); n != nil && n.GatewayIP.IsValid() {
+			addresses = append(addresses, n.GatewayIP.String())
+		}
+	}
+	return addresses
+}
+
 // distribution adds the node that answers for a floating IP, if its external network distributes them.
 func (d *details) distribution(db state.Snapshot, f *model.FloatingIP) {
 	answering := distribution.Of(db.View, f)
@@ -240,6 +251,9 @@ func (d *details) distribution(db state.Snapshot, f *model.FloatingIP) {
 		return
 	}
 	d.add("answering node", answering.Node)
+	if answering.Reason == "" {
+		d.add("traffic", "passes the answering node, and not the router's gateway")
+	}
 	if answering.Reason != "" {
 		d.add("not distributed", fmt.Sprintf("%s (%s)", distribution.Explain(db, f), answering.Reason))
 	}

@@ -50,7 +50,7 @@ func example(t testing.TB, more ...model.Object) Site {
 	)); err != nil {
 		t.Fatal(err)
 	}
-	return Site{Snapshot: db.Snapshot(), Findings: check.Objects(check.Sources{DB: db.Snapshot()})}
+	return Site{Snapshot: db.Snapshot(), StateOf: check.Objects(check.Sources{DB: db.Snapshot()})}
 }
 
 // bulk is a router with 40 networks of 250 ports. The last port names a group that does not exist.

@@ -12,6 +12,7 @@ import (
 	"kvnet/model/defaults"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
+	"kvnet/northbound/diagnosis"
 )
 
 // Query selects objects. Empty fields match all.
@@ -41,7 +42,7 @@ func Search(site Site, q Query) api.SearchResult {
 	wanted, usual := parseAddress(text)
 	var behindFloatingIP []model.Object
 	for f := range db.FloatingIPsByAddress(wanted.ip) {
-		behindFloatingIP = append(behindFloatingIP, targetOf(db, f))
+		behindFloatingIP = append(behindFloatingIP, diagnosis.TargetOf(db, f))
 	}
 	var found []entry
 	for _, k := range kinds {

@@ -15,6 +15,7 @@ import (
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/diagnosis"
+	"kvnet/northbound/diagnosis/check"
 	"kvnet/northbound/diagnosis/distribution"
 )
 
@@ -22,6 +23,7 @@ import (
 type entry struct {
 	object           model.Object
 	name             string
+	readiness        api.Readiness
 	severity, reason string
 	// rank orders entries before (in a search) or after (in a graph) their severity. Lower is earlier.
 	rank int
@@ -32,13 +34,13 @@ type entry struct {
 // Site is the state that is searched or drawn.
 type Site struct {
 	state.Snapshot
-	// Findings returns the problems and warnings of an object, the worst first.
-	Findings func(model.Object) []api.Finding
+	StateOf func(model.Object) check.State
 }
 
 func entryOf(db Site, o model.Object) entry {
-	e := entry{object: o, name: nameOf(o)}
-	if found := db.Findings(o); len(found) > 0 {
+	checked := db.StateOf(o)
+	e := entry{object: o, name: nameOf(o), readiness: checked.Readiness}
+	if found := checked.Findings; len(found) > 0 {
 		e.severity, e.reason = found[0].Severity, found[0].SentenceFor(model.RefOf(o))
 	}
 	return e
@@ -83,7 +85,7 @@ func leadingDigits(s string) (n int) {
 
 func (e entry) summary(db state.Snapshot) api.ObjectSummary {
 	s := api.ObjectSummary{
-		Kind: e.object.Kind(), Key: e.object.Key(), Name: e.name, Severity: e.severity, Reason: e.reason,
+		Kind: e.object.Kind(), Key: e.object.Key(), Name: e.name, Readiness: e.readiness, Severity: e.severity, Reason: e.reason,
 		Addresses: addressesOf(db, e.object), Details: slices.DeleteFunc(detailsOf(db, e.object), func(d string) bool { return d == "" }),
 	}
 	if p, ok := e.object.(*model.Port); ok {

@@ -9,7 +9,6 @@ import (
 	"kvnet/model"
 	"kvnet/model/defaults"
 	"kvnet/model/relation"
-	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/diagnosis"
 	"kvnet/northbound/diagnosis/distribution"
@@ -218,9 +217,12 @@ func (g *graph) connectMembers(lb *model.LoadBalancer) {
 func (g *graph) addFloatingIPs(r *model.Router) {
 	var unused []entry
 	for f := range g.db.FloatingIPsByRouter(r.Name) {
-		target := targetOf(g.db.Snapshot, f)
+		target := diagnosis.TargetOf(g.db.Snapshot, f)
 		if i, ok := g.index[target]; ok {
 			g.Vertices[i].FloatingIPs = append(g.Vertices[i].FloatingIPs, f.FloatingIP.String())
+			if e := entryOf(g.db, f); e.severity != "" || !e.readiness.Ready {
+				g.Vertices[i].FaultyFloatingIPs = append(g.Vertices[i].FaultyFloatingIPs, e.summary(g.db.Snapshot))
+			}
 			if d := distribution.Of(g.db.View, f); d != nil {
 				g.Vertices[i].Distributions = append(g.Vertices[i].Distributions, api.AddressDistribution{Address: f.FloatingIP.String(), Distribution: *d})
 			}
@@ -229,15 +231,4 @@ func (g *graph) addFloatingIPs(r *model.Router) {
 		}
 	}
 	g.add(unused, maxFloatingIPs, g.index[r], api.Scope{Router: r.Name})
-}
-
-// targetOf returns the port or the load balancer that a floating IP leads to, or nil.
-func targetOf(db state.Snapshot, f *model.FloatingIP) model.Object {
-	if p := db.PortOfFloatingIP(f); p != nil {
-		return p
-	}
-	if names := diagnosis.BalancersBehind(db, f); len(names) > 0 {
-		return db.LoadBalancer(names[0])
-	}
-	return nil
 }

@@ -57,6 +57,8 @@ export function update(parent, children) {
   const identity = (e) => `${e.tagName} ${e.dataset.key ?? e.getAttribute('href')}`;
   const all = (selector) => [...parent.querySelectorAll(selector)];
   const focused = parent.contains(document.activeElement) && identity(document.activeElement);
+  const likeFocused = () => all('a, summary, select').filter((e) => identity(e) === focused);
+  const position = likeFocused().indexOf(document.activeElement);
   const open = new Set(all('details[open]').map(identity));
   const scrolled = all('.scroll').map((e) => e.scrollLeft);
 
@@ -69,5 +71,6 @@ export function update(parent, children) {
     details.dispatchEvent(new Event('toggle')); // the browser's own comes too late for the focus
   }
   all('.scroll').forEach((e, i) => { e.scrollLeft = scrolled[i] ?? 0; });
-  if (focused) all('a, summary, select').find((e) => identity(e) === focused)?.focus({ preventScroll: true });
+  const candidates = likeFocused();
+  (candidates[position] ?? candidates.at(-1))?.focus({ preventScroll: true });
 }

@@ -38,6 +38,8 @@ function currentRoute() {
   }
 }
 
+/** The URL to which typing in the search field leads. That view must not overwrite what was typed since. */
+let typedURL = null;
 let viewLifetime = new AbortController();
 let sessionLifetime = new AbortController();
 
@@ -52,10 +54,9 @@ function showView() {
   for (const link of document.querySelectorAll('header nav a')) {
     link.ariaCurrent = link.getAttribute('href') === viewURL(kinds.has(route.view) ? 'search' : route.view) ? 'page' : null;
   }
-  if (document.activeElement !== searchField) {
-    searchField.value = route.parameters.q ?? '';
-    main.focus({ preventScroll: true });
-  }
+  if (location.hash !== typedURL) searchField.value = route.parameters.q ?? '';
+  typedURL = null;
+  if (document.activeElement !== searchField) main.focus({ preventScroll: true });
   restoreScroll(viewLifetime.signal);
 }
 
@@ -132,12 +133,15 @@ $('#sign-out').addEventListener('click', () => showSignIn());
 session.addEventListener('rejected', () => showSignIn('The server no longer accepts this account.'));
 
 const typingPause = 200;
-let typing;
+let typing = null;
 
 function search() {
   clearTimeout(typing);
+  typing = null;
   const { view, parameters } = currentRoute();
   const url = viewURL('search', { q: searchField.value }); // the field finds everything, whatever the list was filtered by
+  if (url === location.hash) return;
+  typedURL = url;
   if (view === 'search' && parameters.q) location.replace(url); // one history entry for a whole word
   else location.assign(url);
 }
@@ -151,6 +155,19 @@ $('#search').addEventListener('submit', (event) => {
   search();
 });
 
+/** Moves the focus to the first result of what has been typed, as soon as that has arrived. */
+function focusFirstResult() {
+  if (typing !== null) search();
+  const arrivals = new MutationObserver(() => tryFocus());
+  function tryFocus() {
+    if (typedURL !== null || main.querySelector('[aria-busy]')) return;
+    arrivals.disconnect();
+    if (document.activeElement === searchField) main.querySelector('a.result')?.focus();
+  }
+  arrivals.observe(main, { subtree: true, childList: true, attributeFilter: ['aria-busy'] });
+  tryFocus();
+}
+
 document.addEventListener('keydown', (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || !signedIn()) return;
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
@@ -158,6 +175,8 @@ document.addEventListener('keydown', (event) => {
   if (event.key === '/' && !event.target.matches('input, select')) {
     searchField.focus();
     searchField.select();
+  } else if (step === 1 && event.target === searchField) {
+    focusFirstResult();
   } else if (step && stops.includes(event.target)) {
     stops[stops.indexOf(event.target) + step]?.focus();
   } else {

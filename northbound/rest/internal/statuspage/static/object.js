@@ -1,8 +1,8 @@
 // The page of one object: what kvnet describe prints.
-import { getObject } from './api.js';
+import { get, getObject } from './api.js';
 import { badge, card, counted, disclosure, empty, h, muted, number, table, update } from './dom.js';
 import { eventsTable } from './events.js';
-import { finding } from './finding.js';
+import { finding, readinessBadge } from './finding.js';
 import { icon, kindLabel, kinds, linked, objectLink, objectURL, setTitle, traceDestination, viewURL } from './kinds.js';
 import { live } from './live.js';
 import { trafficPanel } from './traffic.js';
@@ -17,13 +17,14 @@ const references = new Map([
   ['routerName', 'router'], ['router', 'router'], ['external network of', 'router'], ['peerings.router', 'router'],
   ['firewall policies', 'firewall-policy'], ['quarantined by', 'firewall-policy'], ['networks', 'network'], ['ports', 'port'],
   ['load balancers', 'loadbalancer'], ['member of', 'loadbalancer'], ['forwards to load balancer', 'loadbalancer'],
-  ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['migration target', 'node'], ['forwards to port', 'port'],
+  ['routers', 'router'], ['gateway', 'node'], ['node', 'node'], ['migration target', 'node'], ['answering node', 'node'],
 ]);
 
 export function objectView({ view: kind, key }, signal) {
   const heading = h('h1', {}, key);
   const label = h('span', {}, kindLabel(kind));
   const actions = h('div.actions');
+  const state = h('p.state');
   // Warnings go above the traffic, which has its own requests.
   const warnings = h('div.warnings');
   let latest = {};
@@ -31,7 +32,10 @@ export function objectView({ view: kind, key }, signal) {
     try {
       return await getObject('describe', kind, key, signal);
     } catch (error) {
-      if (error.status === 404) warnings.replaceChildren();
+      if (error.status !== 404) throw error;
+      warnings.replaceChildren();
+      state.replaceChildren();
+      if (kind === 'port' && await isSharedName(key, signal)) location.replace(viewURL('search', { q: key, kind }));
       throw error;
     }
   }
@@ -46,6 +50,7 @@ export function objectView({ view: kind, key }, signal) {
     label.textContent = kindLabel(kind, object.vmName);
     if (!signal.aborted) setTitle(`${label.textContent} ${heading.textContent}`);
     update(actions, actionsOf(kind, key, object).map(([text, href]) => h('a.button', { href }, text)));
+    update(state, stateOf(story));
     update(warnings, findingsCard(story));
     const spec = { ...story.spec };
     if (story.securityRules || story.firewallRules) delete spec.rules;
@@ -63,13 +68,21 @@ export function objectView({ view: kind, key }, signal) {
   return {
     title: `${kinds.get(kind).one} ${key}`,
     content: [
-      h('div.title', {}, h('div', {}, h('p.label', {}, icon(kind), label), heading), actions),
+      h('div.title', {}, h('div', {}, h('p.label', {}, icon(kind), label), heading, state), actions),
       warnings,
       trafficPanel(kind, key, names, signal),
       live(signal, load, render),
     ],
   };
 }
+
+/** Reports whether several ports have a VM's name. */
+async function isSharedName(name, signal) {
+  const { objects } = await get('kvnet/v1/search', signal, { q: name, kind: 'port' });
+  return !signal.aborted && objects.filter((o) => o.name === name || o.name.endsWith(`/${name}`)).length > 1;
+}
+
+const stateOf = ({ readiness, findings = [] }) => readiness && [readinessBadge(readiness, findings[0]?.severity), readiness.reason && [' ', muted(readiness.reason)]];
 
 const groupName = (id, groupNames = {}) => (Object.hasOwn(groupNames, id) ? groupNames[id] : id);
 const groupLink = (id, groupNames) => objectLink('security-group', id, groupName(id, groupNames));
@@ -79,7 +92,7 @@ function actionsOf(kind, key, object) {
   const traceTo = ['Trace to here', viewURL('trace', { to: traceDestination(kind, key) })];
   const ports = (scope) => ['VM ports', viewURL('search', { kind: 'port', ...scope })];
   switch (kind) {
-    case 'router': return [topology({ router: key }), ports({ router: key })];
+    case 'router': return [topology({ router: key }), ports({ router: key }), ['Trace to here', viewURL('trace', { to: traceDestination(kind, key), protocol: 'icmp' })]];
     case 'network': return [topology({ network: key }), ports({ network: key })];
     case 'port': return [topology({ network: object.networkId }), ['Trace from here', viewURL('trace', { from: key })], traceTo];
     case 'loadbalancer': return [topology({ network: object.networkId }), traceTo];

@@ -10,6 +10,7 @@ const fewFindings = 4;
 const mostFindings = 200;
 const firstRows = 8;
 const firstRouters = 3;
+const mostNodes = 1000;
 
 export function overviewView(route, signal) {
   const checkedAt = h('span.muted');
@@ -25,11 +26,17 @@ export function overviewView(route, signal) {
       // A check reads every switch and host, so it runs less often than the other requests.
       live(signal, check, findingsCard, { period: 30_000, loading: 'Checking…' }),
       // They load together, so that a node never has two states on the page.
-      live(signal, () => Promise.all(['kvnet/v1/members', 'kvnet/v1/gateways', 'onos/kubevirtnode/node'].map((path) => get(path, signal))),
-        ([members, gateways, nodes]) => h('div.columns', {}, serversCard(members), gatewaysCard(gateways), nodesCard(nodes)), { period: 5_000 }),
+      live(signal, () => Promise.all(['kvnet/v1/members', 'kvnet/v1/gateways', 'onos/kubevirtnode/node'].map((path) => get(path, signal)).concat(faultyNodes(signal))),
+        ([members, gateways, nodes, faulty]) => h('div.columns', {}, serversCard(members), gatewaysCard(gateways, faulty), nodesCard(nodes, faulty)), { period: 5_000 }),
       live(signal, () => get('kvnet/v1/inventory', signal), counts),
     ],
   };
+}
+
+/** Returns the names of the nodes that are not ready, or have a problem. Only a leader knows them. */
+async function faultyNodes(signal) {
+  const { objects } = await get('kvnet/v1/search', signal, { kind: 'node', limit: mostNodes }).catch(() => ({ objects: [] }));
+  return objects.filter((n) => !n.readiness.ready || n.severity === 'problem').map((n) => n.key);
 }
 
 // Most sites have no firewall policy.
@@ -78,14 +85,15 @@ const serversCard = ({ members }) =>
     cells: [m.name, badge(m.state === 'alive' ? 'ok' : 'problem', m.state), (m.leader && 'leader') || muted(m.voter ? 'follower' : 'not voting'), muted(m.version)],
   })), 'This server has not joined a cluster yet.');
 
-const stateBadge = (state) => badge(state === 'COMPLETE' ? 'ok' : 'problem', state);
+const works = ({ hostname, state }, faulty) => state === 'COMPLETE' && !faulty.includes(hostname);
+const stateBadge = (node, faulty) => badge(works(node, faulty) ? 'ok' : 'problem', node.state === 'COMPLETE' && !works(node, faulty) ? 'has a problem' : node.state);
 
-const gatewaysCard = ({ gateways }) =>
+const gatewaysCard = ({ gateways }, faulty) =>
   healthCard('Gateways', ['Name', 'State', 'Routers'], gateways.map((g) => ({
-    healthy: g.state === 'COMPLETE' && !g.drained,
+    healthy: works(g, faulty) && !g.drained,
     cells: [
       [objectLink('node', g.hostname), g.runVMs && muted(' also runs VMs')],
-      [stateBadge(g.state), g.drained && [' ', badge('warning', 'drained')]],
+      [stateBadge(g, faulty), g.drained && [' ', badge('warning', 'drained')]],
       [
         g.routers.length === 0 && muted('none'),
         g.routers.slice(0, firstRouters).map((name, i) => [i > 0 && ', ', objectLink('router', name)]),
@@ -94,12 +102,12 @@ const gatewaysCard = ({ gateways }) =>
     ],
   })), 'There is no gateway. External traffic and load balancers need one: set enableGateway on a worker, or add a node of type GATEWAY.');
 
-const nodesCard = ({ nodes }) =>
+const nodesCard = ({ nodes }, faulty) =>
   healthCard('Nodes', ['Name', 'State', 'Type', 'Address'], nodes.map((n) => {
     const hasBridges = n.type === 'WORKER' || n.type === 'GATEWAY';
     const roles = n.type === 'WORKER' && n.enableGateway ? 'worker + gateway' : n.type.toLowerCase();
     return {
-      healthy: n.state === 'COMPLETE' || !hasBridges,
-      cells: [objectLink('node', n.hostname), hasBridges ? stateBadge(n.state) : badge('neutral', n.state), muted(roles), h('code', {}, n.managementIp)],
+      healthy: works(n, faulty) || !hasBridges,
+      cells: [objectLink('node', n.hostname), hasBridges ? stateBadge(n, faulty) : badge('neutral', n.state), muted(roles), h('code', {}, n.managementIp)],
     };
   }), ['There are no nodes. They come from Kubernetes, or from ', h('code', {}, 'kvnet apply'), '.']);

@@ -1,6 +1,7 @@
 // The list of objects, narrowed by the search field, a kind and a scope. The server searches and pages.
 import { get } from './api.js';
 import { badge, empty, h, muted, number, table } from './dom.js';
+import { readinessBadge } from './finding.js';
 import { icon, kindLabel, kinds, objectURL, viewURL } from './kinds.js';
 import { live } from './live.js';
 
@@ -37,9 +38,13 @@ export function searchView({ parameters }, signal) {
   };
 }
 
-const row = ({ kind, key, name, addresses = [], details = [], severity, reason }) => [
+const row = ({ kind, key, name, addresses = [], details = [], readiness, severity, reason }) => [
   h('a.result', { href: objectURL(kind, key) }, icon(kind), name),
   muted(kindLabel(kind, name)),
   h('code', {}, addresses.join(kind === 'floating-ip' ? ' → ' : ', ')),
-  [muted(details.join(' · ')), severity && h('p.reason', {}, badge(severity, severity), ' ', reason)],
+  [
+    muted(details.join(' · ')),
+    (severity || readiness.reason) && h('p.reason', {},
+      severity && [badge(severity, severity), ' '], readiness.reason && [readinessBadge(readiness, severity), ' '], reason ?? readiness.reason),
+  ],
 ];

@@ -70,8 +70,11 @@ function withDistribution(ip, distributions) {
 }
 
 /** A small box has only the name and one address. The rest is in its tooltip. */
-function objectBox({ object, external, floatingIps = [], distributions = [], peeringWaits }, small, namespace) {
-  const { kind, key, name, addresses = [], details = [], severity = '', reason } = object;
+function objectBox({ object, external, floatingIps = [], faultyFloatingIps = [], distributions = [], peeringWaits }, small, namespace) {
+  const { kind, key, name, addresses = [], details = [], severity = '', readiness } = object;
+  const reason = object.reason ?? readiness.reason;
+  const faults = faultyFloatingIps.map((f) => `floating IP ${f.addresses[0]}: ${f.reason ?? f.readiness.reason}`);
+  const floatingTone = ['problem', 'warning'].find((tone) => faultyFloatingIps.some((f) => f.severity === tone)) ?? (faults.length > 0 ? 'neutral' : '');
   const detail = kind === 'port' ? object.node && `on ${object.node}` : details[0];
   const ipv6 = addresses.slice(1).filter((address) => address.includes(':'));
   // A prefix leaves no room for the type of the network beside it.
@@ -79,16 +82,17 @@ function objectBox({ object, external, floatingIps = [], distributions = [], pee
   const shortName = namespace && name.startsWith(namespace) ? name.slice(namespace.length) : name;
   const floating = floatingIps.map((ip) => withDistribution(ip, distributions));
   const lines = small ? [
-    h('strong', {}, kind !== 'port' && icon(kind), h('span', {}, shortName), reason && h('b.why', {}, '!')),
-    h('span.floating', {}, muted(addresses[0] ?? 'no address'), floatingIps.length > 0 && icon('floating-ip')),
+    h('strong', {}, kind !== 'port' && icon(kind), h('span', {}, shortName), (reason || faults.length > 0) && h(`b.why.${severity || floatingTone}`, {}, '!')),
+    h(`span.floating.${floatingTone}`, {}, muted(addresses[0] ?? 'no address'), floatingIps.length > 0 && icon('floating-ip')),
   ] : [
     h('strong', {}, icon(external ? 'outside' : kind), h('span', {}, name)),
     facts.filter(Boolean).map((text) => muted(text)),
-    floatingIps.length > 0 && h('span.floating', {}, icon('floating-ip'), h('span', {}, floating[0]), floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
+    floatingIps.length > 0 && h(`span.floating.${floatingTone}`, {}, icon('floating-ip'), h('span', {}, floating[0]), floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
     reason && h('span.why', {}, reason),
+    !reason && faults.length > 0 && h(`span.why.${floatingTone}`, {}, faults[0]),
     !reason && peeringWaits && muted('a peering is Waiting'),
   ];
-  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floating.map((text) => `floating IP ${text}`), reason];
+  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floating.map((text) => `floating IP ${text}`), reason, ...faults];
   const title = description.filter(Boolean).join('\n');
   return h(`a.vertex.${kind}.${severity}`, { href: objectURL(kind, key), title, 'aria-label': title }, lines);
 }

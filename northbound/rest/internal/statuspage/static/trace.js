@@ -22,8 +22,8 @@ export function traceView({ parameters }, signal) {
   };
 }
 
-function form({ from, to, tcp, udp, ipv6 }, signal) {
-  const initial = (udp && 'udp') || (from && to && !tcp ? 'icmp' : 'tcp');
+function form({ from, to, tcp, udp, ipv6, protocol: preferred }, signal) {
+  const initial = (udp && 'udp') || ((from && to && !tcp) || preferred === 'icmp' ? 'icmp' : 'tcp');
   const port = h('input', { name: 'port', type: 'number', min: 1, max: 65535, required: true, value: tcp ?? udp ?? 80, disabled: initial === 'icmp' });
   const protocol = h('select', { name: 'protocol', onchange: () => { port.disabled = protocol.value === 'icmp'; } },
     [['tcp', 'TCP'], ['udp', 'UDP'], ['icmp', 'Ping']].map(([value, text]) => h('option', { value, selected: value === initial }, text)));
@@ -39,7 +39,7 @@ function form({ from, to, tcp, udp, ipv6 }, signal) {
   }
   return h('form.card.trace-form', { onsubmit },
     endField('From', from, 'VM, MAC, address or “outside”', ['port'], ['outside'], signal),
-    endField('To', to, 'VM, load balancer, floating IP or address', ['loadbalancer', 'floating-ip', 'port'], [], signal),
+    endField('To', to, 'VM, load balancer, floating IP, router or address', ['loadbalancer', 'floating-ip', 'port', 'router'], [], signal),
     h('label', {}, 'Family', family), h('label', {}, 'Protocol', protocol), h('label', {}, 'Port', port), h('button.primary', {}, 'Trace'));
 }
 
