@@ -136,6 +136,9 @@ func (l exampleLab) observe(check string) {
 	case diagnosis.NoWayOut:
 		l.decide(onW1)
 		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})
+	case diagnosis.MemberFails:
+		lb := db.LoadBalancer("shop")
+		l.decide(&model.LoadBalancerStatus{Name: lb.Name, Life: lb.Created, Health: []model.MemberHealth{{IP: port.IP, State: model.MemberDown}}})
 	case diagnosis.WorkerDown:
 		l.decide(&model.NodeStatus{Hostname: "w1", Life: db.Node("w1").Created, State: model.NodeIncomplete})
 	case "GatewayDisconnected":

@@ -15,9 +15,9 @@ func waitCommand() *cobra.Command {
 	c := newSessionCommand(&cobra.Command{
 		Use:   "wait (KIND NAME... | KIND --all | -f FILE)",
 		Short: "Wait until objects are ready, created or deleted",
-		Long: `Wait until objects meet a condition. An object is ready when no dependency is missing and
-all its OpenFlow rules are installed; a node must also be COMPLETE, and a load balancer
-must have a member.`,
+		Long: `Wait until objects meet a condition. An object is ready when it can carry traffic: nothing that
+it needs is missing, and its rules are installed. So a node must be COMPLETE, a port's VM must run,
+and a load balancer must have a member that works.`,
 		Example: `  kvnet wait -f blue.yaml
   kvnet wait port vm1 --for delete --timeout 2m
   kvnet wait router edge --for 'jsonpath={.gateway}=gw2'`,

@@ -136,6 +136,25 @@ func workerDown(db state.Snapshot, o model.Object) lint.Findings {
 	return nil
 }
 
+// failingMember names the first member of a load balancer that cannot serve, although its VM runs.
+func failingMember(db state.Snapshot, lb *model.LoadBalancer) lint.Findings {
+	if down := DownMembers(db, lb); len(down) > 0 {
+		return lint.Found("the health check fails for %d of %d members", len(down), len(lb.Members)).CausedBy(down[0].Cause, "")
+	}
+	for _, ip := range lb.Members {
+		if p := db.HolderOfAddress(lb.NetworkID, ip); p != nil && LinkDown(db, p) {
+			return lint.Found("the link of member %s is down", ip).CausedBy(model.RefOf(p), "")
+		}
+	}
+	return nil
+}
+
+// LinkDown reports whether a port's VM is plugged in, but nowhere with a link.
+func LinkDown(db state.Snapshot, p *model.Port) bool {
+	list := decide.InterfacesOf(db, p)
+	return len(list) > 0 && !slices.ContainsFunc(list, func(i *model.Interface) bool { return i.Up })
+}
+
 // WhyWorkerIsDown says why a node, which may be nil, may not carry the traffic of its VMs in a network. It is empty if it does.
 func WhyWorkerIsDown(db state.Snapshot, n *model.Node, network string) string {
 	if n == nil {
@@ -144,7 +163,15 @@ func WhyWorkerIsDown(db state.Snapshot, n *model.Node, network string) string {
 	if SwitchDown(db.View, n.Hostname) {
 		return "the switch of node " + n.Hostname + " is down or unreachable"
 	}
-	if x := db.Network(network); x == nil || x.Type.IsTunnel() {
+	switch x := db.Network(network); {
+	case x == nil:
+		return ""
+	case x.Type.IsTunnel():
+		for other := range db.NodesByAddress(n.DataIP) {
+			if other.Hostname != n.Hostname && other.DataIP == n.DataIP {
+				return "node " + n.Hostname + " shares its tunnel address with another"
+			}
+		}
 		return ""
 	}
 	used := handlers.UplinksOf(db.View, n.Hostname, network).Names

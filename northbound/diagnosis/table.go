@@ -17,6 +17,7 @@ const (
 	ConnectionsNotCopied = "ConnectionsNotCopied"
 	MTUExceedsUnderlay   = "MTUExceedsUnderlay"
 	NoUplink             = "NoUplink"
+	MemberFails          = "MemberFails"
 	NoWayOut             = "NoWayOut"
 	PeeringWaiting       = "PeeringWaiting"
 	WorkerDown           = "WorkerDown"
@@ -75,7 +76,7 @@ var stateChecks = lint.Table{
 		Example: "network/app {dnses: [10.1.0.1]}",
 	},
 	{
-		Name: MTUExceedsUnderlay, Severity: lint.Degraded, Field: "mtu", Run: lint.For(exceedsUnderlay), ForPlain: true, OfNode: true,
+		Name: MTUExceedsUnderlay, Severity: lint.Degraded, Field: "mtu", Run: lint.For(exceedsUnderlay), ForPlain: true, HasOwnFinding: true,
 		Summary: "The network between the nodes does not carry the MTU.",
 		Example: "network/app {mtu: 9000}",
 	},
@@ -289,7 +290,7 @@ var stateChecks = lint.Table{
 		Example: "router/edge {routeExternal6: true}",
 	},
 	{
-		Name: NoWayOut, Severity: lint.Degraded, Field: "external", Run: noWayOut, OfNode: true,
+		Name: NoWayOut, Severity: lint.Degraded, Field: "external", Run: noWayOut, HasOwnFinding: true,
 		Summary: "The node of a router, floating IP or load balancer does not reach the outside, or one of its networks.",
 		Example: "network/out {physicalNetwork: kvnet-egress}; router/edge {description: edited}",
 	},
@@ -335,6 +336,11 @@ var stateChecks = lint.Table{
 		Summary: "The security groups or firewall policies of a member admit no client to a target port. Only a trace shows a Deny of some clients.",
 		Example: "loadbalancer/shop {rules: [{protocol: TCP, portRangeMin: 443, portRangeMax: 443}]}",
 	},
+	{
+		Name: MemberFails, Severity: lint.Degraded, Field: "members", Run: lint.For(failingMember), HasOwnFinding: true,
+		Summary: "A member fails its health check, or its VM's link is down.",
+		Example: "loadbalancer/shop {healthCheck: {type: TCP}}",
+	},
 
 	// Floating IPs
 	{
@@ -369,8 +375,8 @@ var stateChecks = lint.Table{
 
 	// Several kinds
 	{
-		Name: WorkerDown, Severity: lint.Degraded, Field: "deviceId", Run: workerDown, OfNode: true, ForPlain: true,
-		Summary:         "The node of a port, of a floating IP's VM or of a member has lost its switch, or its uplink to the VM's network.",
+		Name: WorkerDown, Severity: lint.Degraded, Field: "deviceId", Run: workerDown, HasOwnFinding: true, ForPlain: true,
+		Summary:         "The node of a port, of a floating IP's VM or of a member has lost its switch, its tunnels, or its uplink to the VM's network.",
 		Example:         "port/web {vmName: www}",
 		NotInKubernetes: "a VM gets the warning UnfitNode",
 	},

@@ -115,6 +115,10 @@ func (l *teamLab) observe(need string) {
 		pods := podLab{l, map[string]model.Interface{}}
 		pods.plug("blue/web/net1")
 		pods.omitRoutes("blue/web/net1", "10.244.0.0/16")
+	case "a failing member":
+		for lb := range l.db.Snapshot().LoadBalancers() {
+			l.storeDecision(&model.LoadBalancerStatus{Name: lb.Name, Life: lb.Created, Health: []model.MemberHealth{{IP: p.IP, State: model.MemberDown}}})
+		}
 	case "a broken host":
 		elect()
 		host(model.Host{EgressFault: model.EgressFault{Cause: "it has no default route"}})

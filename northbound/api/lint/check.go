@@ -54,8 +54,8 @@ type Check struct {
 	FindsMissing bool
 	// ForPlain says that the check also applies to plain networks and the objects in them, which have no addresses or groups.
 	ForPlain bool
-	// OfNode says that the finding follows from a fault of a node, which kvnet check reports in its place.
-	OfNode bool
+	// HasOwnFinding says that the finding follows from a fault of a node or a VM, which kvnet check reports in its place.
+	HasOwnFinding bool
 	// Run is nil if the stored object does not show the mistake. Then the readers of the input report it.
 	Run Func
 }

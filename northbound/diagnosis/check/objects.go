@@ -55,7 +55,7 @@ func (c *checker) warnings(o model.Object) lint.Findings {
 		switch name := found.Check.Name; {
 		case c.Ignores != nil && c.Ignores(c.originOf(found.Object), name):
 		case found.Check.Code != "": // many ports share it, so it is summarised
-		case found.Check.OfNode:
+		case found.Check.HasOwnFinding:
 		case found.Check.Severity == lint.Blocking && o.Kind() == model.KindNode:
 			f := c.addFor(problem, "node", found.Object, found.String(), "correct it: "+c.edit(found.Object))
 			for _, other := range found.Related {

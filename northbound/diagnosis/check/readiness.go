@@ -61,7 +61,7 @@ func outagesOf(n *model.Node) []fault {
 
 // publishedReadiness returns a result as clients get it.
 func publishedReadiness(r readiness.Result) api.Readiness {
-	out := api.Readiness{Ready: r.Ready(), Degraded: len(r.Degrading) > 0}
+	out := api.Readiness{Ready: r.Ready(), Degraded: r.Ready() && len(r.Degrading) > 0}
 	if why := r.Reason(); why != nil {
 		out.Reason = why.Error()
 	}

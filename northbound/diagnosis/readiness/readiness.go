@@ -116,6 +116,7 @@ func (s Site) evaluate(o model.Object, findings lint.Findings) Result {
 	case *model.LoadBalancer:
 		parts = append(parts, idleMembers(db, x)...)
 		if !hasWorkingMember(db, x, parts) {
+			parts = append(parts, findings.Bounded().Problems()...)
 			return Result{Blocking: []*model.Problem{model.Problemf(model.CodeNoMember, model.RefOf(x), "a healthy member")}, Notes: parts}
 		}
 	case *model.Router:
@@ -207,11 +208,24 @@ func ownProblems(db state.Snapshot, o model.Object) (out []*model.Problem) {
 			group := model.Ref{Kind: model.KindSecurityGroup, Key: id}
 			out = append(out, model.Problemf(model.CodeNotFound, group, "%s of %s", group, vm))
 		}
-		if list := decide.InterfacesOf(db, x); len(list) > 0 && !slices.ContainsFunc(list, func(i *model.Interface) bool { return i.Up }) {
+		if diagnosis.LinkDown(db, x) {
 			out = append(out, model.Problemf(model.CodeWaiting, model.RefOf(x), "the link of %s to be up", vm))
 		}
 	}
 	return out
+}
+
+// outages are the ownProblems that stop all traffic. A port that lacks one of its groups still has what the others allow.
+func outages(db state.Snapshot, o model.Object) []*model.Problem {
+	own := ownProblems(db, o)
+	if p, ok := o.(*model.Port); ok && len(MissingGroups(db, p)) < len(p.SecurityGroups) {
+		return slices.DeleteFunc(own, isMissingGroup)
+	}
+	return own
+}
+
+func isMissingGroup(p *model.Problem) bool {
+	return p.Code == model.CodeNotFound && p.Cause.Kind == model.KindSecurityGroup
 }
 
 // ofTarget says whether the port or load balancer of a floating IP works. It names no cause that may be another namespace's.
@@ -220,10 +234,11 @@ func (s Site) ofTarget(f *model.FloatingIP) Result {
 	if target == nil {
 		return Result{}
 	}
-	if own := ownProblems(s.DB, target); len(own) > 0 {
+	if own := outages(s.DB, target); len(own) > 0 {
 		return Result{Blocking: own}
 	}
 	ref, r := model.RefOf(target), s.evaluate(target, nil)
+	r.Blocking = slices.DeleteFunc(r.Blocking, isMissingGroup) // it has another
 	p, isPort := target.(*model.Port)
 	var why *model.Problem
 	switch {
@@ -327,6 +342,6 @@ func hasWorkingMember(db state.Snapshot, b *model.LoadBalancer, problems []*mode
 	}
 	return slices.ContainsFunc(b.Members, func(ip netip.Addr) bool {
 		p := db.HolderOfAddress(b.NetworkID, ip)
-		return !failing[ip.String()] && p != nil && len(ownProblems(db, p)) == 0 && !diagnosis.IsClosed(db, p)
+		return !failing[ip.String()] && p != nil && len(outages(db, p)) == 0 && !diagnosis.IsClosed(db, p)
 	})
 }

@@ -224,6 +224,10 @@ examples:
 - check: ClosedTargetPort
   says: 'allows the target port, TCP 80'
   objects: [*app, *router, *vm, {<<: *group, spec: {vmSelector: {}, ingress: []}}, {<<: *service, spec: {<<: *balanced, publishNotReadyAddresses: true}}]
+- check: MemberFails
+  says: 'the health check fails for 1 of 1 members'
+  needs: a failing member
+  objects: [*app, *router, *vm, {<<: *service, spec: {<<: *balanced, publishNotReadyAddresses: true}}]
 - check: IdleFloatingIP
   says: 'has no effect until a load balancer behind its router has the VIP'
   objects:
