@@ -44,6 +44,8 @@ type Request struct {
 	header http.Header
 	// token replaces the node's certificate, unless it is nil.
 	token *bearer
+	// repeated says that the next request follows at once, so the connection is kept while the certificate stays the same.
+	repeated bool
 }
 
 // Response is one with the status 200 or 304.
@@ -51,7 +53,7 @@ type Response struct {
 	Status int
 	Body   []byte
 
-	etag     string
+	header   http.Header
 	serverCA *x509.Certificate
 }
 
@@ -60,6 +62,13 @@ type Client struct {
 	servers     []string
 	credentials func() *statedir.Credentials
 	preferred   atomic.Value // the address that responded last
+	kept        atomic.Pointer[keptTransport]
+}
+
+// keptTransport has the connection of the repeated requests.
+type keptTransport struct {
+	*http.Transport
+	credentials *statedir.Credentials
 }
 
 // Do sends a request to one server after another until one responds.
@@ -134,28 +143,37 @@ func withoutAddresses(err error) error {
 	return err
 }
 
-// Open sends a request on a connection of its own, so that the server always sees the current certificate.
+// Open sends a request on a connection that was made with the current certificate.
 func (c *Client) Open(ctx context.Context, address string, r Request) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.Method, "https://"+address+r.Path, bytes.NewReader(r.Body))
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(req.Header, r.header)
-	var config *tls.Config
-	switch creds := c.credentials(); {
+	creds := c.credentials()
+	switch {
 	case r.token != nil:
-		config = tlsConfig(r.token.serverCA)
 		req.Header.Set("Authorization", "Bearer "+r.token.text)
-	case creds != nil:
-		config = tlsConfig(pki.PinOf(creds.ServerCA), creds.Certificate)
-	default:
+		return newTransport(tlsConfig(r.token.serverCA)).RoundTrip(req)
+	case creds == nil:
 		return nil, errNotEnrolled
 	}
-	transport := &http.Transport{
-		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: 3 * connectTimeout,
-		TLSClientConfig: config, DisableKeepAlives: true,
+	if kept := c.kept.Load(); r.repeated && kept != nil && kept.credentials == creds {
+		return kept.RoundTrip(req)
+	}
+	transport := newTransport(tlsConfig(pki.PinOf(creds.ServerCA), creds.Certificate))
+	if r.repeated {
+		transport.DisableKeepAlives = false
+		c.kept.Store(&keptTransport{transport, creds})
 	}
 	return transport.RoundTrip(req)
+}
+
+func newTransport(config *tls.Config) *http.Transport {
+	return &http.Transport{
+		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: 3 * connectTimeout,
+		TLSClientConfig: config, DisableKeepAlives: true, IdleConnTimeout: connectTimeout,
+	}
 }
 
 func tlsConfig(serverCA pki.Pin, certificates ...tls.Certificate) *tls.Config {
@@ -189,5 +207,5 @@ func (c *Client) send(ctx context.Context, address string, r Request) (Response,
 	case resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNotModified:
 		return Response{}, fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(body)))
 	}
-	return Response{resp.StatusCode, body, resp.Header.Get("ETag"), resp.TLS.PeerCertificates[1]}, nil
+	return Response{resp.StatusCode, body, resp.Header, resp.TLS.PeerCertificates[1]}, nil
 }

@@ -163,7 +163,7 @@ func (e *Enrolment) store(in duty.Input) error {
 
 // Run keeps the certificate and the settings current until ctx ends.
 func (e *Enrolment) Run(ctx context.Context, _ func()) {
-	var etag string
+	var last fetched
 	var refused bool // the certificate, at the last request for settings
 	var renewAt time.Time
 	if creds := e.credentials.Load(); creds != nil {
@@ -193,9 +193,9 @@ func (e *Enrolment) Run(ctx context.Context, _ func()) {
 		if creds := e.credentials.Load(); creds != nil {
 			wait := time.Until(renewAt)
 			if enrolErr != nil {
-				etag, wait = "", requestTimeout // an immediate answer, so that the next attempt is soon
+				last, wait = fetched{}, requestTimeout // an immediate answer, so that the next attempt is soon
 			}
-			etag, settingsErr = e.fetchSettings(ctx, etag, wait)
+			last, settingsErr = e.fetchSettings(ctx, last, wait)
 			if ctx.Err() != nil {
 				return
 			}

@@ -25,29 +25,39 @@ func ReadSettings(dir statedir.Dir) (settings *agentapi.Settings, err error) {
 	return settings, nil
 }
 
-// fetchSettings waits for settings that differ from etag, and returns the tag of the current
-// ones. After an error that is empty, so that the next request is answered at once.
-func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Duration) (string, error) {
-	if etag == "" {
+// fetched is a server's encoding of the settings. The zero value is none.
+type fetched struct {
+	etag string
+	body []byte
+}
+
+// fetchSettings waits for settings that differ from the last ones, and returns the current
+// ones. After an error it returns none, so that the next request is answered at once.
+func (e *Enrolment) fetchSettings(ctx context.Context, last fetched, wait time.Duration) (fetched, error) {
+	if last.etag == "" {
 		wait = max(wait, requestTimeout) // the answer is immediate, and must not be cut off
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	began := time.Now()
-	resp, err := e.client.Do(ctx, Request{Method: http.MethodGet, Path: agentapi.SettingsPath, header: http.Header{"If-None-Match": {etag}}})
-	if etag != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return etag, nil // time to renew
+	header := http.Header{"If-None-Match": {last.etag}, agentapi.DifferenceHeader: {agentapi.DifferenceFormat}}
+	resp, err := e.client.Do(ctx, Request{Method: http.MethodGet, Path: agentapi.SettingsPath, header: header, repeated: true})
+	if last.etag != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return last, nil // time to renew
+	}
+	if err == nil && resp.header.Get(agentapi.DifferenceHeader) != "" {
+		resp.Body, err = agentapi.ApplyDifference(last.body, resp.Body)
 	}
 	if err != nil {
-		return "", err
+		return fetched{}, err
 	}
 	if resp.Status == http.StatusNotModified {
 		e.asOf.Store(&began)
-		return etag, nil
+		return last, nil
 	}
 	var settings agentapi.Settings
 	if err := json.Unmarshal(resp.Body, &settings); err != nil {
-		return "", fmt.Errorf("the server's response: %w", err)
+		return fetched{}, fmt.Errorf("the server's response: %w", err)
 	}
 	if old := e.settings.Load(); old != nil {
 		if settings.Provisional {
@@ -60,7 +70,7 @@ func (e *Enrolment) fetchSettings(ctx context.Context, etag string, wait time.Du
 	e.settings.Store(&settings)
 	e.asOf.Store(&began)
 	e.changed()
-	return resp.etag, nil
+	return fetched{resp.header.Get("ETag"), resp.Body}, nil
 }
 
 // keepResponding adds the former bridges, whose rules still have their records.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httputil"
 	"sync"
 	"time"
 
@@ -52,9 +53,9 @@ func NewAgents(ctx context.Context, servers []string) *Agents {
 	return &Agents{servers: servers, ctx: ctx, cancel: cancel}
 }
 
-// Add starts a node's agent. Like a real one, it begins with any server, and makes a connection for each request.
+// Add starts a node's agent. Like a real one, it begins with any server, and takes differences of its settings.
 func (a *Agents) Add(config *tls.Config) {
-	transport := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}
+	transport := &http.Transport{TLSClientConfig: config}
 	first := rand.IntN(len(a.servers))
 	for _, path := range []string{settingsPath, namesPath} {
 		f := &feed{agents: a, transport: transport, path: path, server: first}
@@ -135,6 +136,7 @@ func (f *feed) request(ctx context.Context) error {
 		return err
 	}
 	request.Header.Set("If-None-Match", f.etag)
+	request.Header.Set("Kvnet-Difference", "zstd")
 	response, err := f.transport.RoundTrip(request)
 	if err != nil {
 		return err
@@ -149,14 +151,22 @@ func (f *feed) request(ctx context.Context) error {
 	}
 	f.record(nil)
 	f.etag = response.Header.Get("ETag")
+	count := func(size int) {
+		f.agents.update(func(s *AgentStatus) {
+			s.Bytes += size
+			s.Received = time.Now()
+		})
+	}
+	if f.path == settingsPath { // its header is larger than a difference
+		whole, err := httputil.DumpResponse(response, true)
+		count(len(whole))
+		return err
+	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		if size := len(lines.Bytes()); size > len(keepalive) {
-			f.agents.update(func(s *AgentStatus) {
-				s.Bytes += size
-				s.Received = time.Now()
-			})
+			count(size)
 		}
 	}
 	return lines.Err()
