@@ -2,12 +2,12 @@ package measure
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvnet/integration/cmd/benchovn/internal/backend"
@@ -16,11 +16,8 @@ import (
 	"kvnet/integration/probe"
 )
 
-// The times between attempts while a change takes effect.
-const (
-	connectInterval = 5 * time.Millisecond
-	pingInterval    = time.Millisecond
-)
+// attemptInterval is the time between two attempts while a change takes effect.
+const attemptInterval = time.Millisecond
 
 // serve runs a TCP service until the lab closes. It discards each request and responds with a name.
 func (s *site) serve(h *lab.Host, name string) error {
@@ -178,24 +175,33 @@ func (s service) wait(ctx context.Context) error {
 	return retry(ctx, func(attempt context.Context) error { return s.exchange(attempt, new(net.Dialer), oneByte) })
 }
 
-// retry repeats a short request until it succeeds.
+// retry starts a short request again and again, until one succeeds. None waits for another, which may have lost a packet.
 func retry(ctx context.Context, request func(context.Context) error) error {
-	for {
-		attempt, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
-		err := request(attempt)
-		cancel()
-		if err == nil {
-			return nil
-		}
-		if stopped := sleep(ctx, connectInterval); stopped != nil {
-			return errors.Join(stopped, err)
-		}
+	var attempts sync.WaitGroup
+	defer attempts.Wait()
+	trying, stop := context.WithCancel(ctx)
+	defer stop()
+	var failure atomic.Value
+	for sleepErr := error(nil); sleepErr == nil; sleepErr = sleep(trying, attemptInterval) {
+		attempts.Go(func() {
+			attempt, cancel := context.WithTimeout(trying, 250*time.Millisecond)
+			defer cancel()
+			if err := request(attempt); err == nil {
+				stop()
+			} else if trying.Err() == nil {
+				failure.Store(err.Error())
+			}
+		})
 	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("%w; the last attempt: %v", ctx.Err(), failure.Load())
+	}
+	return nil
 }
 
 // waitPing pings until the first reply.
 func (s *site) waitPing(ctx context.Context, from, to backend.Port) error {
-	stream, err := probe.StartPing(s.guest(from), to.IP(), pingInterval)
+	stream, err := probe.StartPing(s.guest(from), to.IP(), attemptInterval)
 	if err != nil {
 		return err
 	}
