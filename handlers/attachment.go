@@ -5,6 +5,7 @@ import (
 
 	"kvnet/handlers/internal/waitfor"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 )
 
@@ -125,8 +126,8 @@ var isTeams = state.NewFact(func(db state.View, network string) bool {
 // for another network counts no more.
 func plugsOf(db state.View, p *model.Port) []model.Plug {
 	st := db.PortStatus(p)
-	if st == nil {
-		return []model.Plug{{DeviceID: p.DeviceID}}
+	if st == nil { // so a new port is planned once: its first status changes no rule
+		return []model.Plug{decide.FirstPlug(db, p)}
 	}
 	if st.NetworkID != p.NetworkID {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"kvnet/handlers/all"
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/model"
+	"kvnet/model/decide"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/flow"
@@ -229,6 +230,53 @@ func TestRulesFollowEachFieldOfAPort(t *testing.T) {
 		if diff := difference(l.Sets(), handlertest.FromScratch(l.DB.Snapshot().View, all.Handlers()...)); diff != "" {
 			t.Errorf("after a change of %s:\n%s", name, diff)
 		}
+	}
+}
+
+// Before its first status, a port is bound only as the leader will bind it, and only while its interface is there.
+func TestAFirstStatusChangesNoRule(t *testing.T) {
+	tap := func(node, name, id string) model.Interface {
+		return model.Interface{Hostname: node, Name: name, ID: id, Bridge: model.BridgeIntegration, Up: true}
+	}
+	for name, tc := range map[string]struct {
+		interfaces []model.Interface
+		isBound    bool
+	}{
+		"on its worker":     {[]model.Interface{tap("w1", "tap1", "pod/net1")}, true},
+		"on another worker": {[]model.Interface{tap("w2", "tap1", "pod/net1")}, false},
+		"two of them":       {[]model.Interface{tap("w1", "tap1", "pod/net1"), tap("w1", "tap2", "pod/net1")}, false},
+		"another pod's":     {[]model.Interface{tap("w1", "tap1", "other/net1")}, false},
+	} {
+		l := handlertest.NewCloud(t, all.Handlers()...)
+		p := handlertest.Port(0x32, "flat1", "192.168.10.32", "c1")
+		p.InterfaceIDs = []string{"pod/net1"}
+		l.Put(p, &model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
+		node := tc.interfaces[0].Hostname
+		l.DB.HostsObserved([]state.Observation{{Hostname: node, Host: &model.Host{Hostname: node, Managed: true}, Interfaces: tc.interfaces}})
+		expectBound := func(when string, want bool) {
+			t.Helper()
+			db := l.DB.Snapshot()
+			if attachments, _ := handlers.Attachments(db.View, db.Port(p.MAC)); attachments[0].Interface != "" != want {
+				t.Errorf("%s, %s: the port has %+v", name, when, attachments)
+			}
+			if diff := difference(l.Sets(), handlertest.FromScratch(db.View, all.Handlers()...)); diff != "" {
+				t.Errorf("%s, %s:\n%s", name, when, diff)
+			}
+		}
+		expectBound("at first", tc.isBound)
+		if !tc.isBound {
+			continue
+		}
+		before := handlertest.FromScratch(l.DB.Snapshot().View, all.Handlers()...)
+		status := decide.Place(l.DB.Snapshot(), l.DB.Snapshot().Port(p.MAC))
+		l.Put(status)
+		if diff := difference(l.Sets(), before); diff != "" {
+			t.Errorf("the status changes rules:\n%s", diff)
+		}
+		l.Delete(status.Kind(), status.Key())
+		expectBound("without the status", true)
+		put(l, p, func(p *model.Port) { p.InterfaceIDs = []string{"next/net1"} })
+		expectBound("for the next pod", false)
 	}
 }
 

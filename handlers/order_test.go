@@ -206,6 +206,7 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 		FirewallPolicies: usually(t, "policies", nil, firewallPolicies[:1], firewallPolicies),
 		AllowedAddresses: drawPrefixes(t),
 		AllowedMACs:      drawAllowedMACs(t, mac),
+		InterfaceIDs:     usually(t, "interface ids", nil, []string{"pod/net1"}),
 		Bandwidth:        drawBandwidth(t),
 	}
 }

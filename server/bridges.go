@@ -29,5 +29,6 @@ func (s *server) makeBridges(ctx context.Context, t store.Term, watcher *kuberne
 		DB: s.db, Cluster: id, Generation: t.Generation(), Port: s.c.OVSDBPort, TLS: s.ovsdbTLS,
 		Dial: s.ovsdbDialer, Controllers: s.controllers, DatapathType: s.c.DatapathType, TunnelPorts: s.c.TunnelPorts, Logger: s.log,
 		MACOf: watcher.MACOf, RefusalOf: watcher.RefusalOf, IPOf: newPodResponder(s.db, engine, watcher.IPOf).respond, Adopted: s.ownsHost,
+		Progress: &s.progress, HeadStart: s.headStart(),
 	}).Run(ctx)
 }

@@ -8,6 +8,8 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/model"
+	"kvnet/model/decide"
+	"kvnet/model/state"
 )
 
 // hearsKind asks another server whether it hears a switch.
@@ -23,9 +25,20 @@ func (s *server) ofGateway(d model.DPID) bool {
 	return n != nil && n.IsGateway()
 }
 
-// canFailOver reports whether this server would move routers if the switch were lost.
-func (s *server) canFailOver(d model.DPID) bool {
+// echoInterval is openflow.Config.UrgentInterval. Linux delays an acknowledgement by 40 ms, so less would gain nothing.
+func (s *server) echoInterval(d model.DPID) time.Duration {
 	db := s.db.Snapshot()
+	switch {
+	case !s.canFailOver(db, d):
+		return 0
+	case decide.HasMovableConnections(db, db.NodeByBridge(d).Hostname):
+		return 40 * time.Millisecond
+	}
+	return 100 * time.Millisecond
+}
+
+// canFailOver reports whether this server would move routers if the switch were lost.
+func (s *server) canFailOver(db state.Snapshot, d model.DPID) bool {
 	n := db.NodeByBridge(d)
 	if s.leading.Load() == nil || n == nil || n.GatewayDPID() != d {
 		return false

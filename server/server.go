@@ -51,6 +51,10 @@ type server struct {
 	services *all.Services
 	gauges   *stats.Gauges
 	bgp      *bgp.Service
+	// progress wakes the hosts on which a CNI plugin waits.
+	progress pause.Broadcast
+	// nextEngine is that of the present term, or else of the next.
+	nextEngine atomic.Pointer[reconcile.Engine]
 	// controllers are where switches connect, ovsdbTLS are settings for their databases.
 	controllers *controllers
 	ovsdbTLS    func() *tls.Config
@@ -121,6 +125,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		DB: s.db, Logger: log, Registry: registry, Controllers: s.controllers,
 		Switches: func() int { return len(s.of.Sessions()) },
 		Leading:  func() bool { return s.leading.Load() != nil },
+		Planned:  s.hasPlan,
 		Handlers: map[string]gossip.Handler{
 			hearsKind: s.serveHears, passedKind: s.servePassed, selfCheckKind: s.serveSelfCheck, addressProbeKind: s.serveAddressProbe,
 			suppliesKind: s.serveSupplies,
@@ -139,7 +144,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		registry.MustRegister(s.gauges)
 	}
 	api, err := rest.New(rest.Config{
-		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.refused,
+		Listen: c.RESTListen, MetricsListen: c.MetricsListen, Store: lateStore{s}, DB: s.db, Waiting: s.node.NotReady, Trouble: s.node.Trouble, Refused: s.whyNotReady,
 		Inspector: inspector{s}, Epochs: epochs{s}, Adopter: adopter{s}, Members: members{s}, Cluster: clusterKeeper{s},
 		Diagnoser: diagnoser{s}, Traffic: diagnoser{s}.traffic, Session: diagnoser{s}.session, Leader: toLeader{s}, ManagesBridges: c.ManageBridges,
 		RequiresAgents: c.Agents.TLSOnly && s.ovsdbTLS == nil,
@@ -158,7 +163,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 	s.load.Read = s.loadCounters
 	s.registerLoadMetrics(registry)
 	s.of = openflow.NewServer(openflow.Config{
-		Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, Urgent: s.canFailOver, AtNode: s.atNode, Logger: log,
+		Observer: s.db, Events: events{s}, Foreign: s.foreign, Attend: s.ofGateway, UrgentInterval: s.echoInterval, AtNode: s.atNode, Logger: log,
 	})
 	s.taps, s.rest, s.registry = tap.NewRunner(s.of.Session), api, registry
 	log.With(switches.logged()...).Info("listening", "rest", api.Addr().String(), "metrics", c.MetricsListen, "data", c.DataDir)

@@ -12,8 +12,9 @@ import (
 //
 // Only live members of the cluster count, and they must be more than half of its
 // size. The recorded leader stays while it is one of them: a server that comes
-// back takes nothing away. Otherwise it is the first by ComparePrecedence.
+// back takes nothing away. But one that has lost its term has lost its plan too. Otherwise it is the first by ComparePrecedence.
 func Candidate(members []Member, cluster string, size int, leader string) string {
+	stays := func(m Member) bool { return m.Name == leader && !m.Meta.Unplanned }
 	var first *Member
 	n := 0
 	for i, m := range members {
@@ -21,7 +22,7 @@ func Candidate(members []Member, cluster string, size int, leader string) string
 			continue
 		}
 		n++
-		if first == nil || first.Name != leader && (m.Name == leader || ComparePrecedence(m, *first) < 0) {
+		if first == nil || !stays(*first) && (stays(m) || ComparePrecedence(m, *first) < 0) {
 			first = &members[i]
 		}
 	}
@@ -31,11 +32,22 @@ func Candidate(members []Member, cluster string, size int, leader string) string
 	return first.Name
 }
 
-// ComparePrecedence orders members by who should lead first: those that can write the most,
-// among them those with the newest rules, so that switches don't get older rules again during
-// an upgrade, and among them the lowest name.
+// ComparePrecedence orders members by who should lead first: by CompareFitness, and then by name.
 func ComparePrecedence(a, b Member) int {
-	return cmp.Or(cmp.Compare(a.Meta.Writes, b.Meta.Writes), cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(a.Name, b.Name))
+	return cmp.Or(CompareFitness(a.Meta, b.Meta), cmp.Compare(a.Name, b.Name))
+}
+
+// CompareFitness puts those first that can write the most, among them those with the newest rules, so that switches don't
+// get older rules again during an upgrade, and among them those that have computed their rules.
+func CompareFitness(a, b Meta) int {
+	order := cmp.Or(cmp.Compare(a.Writes, b.Writes), cmp.Compare(b.RulesVersion, a.RulesVersion))
+	switch {
+	case order != 0 || a.Unplanned == b.Unplanned:
+		return order
+	case a.Unplanned:
+		return 1
+	}
+	return -1
 }
 
 // settle is how long a server that joins waits for the recorded leader to show up among the

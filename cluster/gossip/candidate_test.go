@@ -20,6 +20,10 @@ func TestCandidate(t *testing.T) {
 		m.Meta.Writes = w
 		return m
 	}
+	unplanned := func(m Member) Member {
+		m.Meta.Unplanned = true
+		return m
+	}
 	a, b, c := m("a", Alive, "x"), m("b", Alive, "x"), m("c", Alive, "x")
 	tests := map[string]struct {
 		members []Member
@@ -47,6 +51,9 @@ func TestCandidate(t *testing.T) {
 		"one that can write":              {[]Member{writes(newer(a), WritesDecisions), b, c}, 3, "", "b"},
 		"the one that can write most":     {[]Member{writes(a, WritesNothing), writes(b, WritesDecisions)}, 3, "c", "b"},
 		"nobody can write":                {[]Member{writes(a, WritesNothing), writes(b, WritesNothing)}, 3, "b", "b"},
+		"one with a plan":                 {[]Member{unplanned(a), b, c}, 3, "", "b"},
+		"also after a lost term":          {[]Member{unplanned(a), b, c}, 3, "a", "b"},
+		"nobody has a plan":               {[]Member{unplanned(a), unplanned(b)}, 3, "", "a"},
 		"an older leader stays":           {[]Member{a, newer(b), newer(c)}, 3, "a", "a"},
 		"the newer ones are gone":         {[]Member{a, newer(m("b", Failed, "x")), c}, 3, "b", "a"},
 		"a newer one without a vote":      {[]Member{a, b, newer(m("c", Alive, ""))}, 3, "", "a"},

@@ -16,7 +16,7 @@ import (
 var fullMeta = Meta{
 	ClusterID: "c1", Instance: 1<<63 + 5, REST: "10.0.0.1:8181", OpenFlow: "10.0.0.1:6653",
 	PeerURL: "http://kvnet-0.kvnet:2380", Version: "v1.2.3", HasData: true, Expect: 3, RulesVersion: 300,
-	Writes: WritesNothing,
+	Writes: WritesNothing, Unplanned: true,
 }
 
 func TestMetaRoundTrip(t *testing.T) {

@@ -29,6 +29,8 @@ type Meta struct {
 	RulesVersion int
 	// Writes is what it can write to the store.
 	Writes Writes
+	// Unplanned says that it does not lead, and has been computing its rules for a while.
+	Unplanned bool
 }
 
 // Writes is what a server can write to the store. Higher values mean less.
@@ -61,6 +63,7 @@ const (
 	metaHasData   = 1 << 0
 	metaWritesAt  = 1 // the first of two bits in the flags
 	metaWrites    = 3 << metaWritesAt
+	metaUnplanned = 1 << 3
 	maxExpect     = 1 << 10
 	maxMetaString = 255
 	maxRules      = 1 << 30
@@ -81,6 +84,9 @@ func (m Meta) encode() ([]byte, error) {
 	flags := byte(m.Writes) << metaWritesAt & metaWrites
 	if m.HasData {
 		flags |= metaHasData
+	}
+	if m.Unplanned {
+		flags |= metaUnplanned
 	}
 	b := binary.AppendUvarint([]byte{metaVersion, flags}, uint64(m.Expect))
 	b = binary.BigEndian.AppendUint64(b, m.Instance)
@@ -112,6 +118,7 @@ func decodeMeta(b []byte) (Meta, error) {
 		return m, fmt.Errorf("%w: version %d", errMeta, b[0])
 	}
 	m.HasData = b[1]&metaHasData != 0
+	m.Unplanned = b[1]&metaUnplanned != 0
 	m.Writes = Writes(b[1] & metaWrites >> metaWritesAt)
 	expect, n := binary.Uvarint(b[2:])
 	if n <= 0 || expect > maxExpect {

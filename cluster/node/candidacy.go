@@ -119,7 +119,7 @@ func (n *Node) stranger() string {
 func (n *Node) waitForTurn(ctx context.Context) error {
 	look := time.NewTicker(candidacyCheck)
 	defer look.Stop()
-	for n.learner() || n.mustYield() {
+	for n.learner() || n.mustYield() || n.yieldsToPlanned() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -191,7 +191,7 @@ func (n *Node) findIdleCandidate() (a idleCandidate, ok bool) {
 	}
 	for _, m := range n.successors() {
 		if peer := n.peers.get(m.Name); m.Name != a.name && (peer.Quorum || !peer.fresh()) {
-			own := gossip.Member{Name: n.c.Name, Meta: gossip.Meta{RulesVersion: n.c.RulesVersion, Writes: n.ownWrites()}}
+			own := gossip.Member{Name: n.c.Name, Meta: n.ownFitness()}
 			return a, gossip.ComparePrecedence(own, m) < 0
 		}
 	}
@@ -223,7 +223,7 @@ func (n *Node) successors() []gossip.Member {
 		}
 	}
 	slices.SortFunc(out, func(a, b gossip.Member) int {
-		return cmp.Or(cmp.Compare(a.Meta.Writes, b.Meta.Writes), cmp.Compare(b.Meta.RulesVersion, a.Meta.RulesVersion), cmp.Compare(unsure[a.Name], unsure[b.Name]), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(gossip.CompareFitness(a.Meta, b.Meta), cmp.Compare(unsure[a.Name], unsure[b.Name]), cmp.Compare(a.Name, b.Name))
 	})
 	return out
 }

@@ -70,6 +70,7 @@ func (n *Node) Run(ctx context.Context, shutdown <-chan struct{}, work Work) err
 	g.Go(func() error { n.load.Run(ctx); return nil })
 	g.Go(func() error { return n.watchLag(ctx) })
 	g.Go(func() error { return n.watchWrites(ctx) })
+	g.Go(func() error { return n.watchPlan(ctx) })
 	g.Go(func() error { return n.beMember(ctx) })
 	g.Go(func() error { return n.watchOlderServers(ctx) })
 	g.Go(func() error { return n.replaceStoreLeader(ctx) })

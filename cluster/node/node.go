@@ -31,7 +31,9 @@ type Host struct {
 	// Switches returns the number of connected switches.
 	Switches func() int
 	// Leading reports whether the server is working under a term.
-	Leading     func() bool
+	Leading func() bool
+	// Planned reports whether the server has computed the rules that it would lead with. Nil: it always has.
+	Planned     func() bool
 	Controllers Controllers
 	// Handlers serve the server's own kinds of requests from other members.
 	Handlers map[string]gossip.Handler

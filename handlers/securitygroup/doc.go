@@ -10,6 +10,8 @@
 //	ingress   70 ct ─▸ 71 rules ─▸ 72 allowed ─▸ 81 output
 //	flood     62 ct, once ─▸ for each receiver: 70 ─▸ 71 ─▸ 72 ─▸ 81
 //
+// Between two VMs of one network and bridge, table 70 takes the result of table 20.
+//
 // Table 71 has conjunctive matches. A group has one conjunction for each direction and other
 // end (model.AccessList), whose dimensions are the ports that have the group, protocols with
 // ports, and the addresses at the other end. It serves both families, because each protocol matches only its own.

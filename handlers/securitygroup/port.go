@@ -208,6 +208,8 @@ func (v *vm) tracked(port rule.Draft) {
 	}
 	ip.In(flow.TableEgress, priority).Do(v.policies.track(v.zone, setZone)...)
 	ip.In(flow.TableIngress, priority).Do(v.policies.track(v.zone, setZone, reg.Ingress.Load())...)
+	// A neighbour's egress stage has looked the packet up in this zone, and a second lookup would cost a pass.
+	ip.In(flow.TableIngress, priority+1).If(reg.Egress).TrackedIn(v.zone).After(v.policies.await(setZone, reg.Ingress.Load())...).Goto(flow.TableGroupRules)
 }
 
 func dropAll(port rule.Draft, priority uint16) {

@@ -30,7 +30,10 @@ func (a *agreeable) Bundle(_ context.Context, m []openflow.Message) error {
 
 func (*agreeable) Send(context.Context, openflow.Message) error { return nil }
 
-func (*agreeable) SendAll(context.Context, []openflow.Message) error { return nil }
+func (*agreeable) SendAhead(_ context.Context, _ []openflow.Message, next func() bool) error {
+	next()
+	return nil
+}
 
 func (*agreeable) Flows(context.Context, openflow.FlowQuery) ([]openflow.FlowEntry, error) {
 	return nil, nil

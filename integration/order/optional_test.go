@@ -51,6 +51,7 @@ func (w *world) drawOptional(o model.Object) {
 		x.SecurityGroups = pick(w, nil, groupIDs[:1], groupIDs[1:], groupIDs)
 		sometimes(w, &x.FirewallPolicies, policyNames[:1], policyNames[1:])
 		sometimes(w, &x.IPGiven, true)
+		sometimes(w, &x.InterfaceIDs, []string{"pod/net1"})
 		sometimes(w, &x.Incarnation, 1, 2)
 	case *model.FloatingIP:
 		sometimes(w, &x.FloatingIP, floatingPool.Start)

@@ -69,6 +69,15 @@ func Place(db state.Snapshot, p *model.Port) *model.PortStatus {
 	return unlessEmpty(st)
 }
 
+// FirstPlug returns where a port without a status is. If exactly one interface names it, on the worker that the port
+// names, Place is certain to bind it there. Otherwise it is unbound.
+func FirstPlug(db state.View, p *model.Port) model.Plug {
+	if plugs := slices.Collect(plugsOf(state.Snapshot{View: db}, p)); len(plugs) == 1 && plugs[0].DeviceID == p.DeviceID {
+		return plugs[0].Plug
+	}
+	return model.Plug{DeviceID: p.DeviceID}
+}
+
 // PlaceUnmanaged is Place for a leader that reads no host's database: a port is where its DeviceID
 // says, and is not bound.
 func PlaceUnmanaged(db state.Snapshot, p *model.Port) *model.PortStatus {
@@ -150,8 +159,8 @@ func targets(plugs []plug, at model.DeviceID) (out []model.Plug) {
 
 // InterfacesOf are the interfaces of hosts that name a port's VM: by its MAC, or by an ID.
 func InterfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
-	if !p.BindsOnlyByPod(db.Network(p.NetworkID)) {
-		out = slices.AppendSeq(out, db.InterfacesByMAC(p.MAC))
+	if out = slices.Collect(db.InterfacesByMAC(p.MAC)); len(out) > 0 && p.BindsOnlyByPod(db.Network(p.NetworkID)) {
+		out = nil
 	}
 	for _, id := range p.InterfaceIDs {
 		for i := range db.InterfacesByID(id) {
@@ -167,13 +176,9 @@ func InterfacesOf(db state.Snapshot, p *model.Port) (out []*model.Interface) {
 // network, with a tag that fits it.
 func plugsOf(db state.Snapshot, p *model.Port) iter.Seq[plug] {
 	return func(yield func(plug) bool) {
-		network := db.Network(p.NetworkID)
-		if network == nil {
-			return
-		}
 		for _, i := range InterfacesOf(db, p) {
-			n := db.Node(i.Hostname)
-			if n == nil || n.IntegrationDPID() == 0 || !network.AttachesTo(i.Bridge) || !i.HasTagOf(network) {
+			network, n := db.Network(p.NetworkID), db.Node(i.Hostname) // a port without interfaces depends on neither
+			if network == nil || n == nil || n.IntegrationDPID() == 0 || !network.AttachesTo(i.Bridge) || !i.HasTagOf(network) {
 				continue
 			}
 			if !yield(plug{model.Plug{DeviceID: n.IntegrationBridge, Interface: i.Name, Bridge: i.Bridge, ClusterIngress: i.ClusterIngress}, i.DPID, i.Up && there(db, n)}) {

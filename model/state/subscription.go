@@ -75,6 +75,13 @@ func (s *Subscription) Take() (Snapshot, []model.Change) {
 	return s.d.Snapshot(), ch
 }
 
+// Peek calls look with the changes that Take would return. It must be quick, and must not keep them.
+func (s *Subscription) Peek(look func([]model.Change)) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	look(s.changes)
+}
+
 // Next waits for news and takes it.
 func (s *Subscription) Next(ctx context.Context) (Snapshot, []model.Change, error) {
 	select {

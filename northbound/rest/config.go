@@ -64,7 +64,7 @@ type Config struct {
 	Waiting func() string
 	// Trouble says why the store doesn't answer; nil, or empty: that is not known.
 	Trouble func() string
-	// Refused says why no switch obeys this server; nil, or empty: that is not so.
+	// Refused says why this server cannot serve switches, although it has the store; nil, or empty: that is not so.
 	Refused func() string
 	// Epochs raises the epoch on request; nil: there is no such call.
 	Epochs Epochs

@@ -63,7 +63,7 @@ func (m *Manager) newHost(a netip.Addr) *host {
 		address: a, reports: m.reports, stop: func() {}, done: done,
 		config: vswitch.Config{
 			Remote: remote, OVSDB: ovsdb.Config{TLS: m.c.TLS}, Cluster: m.c.Cluster, Generation: m.c.Generation, Logger: m.c.Logger,
-			MACOf: m.macOf, IPOf: m.ipOf, Connected: m.connected,
+			MACOf: m.macOf, IPOf: m.ipOf, Progress: m.c.Progress, Connected: m.connected,
 		},
 	}
 }

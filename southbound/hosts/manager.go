@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -46,6 +47,10 @@ type Config struct {
 	RefusalOf func(node, namespace, id string) (reason string, known bool)
 	// IPOf is vswitch.Config.IPOf. It may be nil.
 	IPOf func(*model.Interface) (response string, known bool)
+	// Progress is vswitch.Config.Progress.
+	Progress *pause.Broadcast
+	// HeadStart is how long only the hosts with a change are read.
+	HeadStart time.Duration
 	// Adopted is vswitch.Config.Adopted for the host of a node. It may be nil.
 	Adopted func(node string, generation uint64) bool
 	// DatapathType is the type of new bridges: "" for any that a host has.
@@ -112,7 +117,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				for n := range snap.Networks() {
 					m.byType[n.Type]++
 				}
-				m.order = newOrder(snap)
+				m.order = newOrder(snap, m.c.HeadStart)
 			}
 			m.work(ctx, snap)
 			m.order.review(snap)

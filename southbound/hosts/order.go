@@ -13,13 +13,11 @@ import (
 const (
 	// hostsAtOnce is how many hosts without a change are read at a time.
 	hostsAtOnce = 4
-	// headStart is how long those leave the processor to gateways and changes.
-	headStart = 250 * time.Millisecond
 	// dialSpacing spreads their handshakes.
 	dialSpacing = 5 * time.Millisecond
 )
 
-// order decides which hosts a new leader reads at once: gateways, new nodes, and those with a sign of a change.
+// order decides which hosts a new leader reads at once: dedicated gateways, new nodes, and those with a sign of a change.
 // The others take turns. A change that gives no sign is therefore late, but not lost. The zero value delays nobody.
 type order struct {
 	waiting  map[string]*turn      // by node
@@ -28,11 +26,11 @@ type order struct {
 	suspects map[string]struct{}   // the nodes that review has to look at
 }
 
-func newOrder(db state.Snapshot) order {
+func newOrder(db state.Snapshot, headStart time.Duration) order {
 	var nodes []*model.Node
 	for n := range db.Nodes() {
 		// If new nodes took turns, their ports would be bound and planned a few at a time, which costs much more.
-		if st := db.NodeStatus(n.Hostname); !n.IsGateway() && st.Operable() && st.InterfacesKnown && !st.Unconfirmed && st.InitRequest == n.InitRequest {
+		if st := db.NodeStatus(n.Hostname); !n.IsDedicatedGateway() && st.Operable() && st.InterfacesKnown && !st.Unconfirmed && st.InitRequest == n.InitRequest {
 			nodes = append(nodes, n)
 		}
 	}
@@ -84,6 +82,10 @@ func (o *order) changed(db state.Snapshot, c model.Change) {
 	switch c.Kind {
 	case model.KindNode:
 		o.release(c.Key)
+	case model.KindRouterStatus: // its new gateway must report its uplinks and tunnels
+		if old, now := model.OldNew[*model.RouterStatus](c); now != nil && (old == nil || old.Gateway != now.Gateway) {
+			o.release(now.Gateway)
+		}
 	case model.KindSwitchPort: // all ports of a bridge are new when it connects
 		for _, p := range model.Versions[*model.SwitchPort](c) {
 			o.suspects[o.nodeOf[p.DPID]] = struct{}{}

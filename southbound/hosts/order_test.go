@@ -52,12 +52,13 @@ func TestANewLeaderDialsGatewaysAndHostsWithAChangeFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := map[string]*programmedNode{}
 		var objects []model.Object
-		for i, name := range []string{"gateway", "new", "started", "stopped", "unbound", "starts", "source", "edited", "deleted", "idle", "late"} {
+		for i, name := range []string{"gateway", "new", "started", "stopped", "unbound", "starts", "source", "edited", "deleted", "idle", "late", "elected"} {
 			n := newProgrammedNode(name, byte(i+1))
 			nodes[name] = n
 			objects = append(objects, n.node, n.status, n.port, n.binding)
 		}
 		nodes["gateway"].node.Type = model.NodeGateway
+		nodes["idle"].node.EnableGateway, nodes["elected"].node.EnableGateway = true, true
 		nodes["new"].status.State = model.NodeInit
 		nodes["started"].ports = append(nodes["started"].ports, "tap2")
 		nodes["stopped"].ports = nodes["stopped"].ports[:2]
@@ -72,7 +73,8 @@ func TestANewLeaderDialsGatewaysAndHostsWithAChangeFirst(t *testing.T) {
 			}
 		}
 		dialled := make(chan string, len(nodes))
-		m := New(Config{DB: db, Controllers: oneController{}, Logger: slog.New(slog.DiscardHandler), Dial: func(node string) dialFunc {
+		const headStart = 2 * time.Second
+		m := New(Config{DB: db, HeadStart: headStart, Controllers: oneController{}, Logger: slog.New(slog.DiscardHandler), Dial: func(node string) dialFunc {
 			return func(ctx context.Context, _ ovsdb.Remote, _ ovsdb.Config) (*ovsdb.Session, error) {
 				dialled <- node
 				<-ctx.Done()
@@ -105,6 +107,10 @@ func TestANewLeaderDialsGatewaysAndHostsWithAChangeFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect("deleted", "edited")
+		if err := db.Apply(3, []state.Event{{Kind: model.KindRouterStatus, Key: "r", Object: &model.RouterStatus{Name: "r", Gateway: "elected"}}}); err != nil {
+			t.Fatal(err)
+		}
+		expect("elected")
 		time.Sleep(headStart + time.Duration(len(nodes))*dialSpacing)
 		expect("idle", "late")
 	})

@@ -46,9 +46,9 @@ type Config struct {
 	// SilentAfter (2 s): Observer is told of it, and the session goes on. Nil: of none.
 	Attend      func(model.DPID) bool
 	SilentAfter time.Duration
-	// Urgent reports whether an attended switch also counts as silent as soon as its host stops
-	// acknowledging TCP segments. That costs ten echo requests a second. Nil: of none.
-	Urgent func(model.DPID) bool
+	// UrgentInterval returns the time between two echo requests for an attended switch that also counts as silent
+	// as soon as its host stops acknowledging TCP segments. It returns 0 for other switches. Nil: there is none.
+	UrgentInterval func(model.DPID) time.Duration
 	// WriteTimeout ends a connection whose switch doesn't read (10 s).
 	WriteTimeout time.Duration
 	// HandshakeTimeout is the time from the connection to the list of ports, and

@@ -32,6 +32,12 @@ func (s *Session) Bundle(ctx context.Context, msgs []Message) error {
 // SendAll sends messages that can't be part of a bundle, and waits until the switch has worked
 // on them. A *BundleError names those that it has refused; all others are in force.
 func (s *Session) SendAll(ctx context.Context, msgs []Message) error {
+	return s.SendAhead(ctx, msgs, func() bool { return false })
+}
+
+// SendAhead is SendAll that calls next in place of waiting. The switch handles messages in order, so if next reports
+// that it has got a reply, that saves a round trip.
+func (s *Session) SendAhead(ctx context.Context, msgs []Message, next func() (replied bool)) error {
 	if !s.master() {
 		return fmt.Errorf("switch %s: %w", s.dpid, ErrNotMaster)
 	}
@@ -42,8 +48,10 @@ func (s *Session) SendAll(ctx context.Context, msgs []Message) error {
 			return err
 		}
 	}
-	if err := s.Barrier(ctx); err != nil {
-		return err
+	if !next() {
+		if err := s.Barrier(ctx); err != nil {
+			return err
+		}
 	}
 	return s.calls.bundleErr(b)
 }

@@ -56,5 +56,5 @@ func tcpInfo(conn net.Conn) *unix.TCPInfo {
 	return info
 }
 
-// maxACKDelay is twice the time for which Linux delays an acknowledgement in a local network.
-const maxACKDelay = 80 * time.Millisecond
+// maxACKDelay is almost twice the time for which Linux delays an acknowledgement in a local network.
+const maxACKDelay = 70 * time.Millisecond

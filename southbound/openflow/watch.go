@@ -12,19 +12,17 @@ import (
 // or that doesn't answer a role request. It belongs to the writer.
 type watch struct {
 	s        *Session
-	attended bool      // silence has to be noticed early
-	urgent   bool      // so has the loss of its host
-	echo     time.Time // when a sign of life was asked for; zero: it isn't
-	last     time.Time // the last check
-	awake    time.Time // the beginning of the silence, without this server's stalls
-	busy     time.Time // the last check that found the reader handling a message
-	kept     time.Time // the last keepalive
-	cutOff   bool      // only because its host acknowledges nothing
+	attended bool          // silence has to be noticed early
+	urgent   bool          // so has the loss of its host
+	interval time.Duration // between two checks, if urgent
+	echo     time.Time     // when a sign of life was asked for; zero: it isn't
+	last     time.Time     // the last check
+	awake    time.Time     // the beginning of the silence, without this server's stalls
+	busy     time.Time     // the last check that found the reader handling a message
+	kept     time.Time     // the last keepalive
+	cutOff   bool          // only because its host acknowledges nothing
 	ack      ackTimer
 }
-
-// urgentInterval is the time between two checks of an urgent switch.
-const urgentInterval = 100 * time.Millisecond
 
 // pause is the time until the next check.
 func (w *watch) pause() time.Duration {
@@ -34,7 +32,7 @@ func (w *watch) pause() time.Duration {
 		d = min(d, c.SilentAfter/8)
 	}
 	if w.urgent {
-		return min(d, urgentInterval) // not aligned: the switch has the whole pause for its reply
+		return min(d, w.interval) // not aligned: the switch has the whole pause for its reply
 	}
 	return pause.Aligned(d)
 }
@@ -68,7 +66,10 @@ func (w *watch) check(now time.Time) ([]byte, error) {
 	read := w.s.silentSince(now)
 	if w.s.ready() {
 		w.attended = w.s.cfg.Attend(w.s.dpid)
-		w.urgent = w.attended && w.s.cfg.Urgent != nil && w.s.cfg.Urgent(w.s.dpid)
+		if w.interval = 0; w.attended && w.s.cfg.UrgentInterval != nil {
+			w.interval = w.s.cfg.UrgentInterval(w.s.dpid)
+		}
+		w.urgent = w.interval > 0
 		w.tell(now, read)
 	}
 	// A switch is given up as long after its last sign of life as any other.

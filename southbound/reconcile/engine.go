@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/model/decide"
@@ -31,6 +33,10 @@ type Config struct {
 	// AddHoldDowns stores new hold-downs and returns the store's revision. It needs EndHoldDowns to run.
 	// If it is nil, nothing is held down after a restore, and the next leader does not learn what a lost node has.
 	AddHoldDowns func(context.Context, []*model.HoldDown) (int64, error)
+	// Progress fires when rules have been planned, or a switch has confirmed some. It may be nil.
+	Progress *pause.Broadcast
+	// HeadStart returns how long a new leader serves only the switches that have a change. It may be nil.
+	HeadStart func() time.Duration
 
 	// AuditInterval is the time between two comparisons of a switch's rules, groups and meters.
 	// FullAuditInterval is that between two full recomputes, and also bounds AuditInterval.
@@ -90,6 +96,7 @@ type Engine struct {
 	changedUplinks  map[decide.UplinkChange]changedUplink
 
 	progress atomic.Pointer[holddown.Plan] // nil until the engine leads
+	hasPlan  atomic.Bool
 
 	mu      sync.RWMutex
 	ctx     context.Context // of the syncers; nil: none may run
@@ -102,12 +109,8 @@ type takenState struct {
 	update uint64
 }
 
-const (
-	// verifyPause is the time between two steps of the planner's verification.
-	verifyPause = 5 * time.Millisecond
-	// gatewayHeadStart is short because a gateway may have died with the former leader, and workers must then learn of its successor.
-	gatewayHeadStart = time.Second
-)
+// verifyPause is the time between two steps of the planner's verification.
+const verifyPause = 5 * time.Millisecond
 
 // New makes an Engine. It does nothing before Run.
 func New(c Config) *Engine {
@@ -139,7 +142,10 @@ func New(c Config) *Engine {
 	return e
 }
 
-// Planned reports whether the engine has computed the rules of the whole state once.
+// HasPlan reports whether the engine has computed the rules of the whole state once.
+func (e *Engine) HasPlan() bool { return e.hasPlan.Load() }
+
+// Planned reports whether it has, and leads.
 func (e *Engine) Planned() bool { return e.progress.Load() != nil }
 
 // HasPlanned reports whether the rules that switches get follow a revision of the store, or a later one.
@@ -197,6 +203,7 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 		for e.planner.Busy() && ctx.Err() == nil {
 			e.distribute(ctx, e.planner.Step())
 		}
+		e.hasPlan.Store(ctx.Err() == nil)
 		if leads || ctx.Err() != nil {
 			return
 		}
@@ -219,10 +226,12 @@ func (e *Engine) follow(ctx context.Context, sub *state.Subscription, snap state
 
 // lead runs the syncers, and plans in steps between which new changes are taken in.
 func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
-	e.gatewaysFirst(ctx)
 	e.holdDowns.Lead(e.latest.db)
 	e.recordProgress()
 	e.holdDowns.Wake()
+	if e.cfg.HeadStart != nil {
+		e.syncers.HeadStartEnds = time.Now().Add(e.cfg.HeadStart())
+	}
 	e.startSyncers(ctx)
 	defer e.stopSyncers()
 	published, _ := e.planner.Published()
@@ -235,6 +244,14 @@ func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 	defer probe.Stop()
 	atOnce := make(chan time.Time)
 	close(atOnce)
+	batch := batcher{updates: map[model.Kind]*rate.Limiter{}}
+	var batchDue <-chan time.Time
+	update := func() {
+		began := time.Now()
+		batch.taken(e.update(ctx, sub), began)
+		batchDue = nil
+		e.stepAfterUpdate(ctx, time.Since(began))
+	}
 	for {
 		var step <-chan time.Time
 		if e.planner.Busy() {
@@ -249,9 +266,15 @@ func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 		case <-ctx.Done():
 			return
 		case <-sub.C():
-			began := time.Now()
-			e.update(ctx, sub)
-			e.stepAfterUpdate(ctx, time.Since(began))
+			var delay time.Duration
+			sub.Peek(func(changes []model.Change) { delay = batch.delay(changes, time.Now()) })
+			if delay > 0 {
+				batchDue = time.After(delay)
+			} else {
+				update()
+			}
+		case <-batchDue:
+			update()
 		case <-step:
 			e.planner.Verify()
 		case <-probe.C:
@@ -279,8 +302,8 @@ func (e *Engine) stepAfterUpdate(ctx context.Context, update time.Duration) {
 	}
 }
 
-// update takes in the changes of the state.
-func (e *Engine) update(ctx context.Context, sub *state.Subscription) {
+// update takes in the changes of the state, and returns them.
+func (e *Engine) update(ctx context.Context, sub *state.Subscription) []model.Change {
 	snap, changes := sub.Take()
 	published := e.planner.Update(snap, changes)
 	e.latest = takenState{snap, e.planner.Taken().Update}
@@ -300,6 +323,7 @@ func (e *Engine) update(ctx context.Context, sub *state.Subscription) {
 	for _, c := range changes {
 		e.notify(snap, c)
 	}
+	return changes
 }
 
 // notify tells syncers of a change in their environment.
@@ -375,6 +399,7 @@ func (e *Engine) recordProgress() {
 	if at.Update >= e.awaited.update {
 		e.progress.Store(&holddown.Plan{DB: e.awaited.db, Version: version})
 		e.awaited = e.latest
+		e.cfg.Progress.Fire()
 	}
 }
 

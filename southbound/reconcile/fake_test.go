@@ -31,7 +31,6 @@ func newFake(d model.DPID) *fake {
 func (f *fake) DPID() model.DPID                                       { return f.dpid }
 func (f *fake) Bundle(ctx context.Context, m []openflow.Message) error { return f.bundle(ctx, m) }
 func (f *fake) Send(context.Context, openflow.Message) error           { return nil }
-func (f *fake) SendAll(context.Context, []openflow.Message) error      { return nil }
 func (f *fake) Groups(context.Context) ([]openflow.GroupEntry, error)  { return nil, nil }
 func (f *fake) Meters(context.Context) ([]openflow.MeterConfig, error) { return nil, nil }
 func (f *fake) Close(string)                                           { f.closed() }
@@ -55,4 +54,9 @@ func (f *fake) EachFlow(ctx context.Context, q openflow.FlowQuery, each func(ite
 		}
 	}
 	return err
+}
+
+func (f *fake) SendAhead(_ context.Context, _ []openflow.Message, next func() bool) error {
+	next()
+	return nil
 }

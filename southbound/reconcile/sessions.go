@@ -15,7 +15,7 @@ type Session interface {
 	DPID() model.DPID
 	Bundle(ctx context.Context, msgs []openflow.Message) error
 	Send(ctx context.Context, m openflow.Message) error
-	SendAll(ctx context.Context, msgs []openflow.Message) error
+	SendAhead(ctx context.Context, msgs []openflow.Message, next func() (replied bool)) error
 	Flows(ctx context.Context, q openflow.FlowQuery) ([]openflow.FlowEntry, error)
 	// EachFlow hands rules on as they come, while others are still to come.
 	EachFlow(ctx context.Context, q openflow.FlowQuery, f func(rules iter.Seq[*openflow.FlowStats])) error

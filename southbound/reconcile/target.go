@@ -52,10 +52,17 @@ func (t *target) Assembling() bool {
 	return n != nil && !db.NodeStatus(n.Hostname).Operable()
 }
 
-// Urgent implements switchsync.Environment: a gateway may be taking over routers.
+// Urgent implements switchsync.Environment: a gateway with routers may be taking them over.
 func (t *target) Urgent() bool {
-	n := t.engine.cfg.DB.Snapshot().NodeByBridge(t.dpid)
-	return n != nil && n.IsGateway() && (t.dpid != n.IntegrationDPID() || !n.RunsVMs())
+	db := t.engine.cfg.DB.Snapshot()
+	n := db.NodeByBridge(t.dpid)
+	if n == nil || t.dpid == n.IntegrationDPID() && n.RunsVMs() {
+		return false
+	}
+	for range db.RoutersByGateway(n.Hostname) {
+		return true
+	}
+	return false
 }
 
 // Blocks implements switchsync.Environment.
@@ -106,6 +113,7 @@ func (t *target) Sending(ctx context.Context, c *switchsync.Conn, additions []*r
 
 // Idle implements switchsync.Observer.
 func (t *target) Idle(ctx context.Context, c *switchsync.Conn) (time.Time, error) {
+	t.engine.cfg.Progress.Fire()
 	if len(c.Unwanted()) == 0 && t.responders.Cleaned() {
 		for gateway := range t.engine.gateways() {
 			if gateway != t.responders {

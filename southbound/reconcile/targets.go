@@ -5,9 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
-	"kvnet/internal/pause"
 	"kvnet/model"
 	"kvnet/southbound/desired"
 	"kvnet/southbound/reconcile/internal/announce"
@@ -106,26 +104,4 @@ func (e *Engine) gateways() map[*announce.Switch]model.MAC {
 		}
 	}
 	return gateways
-}
-
-// gatewaysFirst pauses large transfers until a new leader has read the connected gateways, at most for gatewayHeadStart.
-func (e *Engine) gatewaysFirst(ctx context.Context) {
-	db := e.cfg.DB.Snapshot()
-	var unread []*target
-	for n := range db.Gateways() {
-		for _, d := range []model.DPID{n.GatewayDPID(), n.TunnelDPID()} {
-			if sw := db.Switch(d); sw != nil && sw.Connected {
-				unread = append(unread, e.target(d))
-			}
-		}
-	}
-	resume := e.syncers.Budget.Pause()
-	e.running.Go(func() {
-		defer resume()
-		ctx, cancel := context.WithTimeout(ctx, gatewayHeadStart)
-		defer cancel()
-		for len(unread) > 0 && pause.For(ctx, 5*time.Millisecond) {
-			unread = slices.DeleteFunc(unread, func(t *target) bool { return t.Status().Read })
-		}
-	})
 }

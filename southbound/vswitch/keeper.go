@@ -38,6 +38,8 @@ type Config struct {
 	RefusalOf func(Interface) (reason string, known bool)
 	// IPOf is MACOf for the addresses of a pod, and returns the value of the key kvnet-ip. If it is nil, pods get none.
 	IPOf func(Interface) (response string, known bool)
+	// Progress fires when one of those three may know more. It may be nil.
+	Progress *pause.Broadcast
 	// Adopted reports whether a host that a leader of another cluster has managed is this cluster's now. It may be nil.
 	Adopted func(generation uint64) bool
 	// Connected reports whether a switch is connected to this server, which the database learns up to 5 s late.
@@ -197,26 +199,43 @@ func (k *Keeper) session(ctx context.Context) (lasted bool, err error) {
 		if err != nil {
 			return lasted, err
 		}
-		pending, err := k.respondToPlugins(ctx, s, replica.Tables())
-		if err != nil {
-			return lasted, err
-		}
-		if pending {
-			again = earliest(again, responseRetry)
-		}
 		lasted = true
-		var timer <-chan time.Time
-		if again > 0 {
-			timer = time.After(again)
+		if err := k.await(ctx, s, replica, again); err != nil {
+			return true, err
+		}
+	}
+}
+
+// await responds to plugins until the host must be looked at again, which is at the latest after a pause, unless that is 0.
+func (k *Keeper) await(ctx context.Context, s *ovsdb.Session, replica *ovsdb.Replica, again time.Duration) error {
+	var timer <-chan time.Time
+	if again > 0 {
+		timer = time.After(again)
+	}
+	for {
+		var retry <-chan time.Time
+		progress := k.cfg.Progress.Next()
+		switch pending, err := k.respondToPlugins(ctx, s, replica.Tables()); {
+		case err != nil:
+			return err
+		case !pending:
+			progress = nil
+		default:
+			retry = time.After(responseRetry)
 		}
 		select {
+		case <-progress:
+		case <-retry:
 		case <-replica.Changed():
+			return nil
 		case <-k.woken:
+			return nil
 		case <-timer:
+			return nil
 		case <-s.Done():
-			return true, s.Err()
+			return s.Err()
 		case <-ctx.Done():
-			return true, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }

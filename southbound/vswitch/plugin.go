@@ -11,8 +11,8 @@ import (
 	"kvnet/southbound/ovsdb"
 )
 
-// responseRetry is how often Config.MACOf and Config.IPOf are asked again while a plugin waits.
-const responseRetry = 100 * time.Millisecond
+// responseRetry is how often Config.MACOf and Config.IPOf are asked again without Config.Progress, because their waits have timeouts.
+const responseRetry = 250 * time.Millisecond
 
 // pluginRequests are the keys by which the CNI plugin asks the leader.
 var pluginRequests = []struct {
@@ -44,7 +44,7 @@ func (k *Keeper) respondToPlugins(ctx context.Context, s *ovsdb.Session, tables 
 	if len(ops) > 0 {
 		_, err = s.Transact(ctx, ops...)
 	}
-	return pending, err
+	return pending && len(ops) == 0, err // after a response, the replica changes
 }
 
 func (k *Keeper) macResponse(name string) (key, value string, known bool) {

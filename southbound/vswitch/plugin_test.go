@@ -1,11 +1,14 @@
 package vswitch
 
 import (
+	"context"
 	"encoding/json"
 	"net/netip"
 	"os"
 	"testing"
+	"time"
 
+	"kvnet/internal/pause"
 	"kvnet/internal/test/testsample"
 	"kvnet/model"
 	"kvnet/southbound/externalids"
@@ -88,6 +91,27 @@ func TestARefusalOfFormat1ComesInsteadOfTheMAC(t *testing.T) {
 		stored, _ := row.Key("external_ids", "kvnet-mac-refusal")
 		if hasMAC := row.HasExternalID("kvnet-mac"); hasMAC || pending != step.pending || stored != step.stored {
 			t.Errorf("%s: pending is %t, the refusal is %q, and there is a MAC: %t", step.name, pending, stored, hasMAC)
+		}
+	}
+}
+
+func TestAWaitingPluginGetsItsResponseWithoutATimer(t *testing.T) {
+	s := openSample(t, "../../agent/localswitch/testdata/format-1-v0.6.0/kvnet-conf.backup")
+	s.transact(ovsdb.Mutate(tableInterface, []ovsdb.Mutation{{Column: "external_ids", Mutator: "delete", Value: ovsdb.Of("kvnet-mac")}}))
+	// Each question is followed by progress. By the timer alone, so many would outlast the context.
+	questions := int(time.Minute / responseRetry)
+	var progress pause.Broadcast
+	k := New(Config{Progress: &progress, MACOf: func(Interface) (model.MAC, bool) {
+		progress.Fire()
+		questions--
+		return model.MAC{2, 0, 0, 0, 0, 1}, questions <= 0
+	}})
+	k.host.Interfaces = s.view().list()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	for !s.view().interfaces["kvdf61f2f8d2f0b"].HasExternalID("kvnet-mac") {
+		if err := k.await(ctx, s.session, s.replica, 0); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

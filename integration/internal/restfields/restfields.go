@@ -14,7 +14,7 @@ import (
 // notInBodies are set by the server, or for Kubernetes.
 var notInBodies = []string{
 	"FloatingIP.Origin", "FloatingIP.UseGatewayMAC", "LoadBalancer.Instances", "LoadBalancer.Origin", "Network.ClusterPrefixes", "Network.Origin",
-	"Port.IPGiven", "Port.Incarnation", "Port.Origin", "Router.Origin", "SecurityGroup.Origin", "SecurityGroup.Salt",
+	"Port.IPGiven", "Port.Incarnation", "Port.InterfaceIDs", "Port.Origin", "Router.Origin", "SecurityGroup.Origin", "SecurityGroup.Salt",
 	"FirewallPolicy.NamedByPorts", "FirewallPolicy.Origin", "Port.FirewallPolicies", "Network.ExternalIPv4", "Network.NoDefaultDNS",
 }
 

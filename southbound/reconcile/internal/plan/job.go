@@ -80,6 +80,9 @@ func urgencyOf(c model.Change) urgency {
 	return routine
 }
 
+// IsUrgent reports whether a change is part of a failover or a migration.
+func IsUrgent(c model.Change) bool { return urgencyOf(c) != routine }
+
 // rank says whose turn it is among namespaces. A migration does not wait for another namespace's failover.
 func (j *job) rank() urgency {
 	if j.urgency == migration && !j.followsFailover {

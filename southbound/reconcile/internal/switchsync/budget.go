@@ -49,12 +49,6 @@ func NewBudget() *Budget {
 	return &Budget{transfers: queue{free: transferBudget}, urgent: queue{free: urgentBudget}, audits: semaphore.NewWeighted(auditBudget)}
 }
 
-// Pause keeps large transfers from starting, except those of urgent switches.
-func (b *Budget) Pause() (resume func()) {
-	b.transfers.setPaused(true)
-	return func() { b.transfers.setPaused(false) }
-}
-
 // Stretch returns an audit interval with jitter, and longer in proportion for a fleet with more than rulesPerAudit.
 func (b *Budget) Stretch(d time.Duration) time.Duration { return jitter(b.scale(d)) }
 
@@ -89,12 +83,16 @@ type reservation struct {
 
 // reserve waits for room for a transfer, unless the syncer has some.
 func (s *Syncer) reserve(ctx context.Context, rules, each int) error {
+	unchanged := s.patience() == hasNoChange
+	if unchanged { // small switches take turns too, or a thousand would be read at once
+		rules = max(rules, 4*LargeTransfer)
+	}
 	size := min(costOf(rules, each), maxTransferCost)
 	if size == 0 || s.room.giveBack != nil {
 		return nil
 	}
 	q := &s.cfg.Budget.transfers
-	if s.env.Urgent() {
+	if !unchanged && s.env.Urgent() {
 		q = &s.cfg.Budget.urgent
 	}
 	t := q.join(size, s.patience())
@@ -111,6 +109,23 @@ func (s *Syncer) reserve(ctx context.Context, rules, each int) error {
 		case <-ctx.Done():
 			return fmt.Errorf("wait for other switches: %w", ctx.Err())
 		}
+	}
+}
+
+// awaitChange delays the first reading of a switch that nothing waits for, until the head start is over.
+func (s *Syncer) awaitChange(ctx context.Context) {
+	over, cancel := context.WithDeadline(ctx, s.cfg.HeadStartEnds)
+	defer cancel()
+	signalled := false
+	for over.Err() == nil && s.patience() == hasNoChange {
+		select {
+		case <-s.inbox.signal:
+			signalled = true
+		case <-over.Done():
+		}
+	}
+	if signalled {
+		s.Wake() // the mail is still to be taken
 	}
 }
 

@@ -48,7 +48,7 @@ func TestUrgentTransfersWaitOnlyForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = urgentBudget / (LargeTransfer * readCost)
 		c := config()
-		defer c.Budget.Pause()()
+		c.Budget.transfers.free = 0
 		session := &scripted{bundleResult: make(chan error)}
 		large := version(1, LargeTransfer)
 		for range room + 1 {

@@ -17,7 +17,7 @@ const Timeout = 30 * time.Second
 type Session interface {
 	Bundle(ctx context.Context, msgs []openflow.Message) error
 	Send(ctx context.Context, m openflow.Message) error
-	SendAll(ctx context.Context, msgs []openflow.Message) error
+	SendAhead(ctx context.Context, msgs []openflow.Message, next func() (replied bool)) error
 	Flows(ctx context.Context, q openflow.FlowQuery) ([]openflow.FlowEntry, error)
 	EachFlow(ctx context.Context, q openflow.FlowQuery, f func(rules iter.Seq[*openflow.FlowStats])) error
 	Groups(ctx context.Context) ([]openflow.GroupEntry, error)
@@ -57,10 +57,14 @@ func (c *Conn) SendAll(ctx context.Context, msgs []openflow.Message) error {
 	if len(msgs) == 0 {
 		return nil
 	}
+	return c.sendAhead(ctx, msgs, func() bool { return false })
+}
+
+func (c *Conn) sendAhead(ctx context.Context, msgs []openflow.Message, next func() (replied bool)) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	defer c.s.room.releaseIfSlow()()
-	return c.Session.SendAll(ctx, msgs)
+	return c.Session.SendAhead(ctx, msgs, next)
 }
 
 func (c *Conn) bundle(ctx context.Context, msgs []openflow.Message) error {

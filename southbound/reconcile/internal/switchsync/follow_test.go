@@ -19,10 +19,9 @@ func follower(c *Config, v ruleset.Version) *Syncer {
 func TestSwitchesWithAChangeAreReadFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := config()
-		c.Budget.transfers.free = (LargeTransfer + 1) * readCost // for one at a time
-		resume := c.Budget.Pause()
-		v := version(1, LargeTransfer)
-		next := version(2, LargeTransfer+1)
+		c.Budget.transfers.free = 0
+		v := version(1, 3*LargeTransfer)
+		next := version(2, 3*LargeTransfer+1)
 		sessions := map[string]*scripted{}
 		syncers := map[string]*Syncer{}
 		for _, name := range []string{"unchanged", "changed long ago", "changed before", "new port", "new version"} {
@@ -45,13 +44,35 @@ func TestSwitchesWithAChangeAreReadFirst(t *testing.T) {
 		synctest.Wait()
 		syncers["new port"].PortsChanged()
 		synctest.Wait()
-		resume()
+		c.Budget.transfers.update(func() { c.Budget.transfers.free = 4 * LargeTransfer * readCost }) // for one at a time
 		for _, name := range []string{"new version", "new port", "changed before", "unchanged", "changed long ago"} {
 			if synctest.Wait(); sessions[name].reads.Load() != 1 {
 				t.Fatalf("the switch %q is not the next one", name)
 			}
 			sessions[name].readResult <- nil
 		}
+	})
+}
+
+func TestDuringTheHeadStartOnlySwitchesWithAChangeAreRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := config()
+		c.HeadStartEnds = time.Now().Add(2 * time.Second)
+		v := version(1, 5)
+		unchanged, changed := holding(v), holding(v)
+		run(t, follower(c, v), unchanged)
+		s := run(t, follower(c, v), changed)
+		expect := func(when string, ofUnchanged, ofChanged bool) {
+			t.Helper()
+			if synctest.Wait(); unchanged.reads.Load() > 0 != ofUnchanged || changed.reads.Load() > 0 != ofChanged {
+				t.Errorf("%s, the switches were read %d and %d times", when, unchanged.reads.Load(), changed.reads.Load())
+			}
+		}
+		expect("at first", false, false)
+		s.Submit(version(2, 6), false)
+		expect("after a change", false, true)
+		time.Sleep(time.Until(c.HeadStartEnds))
+		expect("in the end", true, true)
 	})
 }
 

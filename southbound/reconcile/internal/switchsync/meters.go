@@ -119,28 +119,30 @@ func (s *Syncer) confirmMeters(ids []uint32) {
 	}
 }
 
-// setMeters adds and modifies meters. If the switch refuses one, its rules do without any for the rest of the session.
-func (c *Conn) setMeters(ctx context.Context) error {
+// setMeters adds and modifies meters, and calls next before the switch has responded. next reports whether it has got a reply.
+// If the switch refuses a meter, its rules do without any for the rest of the session, and accepted is false.
+func (c *Conn) setMeters(ctx context.Context, next func() (replied bool)) (accepted bool, _ error) {
 	s := c.s
-	if len(s.meters.outdated) == 0 || c.Target().NoMeters {
-		return nil
-	}
 	var ids []uint32
 	var msgs []openflow.Message
 	for _, id := range slices.Sorted(maps.Keys(s.meters.outdated)) {
-		if x := s.meters.byID[id]; x.rules > 0 {
+		if x := s.meters.byID[id]; x.rules > 0 && !c.Target().NoMeters {
 			ids = append(ids, id)
 			msgs = append(msgs, openflow.SetMeter(x.wanted)...) // an add and a modify
 		}
 	}
+	if len(ids) == 0 {
+		next()
+		return true, nil
+	}
 	reasons := map[int]string{}
-	err := c.SendAll(ctx, msgs)
+	err := c.sendAhead(ctx, msgs, next)
 	if refused, ok := errors.AsType[*openflow.BundleError](err); ok {
 		for _, r := range refused.Refused {
 			reasons[r.Index] = r.Text
 		}
 	} else if err != nil {
-		return fmt.Errorf("set the meters of switch %s: %w", c.Target().Switch, err)
+		return false, fmt.Errorf("set the meters of switch %s: %w", c.Target().Switch, err)
 	}
 	s.confirmMeters(ids)
 	for i := range ids {
@@ -148,10 +150,10 @@ func (c *Conn) setMeters(ctx context.Context) error {
 			s.log.Warn("switch refuses meters, so nothing limits bandwidth or the packets that it sends to the controller",
 				"reason", reasons[2*i], "remedy", meterRemedy)
 			s.apply(c.Target().WithMeters(false), 0)
-			break
+			return false, nil
 		}
 	}
-	return nil
+	return true, nil
 }
 
 func (c *Conn) deleteUnusedMeters(ctx context.Context) error {

@@ -20,7 +20,6 @@ const (
 type queue struct {
 	mu      sync.Mutex
 	free    int64
-	paused  bool
 	waiting []*ticket // by due
 }
 
@@ -35,7 +34,7 @@ func (q *queue) update(change func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	change()
-	for !q.paused && len(q.waiting) > 0 && q.waiting[0].size <= q.free {
+	for len(q.waiting) > 0 && q.waiting[0].size <= q.free {
 		q.free -= q.waiting[0].size
 		close(q.waiting[0].admitted)
 		q.waiting = q.waiting[1:]
@@ -69,8 +68,6 @@ func (q *queue) leave(t *ticket) {
 		}
 	})
 }
-
-func (q *queue) setPaused(paused bool) { q.update(func() { q.paused = paused }) }
 
 func (q *queue) hasWaiters() bool {
 	q.mu.Lock()

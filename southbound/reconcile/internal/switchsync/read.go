@@ -20,6 +20,7 @@ func (c *Conn) Read(ctx context.Context) error {
 	if c.link.since.After(s.since) {
 		s.since = c.link.since
 	}
+	s.awaitChange(ctx)
 	// The room is kept until the missing rules are sent, so that few switches have theirs in memory at once.
 	if err := s.reserve(ctx, s.Version().Len(), readCost); err != nil {
 		return err

@@ -39,15 +39,25 @@ func (c *Conn) flush(ctx context.Context) error {
 	}
 	now := time.Now()
 	for s.blocked == "" {
-		ops, err := c.prepare(ctx, now)
-		if err != nil {
-			return err
-		}
-		var refused *RefusedError
-		if err = c.send(ctx, ops); !errors.As(err, &refused) {
+		var err error
+		accepted, meterErr := c.setMeters(ctx, func() (replied bool) {
+			var ops []op
+			if ops, err = c.nextMessages(ctx, now); err == nil {
+				err = c.send(ctx, ops)
+			}
+			return err == nil && len(ops) > 0
+		})
+		refused, isRefused := errors.AsType[*RefusedError](err)
+		switch {
+		case meterErr != nil, err != nil && !isRefused:
+			return cmp.Or(meterErr, err)
+		case !accepted: // the rules are others now
+			continue
+		case !isRefused:
 			s.endBackoffs(now)
-			return err
+			return nil
 		}
+		s.inbox.fail(c.link, refused.cause)
 		if len(refused.reasons) == 0 {
 			return err // the same would be refused again
 		}
@@ -58,11 +68,16 @@ func (c *Conn) flush(ctx context.Context) error {
 	return nil
 }
 
-// prepare does what must precede the next bundles, and returns their messages.
+// prepare is nextMessages once the switch has confirmed the meters, for bundles that are too large to risk.
 func (c *Conn) prepare(ctx context.Context, now time.Time) ([]op, error) {
-	if err := c.setMeters(ctx); err != nil {
+	if _, err := c.setMeters(ctx, func() bool { return false }); err != nil {
 		return nil, err
 	}
+	return c.nextMessages(ctx, now)
+}
+
+// nextMessages does what must precede the next bundles, and returns their messages.
+func (c *Conn) nextMessages(ctx context.Context, now time.Time) ([]op, error) {
 	b := c.s.nextBatch(now)
 	if len(b.additions) == 0 {
 		return b.ops, nil
@@ -138,7 +153,6 @@ func (c *Conn) send(ctx context.Context, all []op) error {
 		err := c.bundle(ctx, msgs)
 		if refused, ok := errors.AsType[*openflow.BundleError](err); ok {
 			s.awaitResponse(unanswered{})
-			s.inbox.fail(c.link, err)
 			return &RefusedError{cause: err, reasons: reasonsOf(refused, ops), partial: partial}
 		}
 		if err != nil {

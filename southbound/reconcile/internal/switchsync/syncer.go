@@ -25,6 +25,8 @@ import (
 type Config struct {
 	Logger *slog.Logger
 	Budget *Budget
+	// HeadStartEnds is when the switches without a change are read too. It is set before Run.
+	HeadStartEnds time.Time
 
 	AuditInterval                            time.Duration
 	DeleteHold, AssembleHold, RefusedBackoff time.Duration
