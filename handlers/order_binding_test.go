@@ -252,7 +252,9 @@ func TestAFirstStatusChangesNoRule(t *testing.T) {
 		p.InterfaceIDs = []string{"pod/net1"}
 		l.Put(p, &model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true})
 		node := tc.interfaces[0].Hostname
-		l.DB.HostsObserved([]state.Observation{{Hostname: node, Host: &model.Host{Hostname: node, Managed: true}, Interfaces: tc.interfaces}})
+		l.Computes(func() {
+			l.DB.HostsObserved([]state.Observation{{Hostname: node, Host: &model.Host{Hostname: node, Managed: true}, Interfaces: tc.interfaces}})
+		})
 		expectBound := func(when string, want bool) {
 			t.Helper()
 			db := l.DB.Snapshot()

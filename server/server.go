@@ -55,6 +55,7 @@ type server struct {
 	progress pause.Broadcast
 	// nextEngine is that of the present term, or else of the next.
 	nextEngine atomic.Pointer[reconcile.Engine]
+	hadPlan    atomic.Bool // an earlier one
 	// controllers are where switches connect, ovsdbTLS are settings for their databases.
 	controllers *controllers
 	ovsdbTLS    func() *tls.Config

@@ -14,7 +14,7 @@ func TestOnlySourceRangesOpenConnections(t *testing.T) {
 	l.Put(floatingIP("f1", "r1", "172.16.0.150", "10.10.0.200"))
 	count := map[string]int{}
 	for _, line := range l.Lines("lb/lb1") {
-		if strings.Contains(line, "table=32,") && strings.Contains(line, "+new") {
+		if strings.Contains(line, "table=32,") && strings.Contains(line, "+new") && !strings.HasSuffix(line, "drop") {
 			_, source, _ := strings.Cut(line, "nw_src=")
 			source, _, _ = strings.Cut(source, ",")
 			count[source]++

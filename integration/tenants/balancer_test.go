@@ -309,7 +309,7 @@ func balancedAccess(s *site, b *balancer) {
 	s.hold(client, 0, b.at(otherTCPPort))
 	expectNone(neighbour)
 	s.Eventually("the excluded client is counted", func() error {
-		drops := s.traffic("loadbalancer", b.Name).Drops
+		drops := s.traffic("loadbalancer", b.body["name"]).Drops
 		if !slices.ContainsFunc(drops, func(d api.Drops) bool { return d.Reason == "sourceRanges" && d.Packets > 0 }) {
 			return fmt.Errorf("the drops are %+v", drops)
 		}

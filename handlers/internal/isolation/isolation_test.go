@@ -258,9 +258,10 @@ var notForIsolation = []string{
 
 // secondDefences are the kinds of rules whose packets a later table drops too.
 var secondDefences = []string{
-	"reach table=0,",                 // no port has the MAC of probes
-	"network table=81,priority=300,", // nor that of a router
-	"switching table=63,",            // an empty flood list
-	"securitygroup table=68,",        // they only count: the table has no default rule
-	"routing table=32,",              // the default rule of that table
+	"reach table=0,",                                             // no port has the MAC of probes
+	"network table=81,priority=300,",                             // nor that of a router
+	"switching table=63,",                                        // an empty flood list
+	"securitygroup table=68,",                                    // they only count: the table has no default rule
+	"lb table=32,priority=41499,", "lb table=49,priority=41499,", // they only count the clients outside the source ranges
+	"routing table=32,", // the default rule of that table
 }

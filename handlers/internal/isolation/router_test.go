@@ -297,6 +297,7 @@ var balancers = []scenario{
 		x.stops("the same in the middle of a connection", f.withFlags(flow.TCPAck), lan)
 		x.delivers(x.tcp("red/server", "10.0.2.100"), "red/server")
 		x.stops("from the members' network, whose gateway address is in a range", x.tcp("red/server", "10.0.2.101"))
+		x.stops("the same in the middle of a connection", x.tcp("red/server", "10.0.2.101").withFlags(flow.TCPAck))
 	}},
 	{name: "source ranges at a floating IP", only: "IPv4", run: func(x *exchange) {
 		f := x.tcp(external, "172.16.0.11")

@@ -338,7 +338,8 @@ func idleMembers(db state.Snapshot, b *model.LoadBalancer) []*model.Problem {
 func hasWorkingMember(db state.Snapshot, b *model.LoadBalancer, problems []*model.Problem) bool {
 	failing := make(map[string]bool, len(problems))
 	for _, p := range problems {
-		failing[p.Part] = true
+		// A lost switch may be a former gateway's. That of the member's own node is a finding.
+		failing[p.Part] = failing[p.Part] || p.Code != model.CodeSwitchOffline
 	}
 	return slices.ContainsFunc(b.Members, func(ip netip.Addr) bool {
 		p := db.HolderOfAddress(b.NetworkID, ip)
