@@ -64,9 +64,7 @@ func objectRoutes() (all []operation) {
 		get(own+"/objects?namespace="+subject.namespace),
 		get(own+"/objects?kind=port&name="+subjectVM),
 		get(own+"/bindings?name="+subjectVM),
-		request("POST "+own+"/dry-run", map[string]any{"requests": []any{
-			map[string]any{"method": "DELETE", "path": server.ObjectPath("port", subjectGuest.port.key)},
-		}}),
+		dryRun(),
 		request("POST "+own+"/transaction", map[string]any{"requests": []any{
 			map[string]any{"method": "PUT", "path": server.ObjectPath("port", subjectGuest.port.key), "body": subjectGuest.port.body},
 		}}),
@@ -114,10 +112,18 @@ func otherRoutes() []operation {
 	return append(all, each(allObjects, get(nodes+"/healthz"))...)
 }
 
+func dryRun() step {
+	return request("POST "+own+"/dry-run", map[string]any{"requests": []any{
+		map[string]any{"method": "DELETE", "path": server.ObjectPath("port", subjectGuest.port.key)},
+	}})
+}
+
 // pages are the requests with which each view of the status page opens.
 func pages() []operation {
+	overview := []step{get(own + "/check"), get(own + "/members"), get(own + "/gateways"), get(nodes), get(own + "/inventory")}
 	all := []operation{
-		{"page #/", allObjects, []step{get(own + "/check"), get(own + "/members"), get(own + "/gateways"), get(nodes), get(own + "/inventory")}},
+		{"page #/", allObjects, overview},
+		{"four overviews and a dry run", allObjects, []step{atOnce(overview, overview, overview, overview, []step{dryRun()})}},
 		{"page #/search", allObjects, []step{get(own + "/search?q=vm-5")}},
 		{"page #/events", allObjects, []step{get(own + "/events/latest?limit=50&objects=false")}},
 		{"page #/traffic", allObjects, []step{get(own+"/traffic/{kind}", "port")}},

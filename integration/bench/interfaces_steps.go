@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"kvnet/northbound/client"
 )
 
@@ -37,6 +39,17 @@ func (s *userSite) run(ctx context.Context, steps ...step) error {
 		}
 	}
 	return nil
+}
+
+// atOnce runs the steps of several users at once.
+func atOnce(users ...[]step) step {
+	return step{name: "several users", run: func(ctx context.Context, s *userSite) error {
+		var all errgroup.Group
+		for _, steps := range users {
+			all.Go(func() error { return s.run(ctx, steps...) })
+		}
+		return all.Wait()
+	}}
 }
 
 func (s *userSite) client(address string) client.Client {

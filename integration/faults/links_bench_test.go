@@ -36,15 +36,17 @@ func BenchmarkGaps(b *testing.B) {
 		b.Run(fmt.Sprint(members, "-servers"), func(b *testing.B) {
 			s := newLinkSite(b, 2, members, overlayVM, providerVM)
 			for _, f := range linkFaults {
-				var gaps []time.Duration
-				for range *kills {
-					gaps = append(gaps, s.gap(f))
-				}
-				verdict := "reached"
-				if median(gaps) > f.goal {
-					verdict = "MISSED"
-				}
-				table = append(table, fmt.Sprintf("%-36s %7d %3d %8s %8s %8s %s", f.name, members, len(gaps), median(gaps), slices.Max(gaps).Round(time.Millisecond), f.goal, verdict))
+				b.Run(f.name, func(b *testing.B) {
+					var gaps []time.Duration
+					for range *kills {
+						gaps = append(gaps, linkSite{s.In(b)}.gap(f))
+					}
+					verdict := "reached"
+					if median(gaps) > f.goal {
+						verdict = "MISSED"
+					}
+					table = append(table, fmt.Sprintf("%-36s %7d %3d %8s %8s %8s %s", f.name, members, len(gaps), median(gaps), slices.Max(gaps).Round(time.Millisecond), f.goal, verdict))
+				})
 			}
 		})
 	}
