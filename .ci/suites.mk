@@ -87,7 +87,8 @@ QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeE
 	UplinkOnTheKernelsDatapath NoTunnelPacket AZoneAtItsLimit ANamespaceWithManyZones FragmentsStay FramesReachExactly ACaptureShowsDHCP \
 	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster \
 	PlainNetworks/keepalived Peering$$/^a_member NextHolders OnlyTheOwnerSees Router$$/^no_host_outside EgressReuseAfter \
-	BalancerClientsNeverWait PeersAreNeighbours APeeringRemovesNoPath TunnelsMoveToIPv6 DistributedFloatingIPs$$ NarrowedSourceRanges OneSourcePort
+	BalancerClientsNeverWait PeersAreNeighbours APeeringRemovesNoPath TunnelsMoveToIPv6 DistributedFloatingIPs$$ NarrowedSourceRanges OneSourcePort \
+	NeighboursOnOneWorker
 
 .PHONY: test-shipped-quick
 test-shipped-quick: shipped
@@ -99,7 +100,7 @@ test-shipped-quick: shipped
 QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreTheClusterAndTheNetworks ARebuildUnderTrafficKeepsTeamsApart \
 	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
 	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild TwoTeamsPeerAndEitherEndsIt ATeamsMistake ATeamCannotTake \
-	AFullNetworkGrows TheKindFloatingIp RenderingTheChartAgain OnlyTheNamespaceDefault ServersComeAndGo \
+	AFullNetworkGrows TheKindFloatingIp PluralsMean RenderingTheChartAgain OnlyTheNamespaceDefault ServersComeAndGo \
 	ABlankRuleStaysClosed ARuleThatLosesItsPeer AGrowthCanBeCorrected ATeamsFloatingIPShowsItsNode
 # With -short, these run on the oldest Kubernetes that the chart admits, and on the newest.
 QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten

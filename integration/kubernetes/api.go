@@ -95,7 +95,7 @@ func (a *API) Account(ctx context.Context, file string) error {
 // rights it extends.
 func (a *API) InstallTeamKinds(ctx context.Context) error {
 	_, err := a.Sh(ctx, `set -o pipefail
-		helm template kvnet ../../deploy/chart -n kvnet -f values.yaml --kube-version 1.34.0 --set existingSecret=x --set 'servers.nodes={cp1}' \
+		helm template kvnet ../../deploy/chart -n kvnet -f values.yaml --kube-version 1.34.0 --set existingSecret=x,crds.onosKinds=true --set 'servers.nodes={cp1}' \
 			-s templates/crds.yaml -s templates/rbac.yaml -s templates/team-roles.yaml -s templates/admission-policy.yaml -s templates/allocated-policy.yaml |
 			kubectl apply --server-side --force-conflicts -f -
 		until kubectl get knet,kpnet,krouter,kfip,ksg,kfw; do sleep 0.2; done`)

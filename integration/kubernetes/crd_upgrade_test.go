@@ -67,7 +67,8 @@ func TestPluralsMeanTheTeamsKindsInANewCluster(t *testing.T) {
 	w := newEmptyWorld(t)
 	const onosKinds = "echo found $(kubectl get crd -o name | grep -cE '/(floatingips|loadbalancers|securitygroup.*|virtualrouters).kubevirt.io')"
 	const upgrade = "helm upgrade kvnet ../../deploy/chart -n kvnet --reuse-values --set "
-	w.installChart("../../deploy/chart")
+	w.sh("helm install kvnet ../../deploy/chart -n kvnet -f values.yaml --set 'servers.nodes={cp1}'")
+	w.prints("kubectl get ksg")
 	w.prints(onosKinds, "found 0")
 
 	kubeconfig := t.TempDir() + "/kubeconfig"

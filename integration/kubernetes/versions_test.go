@@ -77,10 +77,16 @@ func (w *world) releasedChart(version string) string {
 	return dir + "/deploy/chart"
 }
 
+const currentChart = "../../deploy/chart"
+
 // installChart installs or upgrades all objects of a chart. No pod runs.
 func (w *world) installChart(dir string) {
 	w.t.Helper()
-	w.sh("helm upgrade --install kvnet " + dir + " -n kvnet -f values.yaml --set 'servers.nodes={cp1},openvswitch.enabled=true,nodeEgress=true,openFirewall=true'")
+	values := "servers.nodes={cp1},openvswitch.enabled=true,nodeEgress=true,openFirewall=true"
+	if dir == currentChart { // the releases install ONOS's kinds unasked
+		values += ",crds.onosKinds=true"
+	}
+	w.sh("helm upgrade --install kvnet " + dir + " -n kvnet -f values.yaml --set '" + values + "'")
 	w.prints("kubectl get knet,kpnet,krouter,kfip,ksg,kfw")
 }
 
@@ -212,7 +218,7 @@ var verdicts = []struct {
 func TestEachKubernetesTakesTheChartAndGivesTheSameVerdicts(t *testing.T) {
 	onEachKubernetes(t, func(t *testing.T) {
 		w := newEmptyWorld(t)
-		w.installChart("../../deploy/chart")
+		w.installChart(currentChart)
 		// ONOS-style definitions are allowed in the chart's namespace.
 		w.sh("kubectl -n kvnet apply --dry-run=server $(printf -- '-f %s\\n' ../../deploy/examples/*.yaml | grep -v kustomization)")
 		w.sh("kubectl create namespace blue; " + applyExamples)
@@ -275,7 +281,7 @@ func TestTheLastReleasedChartIsUpgraded(t *testing.T) {
 	w := newEmptyWorld(t)
 	w.installChart(w.releasedChart("last"))
 	w.sh(applyExamples)
-	w.installChart("../../deploy/chart")
+	w.installChart(currentChart)
 	w.awaitCurrentCRDs()
 	w.sh("kubectl get knet,kpnet,krouter,kfip,ksg -o yaml | kubectl replace -f -")
 	w.checkVerdicts()
