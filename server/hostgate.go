@@ -117,8 +117,12 @@ func (g *hostGate) wait(ctx context.Context, n *model.Node, x *openflow.Session)
 		}
 	}
 	if st := g.s.db.Snapshot().NodeStatus(n.Hostname); st != nil {
-		for ctx.Err() == nil && !g.engine.HasPlanned(st.Modified) {
-			pause.For(ctx, gateInterval)
+		// Thousands of switches may wait for the first plan, and their polls would starve the planner.
+		for progress := g.s.progress.Next(); !g.engine.HasPlanned(st.Modified) && pause.For(ctx, gateInterval); progress = g.s.progress.Next() {
+			select {
+			case <-progress:
+			case <-ctx.Done():
+			}
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(termDesc, float64(l.term.Term))
 	c.nodes(ch)
 	c.encryption(ch)
-	c.s.problems.collect(diagnoser{c.s}, ch)
+	c.s.problems.collect(diagnoser(c), ch)
 	l.engine.Collect(ch)
 }
 

@@ -19,6 +19,14 @@ var fullMeta = Meta{
 	Writes: WritesNothing, Unplanned: true,
 }
 
+func TestAnUnplannedServerInFormat1(t *testing.T) {
+	const sample = "\x01\x08\x00" + "\x00\x00\x00\x00\x00\x00\x00\x05" + "\x02c1\x00\x00\x00\x00" + "\x1a"
+	want := Meta{ClusterID: "c1", Instance: 5, RulesVersion: 26, Unplanned: true}
+	if got, err := decodeMeta([]byte(sample)); err != nil || got != want {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
 func TestMetaRoundTrip(t *testing.T) {
 	for _, m := range []Meta{{}, fullMeta} {
 		b, err := m.encode()

@@ -136,7 +136,7 @@ func (s *site) compareDescription(o api.ObjectSummary) error {
 	defer proxy.Close()
 	session := cli.Session{Client: client.Client{URL: proxy.URL, User: "onos", Password: "rocks"}, Out: io.Discard, Err: io.Discard}
 	if err := session.Wait(s.ctx, kind, []string{o.Key}, cli.Condition{State: cli.Ready}); (err == nil) != o.Readiness.Ready {
-		return fmt.Errorf("%s is %s, but kvnet wait says: %v", refOf(o), o.Readiness, err)
+		return errors.Join(fmt.Errorf("%s is %s, but kvnet wait disagrees", refOf(o), o.Readiness), err)
 	}
 	return nil
 }

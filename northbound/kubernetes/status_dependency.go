@@ -24,8 +24,10 @@ func deletedRouter(in source.Input, ref model.Ref) []*model.Problem {
 
 // stoppedVM says that the VM of a port does not run, or that its link is down. The store cannot tell: such a VM keeps its port.
 func stoppedVM(in source.Input, p *model.Port) *model.Problem {
-	switch o := in.VMOf(p); {
-	case o == nil || o.Err != nil || o.VM == nil || o.IsPod() || !in.Listed(source.Instances):
+	o := in.VMOf(p)
+	isKnownVM := o != nil && o.Err == nil && o.VM != nil && !o.IsPod() && in.Listed(source.Instances)
+	switch {
+	case !isKnownVM:
 	case o.VM.Node == "" || o.VM.Phase == source.PhaseSucceeded || o.VM.Phase == source.PhaseFailed:
 		return model.Problemf(model.CodeNoWorker, model.RefOf(p), "VM %s to run", p.QualifiedVMName())
 	case slices.ContainsFunc(o.VM.Interfaces, func(i source.Interface) bool { return i.Name == p.Origin.Part && i.Down }):
