@@ -69,7 +69,7 @@ func (w *work) takeBalanced(db state.View, r *model.Router, p packet, now time.T
 
 // takeUnknownRequest handles a client's segment, which the gateway has also copied to the members.
 func (w *work) takeUnknownRequest(db state.View, r *model.Router, site handlers.Site, p packet, now time.Time) {
-	if w.restoreBalanced(site, p) || w.restoreHairpin(db, r, site, p, now) {
+	if w.restoreBalanced(db, site, p) || w.restoreHairpin(db, r, site, p, now) {
 		return
 	}
 	p.router = site.MAC
@@ -95,7 +95,7 @@ func (w *work) probeDirect(db state.View, r *model.Router, site handlers.Site, p
 }
 
 // restoreBalanced commits the connection of a client's segment, and reports whether a member has sent one that belongs to it.
-func (w *work) restoreBalanced(site handlers.Site, p packet) bool {
+func (w *work) restoreBalanced(db state.View, site handlers.Site, p packet) bool {
 	k := clientEnd{site.Router, p.far}
 	search, ok := w.searches.get(k)
 	if !ok || !slices.Contains(search.frontends, p.to) || !p.continues(search.response) {
@@ -106,9 +106,12 @@ func (w *work) restoreBalanced(site handlers.Site, p packet) bool {
 	zone, _ := model.ZonesOfBalancers(site.Zone)
 	member := search.response.far
 	// A socket of the client for the member itself has answered its probe too, and may have taken the member's tuple.
-	direct := p
-	direct.to = member
-	w.send(direct, site, segment.unreachable, icmp.DeleteEntry(zone))
+	// The userspace datapath would delete only an entry that its rules have restored meanwhile, and so end the connection.
+	if status := db.NodeStatus(site.Hostname); status != nil && status.KernelDatapath {
+		direct := p
+		direct.to = member
+		w.send(direct, site, segment.unreachable, icmp.DeleteEntry(zone))
+	}
 	w.send(p, site, segment.keepalive, []flow.Action{flow.CT{Commit: true, Zone: zone, NAT: act.DNAT(member.Addr(), member.Port())}})
 	return true
 }
