@@ -8,8 +8,6 @@ import (
 
 	"kvnet/cluster/gossip"
 	"kvnet/model"
-	"kvnet/model/decide"
-	"kvnet/model/state"
 )
 
 // hearsKind asks another server whether it hears a switch.
@@ -17,42 +15,6 @@ const hearsKind = "cluster/hears"
 
 // hearsTimeout bounds the wait for a switch that another server asks about.
 const hearsTimeout = 500 * time.Millisecond
-
-// ofGateway reports whether a switch belongs to a gateway. Its silence has to be noticed
-// early, because all traffic of its routers depends on it.
-func (s *server) ofGateway(d model.DPID) bool {
-	n := s.db.Snapshot().NodeByBridge(d)
-	return n != nil && n.IsGateway()
-}
-
-// echoInterval is openflow.Config.UrgentInterval. Linux delays an acknowledgement by 40 ms, so less would gain nothing.
-func (s *server) echoInterval(d model.DPID) time.Duration {
-	db := s.db.Snapshot()
-	switch {
-	case !s.canFailOver(db, d):
-		return 0
-	case decide.HasMovableConnections(db, db.NodeByBridge(d).Hostname):
-		return 40 * time.Millisecond
-	}
-	return 100 * time.Millisecond
-}
-
-// canFailOver reports whether this server would move routers if the switch were lost.
-func (s *server) canFailOver(db state.Snapshot, d model.DPID) bool {
-	n := db.NodeByBridge(d)
-	if s.leading.Load() == nil || n == nil || n.GatewayDPID() != d {
-		return false
-	}
-	for range db.RoutersByGateway(n.Hostname) {
-		for other := range db.Gateways() {
-			if other != n {
-				return true
-			}
-		}
-		break
-	}
-	return false
-}
 
 // serveHears asks the switch anew: what it said a moment ago may precede its failure.
 func (s *server) serveHears(ctx context.Context, _ gossip.Member, payload []byte) ([]byte, error) {

@@ -62,6 +62,7 @@ type server struct {
 	agents      *agentService           // nil without --agent-listen
 	connections *connlog.Recent         // what agents have reported
 	leading     atomic.Pointer[leading] // nil: not leading
+	attentions  atomic.Pointer[attentions]
 	inventories *recentInventories
 	problems    problemGauges
 	stale       chan uint64   // generations of switches that refused ours
