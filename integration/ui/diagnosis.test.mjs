@@ -182,6 +182,49 @@ test('a router that loses its way out shows that in every view, and nobody opens
   await status.picture('topology-no-way-out');
 });
 
+test('the topology marks a floating IP that does not work, in the box of its VM', async (t) => {
+  const working = { id: 'shop/admin', routerName: 'shop/edge', networkName: 'outside', floatingIp: '172.16.0.151', fixedIp: '10.2.0.20', vmName: 'admin' };
+  await status.go('#/floating-ip/shop/admin');
+  await link('admin', status.region('Status')).waitFor();
+  await createFor(t, 'network', 'elsewhere', { ...network('elsewhere', 70, '172.17.0'), type: 'VLAN', dedicatedBridge: undefined, mtu: 1500, physicalNetwork: 'external' });
+  await replace('floating-ip', 'shop/admin', { ...working, networkName: 'elsewhere', floatingIp: '172.17.0.151' });
+  await status.go('#/topology?namespace=shop');
+  await vertex('admin').locator('.floating.problem').waitFor();
+  await status.picture('topology-floating-ip');
+  await replace('floating-ip', 'shop/admin', working);
+  await vertex('admin').locator('.floating:not(.problem)').waitFor();
+});
+
+test('a router can be traced from its page', async () => {
+  await status.go('#/router/shop/edge');
+  await link('Trace to here').click();
+  await page.getByLabel('From').fill('web-1');
+  await page.getByRole('button', { name: 'Trace' }).click();
+  await status.sees('replies from 10.1.0.1');
+});
+
+test('an update keeps the focus on the second of two equal links', async () => {
+  const position = await page.evaluate(async () => {
+    const { h, update } = await import('./dom.js');
+    const links = () => [h('a', { href: '#/' }, 'same'), h('a', { href: '#/' }, 'same')];
+    const parent = document.body.appendChild(h('p', {}, links()));
+    parent.lastChild.focus();
+    update(parent, links());
+    return [...parent.children].indexOf(document.activeElement);
+  });
+  assert.equal(position, 1);
+});
+
+test('ArrowDown right after typing goes to the first result, and Back restores the search field', async () => {
+  const field = page.getByRole('searchbox');
+  await field.fill('db-1');
+  await page.keyboard.press('ArrowDown');
+  await page.locator('a.result:focus', { hasText: 'db-1' }).waitFor();
+  await field.focus();
+  await page.goBack();
+  await eventually(async () => assert.equal(await field.inputValue(), ''));
+});
+
 test('a name that two ports have offers both', async (t) => {
   const macs = [await startVM(t, 'twin-a', 'shop/back', '10.2.0.41', ['shop/db']), await startVM(t, 'twin-b', 'shop/front', '10.1.0.41', ['shop/db'])];
   await replace('port', macs[0], { vmName: 'twin', networkId: 'shop/back', macAddress: macs[0], ipAddress: '10.2.0.41', securityGroups: ['shop/db'] });
@@ -320,6 +363,7 @@ test('the status page and Swagger UI link to each other, also behind a proxy', a
   const { members: [{ name }] } = await read('/kvnet/v1/members');
   const proxied = await StatusPage.open(browser, `${labURL}/servers/${name}`);
   t.after(() => proxied.page.close());
+  await link('Swagger UI', proxied.page.locator('body')).waitFor();
   await proxied.signIn();
   const [docs] = await Promise.all([proxied.page.waitForEvent('popup'), link('API', proxied.page.locator('header')).click()]);
   await docs.getByRole('link', { name: 'Status page' }).click();
