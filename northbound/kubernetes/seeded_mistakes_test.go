@@ -70,10 +70,11 @@ func seededMistakes() map[*source.Kind][]string {
 		source.SecurityGroups:     {"spec: {rules+: [{}]}", "spec: {rules+: [{id: blank, securityGroupId: o, direction: ingress, remoteIpPrefix: null}]}"},
 		source.SecurityGroupRules: {"spec: {portRangeMax: -1}", "spec: {protocol: null}"},
 
-		source.Namespaces:    nil, // only as withItsNamespace
-		source.Pods:          nil, // their annotation counts only before they run
-		source.PortViews:     nil, // kvnet writes these two
-		source.ProviderViews: nil,
+		source.EndpointSlices: nil, // one that cannot be read has no endpoints
+		source.Namespaces:     nil, // only as withItsNamespace
+		source.Pods:           nil, // their annotation counts only before they run
+		source.PortViews:      nil, // kvnet writes these two
+		source.ProviderViews:  nil,
 	}
 }
 

@@ -81,9 +81,12 @@ func (i *Informers) listWatcher(k *Kind) cache.ListerWatcher {
 			i.cache.setAbsence(k, i.reach.absence(k))
 		},
 	}
-	if k == Pods {
+	switch k {
+	case Pods:
 		l.fieldSelector = livePods
 		l.pageSize = podPageSize
+	case EndpointSlices:
+		l.labelSelector = handwrittenSlices
 	}
 	return &cache.ListWatch{ListWithContextFunc: pauseWhileAbsent(l.list), WatchFuncWithContext: l.watch}
 }

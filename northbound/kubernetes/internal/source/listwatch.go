@@ -27,6 +27,7 @@ type listWatcher struct {
 	// answered gets the outcome of each request.
 	answered      func(error)
 	fieldSelector string
+	labelSelector string
 	// pageSize is 0 for lists in one piece.
 	pageSize int64
 }
@@ -41,7 +42,7 @@ func (*item) GetObjectKind() schema.ObjectKind { return schema.EmptyObjectKind }
 func (i *item) DeepCopyObject() runtime.Object { return &item{i.Object} }
 
 func (l listWatcher) request(o metav1.ListOptions) *rest.Request {
-	o.FieldSelector = l.fieldSelector
+	o.FieldSelector, o.LabelSelector = l.fieldSelector, l.labelSelector
 	root := "/apis"
 	if l.resource.Group == "" {
 		root = "/api"

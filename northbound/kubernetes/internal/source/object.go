@@ -62,6 +62,8 @@ type Object struct {
 	Written time.Time
 	// Service is set for a Service that is not of kvnet's class.
 	Service *OrdinaryService
+	// Slice is set for an EndpointSlice.
+	Slice *team.EndpointSlice
 	// Allocated is what counts of team.AllocatedAnnotation, and AllocatedSum the hash of its text. A copy of another object's counts as none.
 	Allocated    team.Allocated
 	AllocatedSum [sha256.Size]byte

@@ -34,6 +34,27 @@ type backend struct {
 	vm VM
 }
 
+// candidate is a VM that a Service selects or lists, with those of its ports that may become members.
+type candidate struct {
+	vm    VM
+	ports []*model.Port
+}
+
+// candidates also returns the spec with the target ports that apply.
+func (t Translator) candidates(r *Result, o *Object, spec *ServiceSpec, old *model.LoadBalancer) (_ *ServiceSpec, out []candidate) {
+	if len(spec.Selector) == 0 {
+		spec, listed := t.withEndpoints(r, o, spec, old)
+		vms := t.Cluster.VMs(o.Namespace, func(Labels) bool { return true })
+		return spec, t.listedVMs(r, o.Namespace, slices.Concat(vms, t.unlistedMembers(spec, old)), listed)
+	}
+	vms := t.Cluster.VMs(o.Namespace, spec.Selects)
+	t.warnOfPlainVMs(r, o, vms)
+	for _, vm := range slices.Concat(vms, t.unlistedMembers(spec, old)) {
+		out = append(out, candidate{vm, t.portsOf(o.Namespace, vm.Name)})
+	}
+	return spec, out
+}
+
 func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	old := stored[*model.LoadBalancer](t.DB, o.ID())
 	if old == nil {
@@ -43,10 +64,9 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 	selected := false
 	current := cmp.Or(old.NetworkID, o.Allocated.VIP.Network)
 	namesCurrent := false
-	vms := t.Cluster.VMs(o.Namespace, spec.Selects)
-	t.warnOfPlainVMs(r, o, vms)
-	for _, vm := range slices.Concat(vms, t.unlistedMembers(spec, old)) {
-		ports := t.portsOf(o.Namespace, vm.Name)
+	spec, candidates := t.candidates(r, o, spec, old)
+	for _, c := range candidates {
+		vm, ports := c.vm, c.ports
 		if vm.Pod != nil {
 			// The port of an earlier pod with this name may still be stored.
 			ports = slices.DeleteFunc(ports, func(p *model.Port) bool { return p.Origin.UID != vm.Instance })
@@ -104,6 +124,8 @@ func (t Translator) translateService(r *Result, o *Object, spec *ServiceSpec) {
 			t.warnOfClosedPorts(r, lb, members, model.IPv6)
 		}
 		switch {
+		case len(lb.Members) == 0 && len(spec.Selector) == 0:
+			r.fail(model.CodeWaiting, "a ready endpoint in its EndpointSlices, with the address of a %s in Network %s", t.memberKinds(), lb.NetworkID)
 		case !selected && len(spec.Selector) > 0:
 			r.fail(model.CodeWaiting, "a ready %s: the selector %s selects no %[1]s of the namespace", t.memberKinds(), labels.Set(spec.Selector))
 		case len(lb.Members) == 0:
@@ -215,9 +237,6 @@ func (s *ServiceSpec) balancer(r *Result, id string, old *model.LoadBalancer, du
 		if lb.SessionAffinity = min(seconds, math.MaxUint16); lb.SessionAffinity != seconds {
 			r.Warnings.Add(diagnosis.LimitExceeded, "session affinity lasts %d seconds, which is the maximum, instead of %d", lb.SessionAffinity, seconds)
 		}
-	}
-	if len(s.Selector) == 0 {
-		r.Warnings.Add(diagnosis.NotServed, "a Service without a selector has no members: EndpointSlices are not read")
 	}
 	if len(s.ExternalIPs) > 0 {
 		r.Warnings.Add(diagnosis.NotServed, "kvnet does not serve externalIPs: request an address with loadBalancerIP")

@@ -73,6 +73,7 @@ type ServiceSpec struct {
 
 // ServicePort is a port of a Service.
 type ServicePort struct {
+	Name       string             `json:"name"`
 	Protocol   string             `json:"protocol"`
 	Port       int32              `json:"port"`
 	TargetPort intstr.IntOrString `json:"targetPort"`
@@ -147,6 +148,8 @@ type Cluster interface {
 	VMs(namespace string, selects func(Labels) bool) []VM
 	// GroupsSelecting returns the SecurityGroups of a namespace that select a VM.
 	GroupsSelecting(namespace string, vm Labels) []*Object
+	// EndpointSlices returns those of a Service without a selector, by name. listed is false while they are not known.
+	EndpointSlices(service Ref) (all []*EndpointSlice, listed bool)
 	// VMsListed reports whether VMs returns all that there are.
 	VMsListed() bool
 	// PodsListed reports whether VMs returns the pods.
