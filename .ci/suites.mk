@@ -101,7 +101,8 @@ QUICK_APISERVER := VMsThroughTheSequencesOfKubeVirt ChosenValuesOutliveTheStoreT
 	ATeamSeesItsNetwork TheExamplesAreHad TheKindsOfTeamsWithIPv6 TheObjectsAndValuesOfTheManualAreAccepted \
 	ADenyHoldsFromTheFirstPacketThroughMigrationAndARebuild TwoTeamsPeerAndEitherEndsIt ATeamsMistake ATeamCannotTake \
 	AFullNetworkGrows TheKindFloatingIp PluralsMean RenderingTheChartAgain OnlyTheNamespaceDefault ServersComeAndGo \
-	ABlankRuleStaysClosed ARuleThatLosesItsPeer AGrowthCanBeCorrected ATeamsFloatingIPShowsItsNode
+	ABlankRuleStaysClosed ARuleThatLosesItsPeer AGrowthCanBeCorrected ATeamsFloatingIPShowsItsNode \
+	OnePolicyKeepsDevelopment AGroupSelectsAPeersVMs ARollbackOfTheDefinitions
 # With -short, these run on the oldest Kubernetes that the chart admits, and on the newest.
 QUICK_APISERVER += EachKubernetes EachBlankField TheAnnotationIsWritten
 

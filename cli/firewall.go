@@ -63,7 +63,7 @@ func firewallRulesText(rules []api.FirewallRule) string {
 
 // firewallRuleText returns a text such as egress:TCP/25:0.0.0.0/0!10.0.0.0/8.
 func firewallRuleText(r api.FirewallRule) string {
-	peers := append([]string{cmp.Or(text(r.RemoteIPPrefix), text(r.EtherType), "any")}, r.Except...)
+	peers := append([]string{cmp.Or(text(r.Peer), text(r.RemoteIPPrefix), text(r.EtherType), "any")}, r.Except...)
 	return text(r.Direction) + ":" + service(r.Protocol, r.PortMin, r.PortMax) + ":" + strings.Join(peers, "!")
 }
 

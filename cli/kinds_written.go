@@ -198,7 +198,7 @@ var securityGroups = &Kind{
 	columns: []string{"ID", "NAME", "RULES", "", "ALLOWS"},
 	list: selectionOf(model.KindSecurityGroup, client.SecurityGroups, func(g api.SecurityGroup) row {
 		allows := joined(g.Rules, func(r api.SecurityGroupRule) string {
-			remote := cmp.Or(text(r.RemoteGroupID), text(r.RemoteIPPrefix))
+			remote := cmp.Or(text(r.Peer), text(r.RemoteGroupID), text(r.RemoteIPPrefix))
 			if r.Cluster != nil && *r.Cluster {
 				remote = "cluster"
 			}

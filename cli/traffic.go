@@ -88,6 +88,9 @@ func connectionCells(c api.LoggedConnection) []string {
 	} else if c.Group != "" {
 		cause = "security group " + c.Group
 	}
+	if c.Selector != "" {
+		cause += ", for " + c.Selector
+	}
 	return []string{c.Time.UTC().Format(time.RFC3339), c.Verdict, service, peer, cause}
 }
 

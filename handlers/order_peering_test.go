@@ -29,7 +29,9 @@ func drawPeerings(t *rapid.T, router string) (out []model.Peering) {
 	others := slices.DeleteFunc(slices.Clone(routers), func(name string) bool { return name == router })
 	lists := pick(t, "peering cidrs", peeringCIDRs)
 	for i, other := range some(t, "peers", others) {
-		out = append(out, listing(other, usually(t, "key", "4f9c27d1", "another key"), lists[i]))
+		entry := listing(other, usually(t, "key", "4f9c27d1", "another key"), lists[i])
+		entry.Discoverable = rapid.Bool().Draw(t, "discoverable")
+		out = append(out, entry)
 	}
 	return out
 }

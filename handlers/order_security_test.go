@@ -57,7 +57,9 @@ func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
 			PortRangeMin: pick(t, "port", []*int32{nil, new(int32(22))}),
 			PortRangeMax: usually(t, "last port", nil, new(int32(22)), new(int32(25))),
 		}
-		switch pick(t, "peer", []string{"prefix", "group", "cluster"}) {
+		switch pick(t, "peer", []string{"prefix", "group", "cluster", "labels"}) {
+		case "labels":
+			r.Peer = drawPeerSelector(t)
 		case "prefix":
 			r.RemoteIPPrefix = netip.MustParsePrefix(pick(t, "prefix", prefixes))
 		case "cluster":
@@ -68,6 +70,22 @@ func drawSecurityGroup(t *rapid.T, id string) *model.SecurityGroup {
 		g.Rules = append(g.Rules, r)
 	}
 	return g
+}
+
+func drawPeerSelector(t *rapid.T) model.PeerSelector {
+	return model.PeerSelector{
+		Namespaces: pick(t, "namespaces", []string{model.AllNamespaces, model.SameNamespace, "env=prod"}),
+		VMs:        pick(t, "VMs", []string{"", "app=web"}),
+	}
+}
+
+func drawLabels(t *rapid.T) *model.PortLabels {
+	ofVM := []model.Labels{nil, {}, {"app": "web"}}
+	return usually(t, "labels", &model.PortLabels{
+		Namespace: pick(t, "namespace's labels", []model.Labels{nil, {"env": "prod"}, {"env": "dev"}}),
+		VM:        pick(t, "VM's labels", ofVM),
+		Instance:  usually(t, "instance's labels", nil, ofVM...),
+	}, nil)
 }
 
 func drawLog(t *rapid.T) model.LogMode {
@@ -98,7 +116,9 @@ func drawFirewallPolicy(t *rapid.T, name string) *model.FirewallPolicy {
 			r.PortRangeMin = new(int32(21))
 			r.PortRangeMax = usually(t, "last port", nil, new(int32(25)))
 		}
-		if rapid.Bool().Draw(t, "has a prefix") {
+		if rapid.Bool().Draw(t, "selects by label") {
+			r.Peer, r.Except = drawPeerSelector(t), nil
+		} else if rapid.Bool().Draw(t, "has a prefix") {
 			r.RemoteIPPrefix = netip.MustParsePrefix(pick(t, "prefix", prefixes))
 		} else {
 			r.EtherType = usually(t, "ether type", "", "IPv4", "IPv6")

@@ -114,7 +114,7 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		PhysicalNetwork: pick(t, "physical network", []string{"", "", "ext", "net-1", "absent"}),
 		DedicatedBridge: pick(t, "dedicated bridge", maybe), DHCP: pick(t, "dhcp", maybe), Strict: rapid.Bool().Draw(t, "strict"),
 		DNSDomain: pick(t, "DNS domain", []string{"", "internal"}), ClusterIngress: rapid.Bool().Draw(t, "cluster ingress"),
-		ExternalIPv4: usually(t, "external IPv4", false, true), NoDefaultDNS: usually(t, "no default DNS", false, true),
+		ExternalIPv4: usually(t, "external IPv4", false, true), NoDefaultDNS: usually(t, "no default DNS", false, true), Shared: usually(t, "shared", false, true),
 		DHCPOptions: usually(t, "DHCP options", model.DHCPOptions{}, model.DHCPOptions{
 			HostName: true, DomainName: "red.test", SearchDomains: []string{"test"}, NTPServers: addresses[1:2], BootServer: addresses[2], BootFile: "boot",
 		}),
@@ -204,6 +204,7 @@ func drawPort(t *rapid.T, mac model.MAC) *model.Port {
 		Incarnation:      usually[uint32](t, "incarnation", 0, 1),
 		SecurityGroups:   some(t, "groups", securityGroups),
 		FirewallPolicies: usually(t, "policies", nil, firewallPolicies[:1], firewallPolicies),
+		Labels:           drawLabels(t),
 		AllowedAddresses: drawPrefixes(t),
 		AllowedMACs:      drawAllowedMACs(t, mac),
 		InterfaceIDs:     usually(t, "interface ids", nil, []string{"pod/net1"}),
@@ -233,7 +234,7 @@ func drawHoldDown(t *rapid.T) *model.HoldDown {
 // drawOrigin draws who has written an object: REST, one of ONOS's kinds, or a team.
 func drawOrigin(t *rapid.T, kind model.Kind) model.Origin {
 	if kind == model.KindPort {
-		return pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1", Namespace: "a", Name: "vm"}})
+		return pick(t, "origin", []model.Origin{{}, {Kind: "VirtualMachine", UID: "1", Namespace: "a", Name: "vm"}, {Kind: "VirtualMachine", UID: "2", Namespace: "b", Name: "vm"}})
 	}
 	const teams = "Network.kvnet.io"
 	return usually(t, "origin", model.Origin{}, model.Origin{Kind: teams, Namespace: "a", Name: "x"}, model.Origin{Kind: teams, Namespace: "b"}, model.Origin{Kind: "VirtualRouter"})

@@ -42,6 +42,7 @@ func (p *FirewallPolicy) sizes() []Size {
 		{"rules", "entries for all peers or with except", len(p.Rules) - p.Prefixes(), MaxSecurityGroupRules},
 		{"rules[].except", "entries", longestExcept, MaxFirewallExceptions},
 		{"rules", unitSplit, split, MaxFirewallPeers},
+		{"rules", unitSelectors, len(p.PeerSelectors()), MaxFirewallPeerSelectors},
 		{"rules", "port masks", masks, MaxSecurityGroupPortMasks},
 	}
 }

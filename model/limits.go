@@ -149,6 +149,7 @@ func Sizes(o Object) (sizes []Size) {
 		}
 		list("rules", len(o.Rules), MaxSecurityGroupRules)
 		masks("rules", n, MaxSecurityGroupPortMasks)
+		sizes = append(sizes, Size{"rules", unitSelectors, len(o.PeerSelectors()), MaxGroupPeerSelectors})
 	case *FirewallPolicy:
 		sizes = o.sizes()
 	case *LoadBalancer:

@@ -18,7 +18,7 @@ func eachField(t reflect.Type, path string, at func(reflect.Value) reflect.Value
 	case reflect.String:
 		f(path, at)
 	case reflect.Map:
-		if path != "instances" { // kvnet writes these, a short text for each member
+		if path != "instances" && t != reflect.TypeFor[Labels]() { // kvnet writes these: a short text for each member, or MaxLabels
 			panic(path + " is a map, which Sizes does not measure")
 		}
 	case reflect.Slice:

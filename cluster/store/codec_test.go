@@ -119,12 +119,13 @@ func full() []model.Object {
 	ip, ip6 := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fe80::1%eth0")
 	bandwidth := model.Bandwidth{IngressKbps: &num, EgressKbps: &num}
 	prefixes := []netip.Prefix{netip.MustParsePrefix("2001:db8::/48")}
+	peer := model.PeerSelector{Namespaces: "env=prod", VMs: "app=web"}
 	objects := []model.Object{
 		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true, Bandwidth: bandwidth,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, NoDefaultDNS: true,
 			Plain: true, InheritsDNS: true, DNSDomain: "d", DNSDomainByDefault: true, ExplicitMTU: true, ClusterIngress: true, GrantedMACs: []model.MACRange{{Start: mac, End: mac}},
-			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, NoIPv4: true, Strict: true,
+			PhysicalNetwork: "p", DedicatedBridge: &yes, DHCP: &yes, HostNameByDefault: true, ExternalIPv4: true, NoIPv4: true, Shared: true, Strict: true,
 			GrantedAddresses: []netip.Prefix{netip.PrefixFrom(ip, 32)},
 			CIDR6:            netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
 			DistributedFloatingIPs: true, FloatingPool: model.IPPool{Start: ip, End: ip}, RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,
@@ -132,22 +133,23 @@ func full() []model.Object {
 		&model.Router{Name: "r", Description: &text, EnableSNAT: true, RouteExternal: true, RouteExternal6: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
 			External: &model.External{IPText: "x", NetworkID: "n", IP6: ip6}, Peer: &model.PeerRouter{IP: ip, IP6: ip6, MAC: mac, Write: 1 << 63},
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip, RouteExternal: true}},
-			Peerings: []model.Peering{{Router: "hub", Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix("10.50.0.0/16")}}}},
+			Peerings: []model.Peering{{Router: "hub", Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix("10.50.0.0/16")}, Discoverable: true}}},
 		&model.Port{VMName: "v", NetworkID: "n", MAC: mac, IP: ip, IP6: ip6, IPGiven: true, DeviceID: "of:1", PortNumber: &port, SecurityGroups: []string{"s"},
 			AllowedAddresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, InterfaceIDs: []string{"pod/net1"}, NetworkNamespace: "team", Incarnation: 7, Bandwidth: bandwidth,
-			ForeignInterfaces: []string{"default"}, FirewallPolicies: []string{"p"}, AllowedMACs: []model.MAC{{2, 9}}},
+			ForeignInterfaces: []string{"default"}, FirewallPolicies: []string{"p"}, AllowedMACs: []model.MAC{{2, 9}},
+			Labels: &model.PortLabels{Namespace: model.Labels{"env": "prod"}, VM: model.Labels{}, Instance: model.Labels{"app": ""}}},
 		&model.FloatingIP{ID: "f", RouterName: "r", NetworkName: "n", FloatingIP: ip, PodName: &text, VMName: &text, FixedIP: ip, UseGatewayMAC: true, ShareAddress: true, ShareKey: text},
 		&model.LoadBalancer{Name: "l", Description: &text, VIP: ip, VIP6: model.DerivedVIP6, NetworkID: "n", Members: []netip.Addr{ip},
 			Rules: []model.LoadBalancerRule{{Protocol: "TCP", PortRangeMin: &num, PortRangeMax: &num, TargetPort: &num}, {}}, SessionAffinity: 9,
 			Instances: map[netip.Addr]string{ip: "i"}, CheckedByDefault: true, PreserveClientAddress: true,
 			SourceRanges: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 			HealthCheck:  &model.HealthCheck{Type: "HTTP", Port: &num, Path: &text, Interval: &num, Timeout: &num, UnhealthyAfter: &num, HealthyAfter: &num}},
-		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Log: model.LogAll, Audit: true, Description: &text, Rules: []model.SecurityGroupRule{
+		&model.SecurityGroup{ID: "s", Name: "s", Salt: "x", Log: model.LogAll, Audit: true, PeerGeneration: 3, Description: &text, Rules: []model.SecurityGroupRule{
 			{Origin: origin, ID: "1", SecurityGroupID: "s", Direction: "INGRESS", EtherType: &text, PortRangeMax: &num, PortRangeMin: &num,
-				Protocol: &text, RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8"), RemoteGroupID: &text, Cluster: true}, {}}},
+				Protocol: &text, RemoteIPPrefix: netip.MustParsePrefix("10.0.0.0/8"), RemoteGroupID: &text, Cluster: true, Peer: peer}, {}}},
 		&model.FirewallPolicy{Name: "p", Description: text, Priority: 9, Action: model.FirewallDeny, Networks: []string{"n"}, Ports: []model.MAC{mac},
 			NamedByPorts: true, FromCIDRs: true, Selectors: text, Log: model.LogDenied, Rules: []model.FirewallRule{
-				{ID: "1", Direction: "egress", EtherType: text, Protocol: text, PortRangeMin: &num, PortRangeMax: &num, RemoteIPPrefix: prefixes[0], Except: prefixes}, {}}},
+				{ID: "1", Direction: "egress", EtherType: text, Protocol: text, PortRangeMin: &num, PortRangeMax: &num, RemoteIPPrefix: prefixes[0], Except: prefixes, Peer: peer}, {}}},
 		&model.Node{Hostname: "h", Type: model.NodeGateway, ManagementIP: ip, DataIP: ip, IntegrationBridge: "of:1", TunnelBridge: "of:2",
 			PhysIntfs: []model.PhysicalIntf{{Network: "p", Intf: "eth0", PhysBridge: "of:3"}}, GatewayBridgeName: &text, EnableGateway: true, InitRequest: 3, Drained: true, Cordoned: true},
 		&model.APIConfig{Scheme: model.SchemeHTTPS, IPAddress: ip, Port: 6443, DatacenterID: &text, ClusterID: &text, CACertData: &text,

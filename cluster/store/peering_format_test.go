@@ -19,5 +19,5 @@ func TestStoredPeeringsOpenWhole(t *testing.T) {
 	if want := []model.Peering{{Router: "hub", Key: "4f9c27d1", CIDRs: cidrs}}; !reflect.DeepEqual(got, want) {
 		t.Fatalf("the peerings are %v, want %v", got, want)
 	}
-	testsample.RequireAllFields(t, got[0])
+	testsample.RequireAllFields(t, got[0], openSample[model.Router](t, "format-1-discoverable.json").Peerings[0])
 }

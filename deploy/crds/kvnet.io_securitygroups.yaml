@@ -106,6 +106,186 @@ spec:
                       nullable: true
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
+                    peer:
+                      description: The peers by the labels of their namespaces and
+                        VMs.
+                      nullable: true
+                      properties:
+                        namespaceSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: The peers' namespaces. {} selects all that
+                            share a network, a Router or an active peering with the
+                            VM.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                        vmSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: Narrows the peers to the VMs and attached pods
+                            with some labels, which their teams can change. Through
+                            a peering, it needs the peer's discoverable.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                      required:
+                      - namespaceSelector
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: has a key without a value, or an unknown one; the
+                          keys are namespaceSelector, vmSelector
+                        rule: 'size(dyn(self)) == (has(self.namespaceSelector) ? 1
+                          : 0) + (has(self.vmSelector) ? 1 : 0)'
                     port:
                       description: The destination port. Defaults to all.
                       format: int32
@@ -154,6 +334,10 @@ spec:
                     message: needs the protocol TCP or UDP, or none
                     rule: '!has(self.cluster) || !self.cluster || !has(self.protocol)
                       || self.protocol in [''TCP'', ''UDP'']'
+                  - fieldPath: .peer
+                    message: excludes cidr, network, securityGroup and cluster
+                    rule: '!has(self.peer) || !has(self.cidr) && !has(self.network)
+                      && !has(self.securityGroup) && (!has(self.cluster) || !self.cluster)'
                 maxItems: 64
                 nullable: true
                 type: array
@@ -194,6 +378,186 @@ spec:
                       nullable: true
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
+                    peer:
+                      description: The peers by the labels of their namespaces and
+                        VMs.
+                      nullable: true
+                      properties:
+                        namespaceSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: The peers' namespaces. {} selects all that
+                            share a network, a Router or an active peering with the
+                            VM.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                        vmSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: Narrows the peers to the VMs and attached pods
+                            with some labels, which their teams can change. Through
+                            a peering, it needs the peer's discoverable.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                      required:
+                      - namespaceSelector
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: has a key without a value, or an unknown one; the
+                          keys are namespaceSelector, vmSelector
+                        rule: 'size(dyn(self)) == (has(self.namespaceSelector) ? 1
+                          : 0) + (has(self.vmSelector) ? 1 : 0)'
                     port:
                       description: The destination port. Defaults to all.
                       format: int32
@@ -239,6 +603,10 @@ spec:
                     message: needs the protocol TCP or UDP, or none
                     rule: '!has(self.cluster) || !self.cluster || !has(self.protocol)
                       || self.protocol in [''TCP'', ''UDP'']'
+                  - fieldPath: .peer
+                    message: excludes cidr, network, securityGroup and cluster
+                    rule: '!has(self.peer) || !has(self.cidr) && !has(self.network)
+                      && !has(self.securityGroup) && (!has(self.cluster) || !self.cluster)'
                 maxItems: 64
                 nullable: true
                 type: array

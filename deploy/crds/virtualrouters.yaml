@@ -131,6 +131,9 @@ spec:
                           format: cidr
                           x-kubernetes-int-or-string: true
                         type: array
+                      discoverable:
+                        description: 'Lets the peer resolve the names of this router''s namespace, and select its VMs by label. Only a Router in Kubernetes has a namespace. Example: false'
+                        x-kubernetes-preserve-unknown-fields: true
                       key:
                         description: '8 to 64 characters that both routers must have. Choose new ones for each peering. Example: 4f9c27d1'
                         minLength: 8

@@ -54,7 +54,7 @@ func changeNames(t *rapid.T, l *handlertest.Lab) {
 	network := rapid.IntRange(0, 2).Draw(t, "network")
 	id := fmt.Sprint("n", network)
 	number := byte(rapid.IntRange(0x50, 0x54).Draw(t, "number"))
-	switch rapid.IntRange(0, 7).Draw(t, "kind") {
+	switch rapid.IntRange(0, 8).Draw(t, "kind") {
 	case 0, 1:
 		n := namedNetwork(network, rapid.SampledFrom([]string{"", "internal", "internal", "lab"}).Draw(t, "domain"))
 		if rapid.Bool().Draw(t, "dual stack") {
@@ -74,11 +74,38 @@ func changeNames(t *rapid.T, l *handlertest.Lab) {
 		l.Put(&model.LoadBalancer{Name: "shop", NetworkID: id, VIP: netip.AddrFrom4([4]byte{10, 30, 0, number + 100})})
 	case 7:
 		l.Delete(model.KindNetwork, id)
+	case 8:
+		peerWithHub(l, id, rapid.Bool().Draw(t, "discoverable"))
+	}
+}
+
+// peerWithHub puts a network behind the router edge, and peers that with a hub, which has the network n3 and a VM.
+func peerWithHub(l *handlertest.Lab, network string, discoverable bool) {
+	n := handlertest.Network(model.NetworkVXLAN, "n3", "3003", "10.40.0.0/24")
+	n.DNSDomain = "internal"
+	putWithStatus(l, n)
+	p := handlertest.Port(0x60, n.ID, "10.40.0.11", "c2")
+	edge, hub := handlertest.Router("edge", network), handlertest.Router("hub", n.ID)
+	p.VMName, p.Origin.Namespace, hub.Origin.Namespace, hub.MAC = "db", "hub", "hub", model.MAC{2, 0, 0, 0, 9, 9}
+	edge.Peerings = []model.Peering{{Router: hub.Name, Key: "4f9c27d1", CIDRs: []netip.Prefix{n.Prefix()}}}
+	hub.Peerings = []model.Peering{{Router: edge.Name, Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix("10.30.0.0/24")}, Discoverable: discoverable}}
+	l.Put(p, edge, hub)
+}
+
+func TestANetworkGetsThePeersNamesOnlyWithItsConsent(t *testing.T) {
+	l := loadedCloud(t)
+	putWithStatus(l, namedNetwork(0, "internal"))
+	for discoverable, want := range map[bool]int{false: 0, true: 1} {
+		peerWithHub(l, "n0", discoverable)
+		db := l.DB.Snapshot().View
+		if got, back := zoneOf(db, "n0").Peers, zoneOf(db, "n3").Peers; len(got) != want || len(back) != 0 {
+			t.Errorf("discoverable: %t; the team sees %v, and the hub %v", discoverable, got, back)
+		}
 	}
 }
 
 func zonesOf(d *localdns.Directory) (u localdns.Update) {
-	for i := range 3 {
+	for i := range 4 {
 		d.Copy(&u, localdns.ZoneOf(fmt.Sprint("n", i)))
 	}
 	return u

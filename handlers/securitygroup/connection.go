@@ -168,7 +168,7 @@ var openDirections = state.NewFamilyFact(func(db state.View, group string) (open
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		l, why := r.List()
-		if protocol, _ := r.ProtocolNumber(); why == "" && r.Family() == db.Family() && protocol == 0 && !r.HasPortsWithoutProtocol() && l.Group == "" && !l.Cluster && !l.Prefix.IsValid() {
+		if protocol, _ := r.ProtocolNumber(); why == "" && r.Family() == db.Family() && protocol == 0 && !r.HasPortsWithoutProtocol() && l.IsForAllPeers() {
 			open.ingress, open.egress = open.ingress || !l.Egress, open.egress || l.Egress
 		}
 	}

@@ -3,6 +3,8 @@ package securitygroup
 import (
 	"slices"
 
+	"kvnet/internal/quote"
+	"kvnet/model"
 	"kvnet/model/connlog"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -14,18 +16,27 @@ func DecisionOf(db state.View, r flow.Rule) (d connlog.Decision, ok bool) {
 	case id == 0:
 	case r.Table == flow.TableFirewallRules, r.Table == flow.TableFirewallRules6:
 		for _, p := range firewallPolicies.Of(db, struct{}{}) {
-			if slices.ContainsFunc(p.lists, func(l firewallList) bool { return l.id == id }) {
-				return p.decision(), true
+			if i := slices.IndexFunc(p.lists, func(l firewallList) bool { return l.id == id }); i >= 0 {
+				return withSelector(p.decision(), p.lists[i].selector), true
 			}
 		}
 	case r.Table == flow.TableGroupRules:
 		for g := range db.SecurityGroupsByNumber(id) {
-			if slices.ContainsFunc(listsOf.Of(db, g.ID), func(l list) bool { return l.ID == id }) {
-				return decisionOfGroup(db, g.ID), true
+			lists := listsOf.Of(db, g.ID)
+			if i := slices.IndexFunc(lists, func(l list) bool { return l.ID == id }); i >= 0 {
+				return withSelector(decisionOfGroup(db, g.ID), lists[i].Peer), true
 			}
 		}
 	}
 	return d, false
+}
+
+// maxSelectorText bounds what each line of the log repeats.
+const maxSelectorText = 256
+
+func withSelector(d connlog.Decision, s model.PeerSelector) connlog.Decision {
+	d.Selector = quote.Truncate(s.String(), maxSelectorText)
+	return d
 }
 
 func (p *firewallPolicy) decision() connlog.Decision {

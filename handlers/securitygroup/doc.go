@@ -16,6 +16,9 @@
 // end (model.AccessList), whose dimensions are the ports that have the group, protocols with
 // ports, and the addresses at the other end. It serves both families, because each protocol matches only its own.
 //
+// A rule that selects its peers by label has the same conjunction. Its owner computes the addresses for each network that has
+// the rule, and matches them together with that network's zone.
+//
 // A port with firewall policies passes two more tables after conntrack, with conjunctions of the same kind:
 //
 //	ct ─▸ 71 ─▸ 68 the port's profile ─▸ 69 Deny: drop; Allow: 72; neither: 71

@@ -168,14 +168,15 @@ func (p *loggedPort) deciders(db state.View, bridge model.DPID, done map[loggedO
 	for _, id := range p.groups {
 		if d := decisionOfGroup(db, id); needs(d) {
 			for _, l := range listsOf.Of(db, id) {
-				out = append(out, decider{d, l.accept(), l.ID | numberOfGroups})
+				out = append(out, decider{withSelector(d, l.Peer), l.accept(), l.ID | numberOfGroups})
 			}
 		}
 	}
 	for _, policy := range p.profile.policies {
 		if d := policy.decision(); needs(d) {
 			for i := range policy.lists {
-				out = append(out, decider{d, policy.verdict(&policy.lists[i]), policy.lists[i].id})
+				l := &policy.lists[i]
+				out = append(out, decider{withSelector(d, l.selector), policy.verdict(l), l.id})
 			}
 		}
 	}

@@ -16,10 +16,10 @@ const name = "securitygroup"
 // New makes the handler. It has owners for the bridges of each worker, for each group, and
 // for each port: one for its VM, one for its firewall policies, and one for the groups whose rules are about its address. And one
 // for each member of a balancer that is checked. A worker has two more: for firewall policies, and for the connection log.
-// The prefixes of long policies have one for the whole cluster.
+// The prefixes of long policies have one for the whole cluster, and the peers that a group selects by label have their own.
 func New() desired.Handler {
 	return desired.Handler{Name: name, Each: []desired.Each{
-		rule.ForFamilies(node), rule.ForFamilies(group), rule.ForFamilies(port),
+		rule.ForFamilies(node), rule.ForFamilies(group), rule.ForFamilies(groupPeers), rule.ForFamilies(port),
 		shared.ForMembers(check), rule.For(network),
 		shared.Separately(rule.ForFamilies(portPolicies)), rule.ForFamilies(firewall), rule.For(longLists), rule.For(connectionLog),
 	}}

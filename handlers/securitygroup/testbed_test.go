@@ -38,7 +38,7 @@ type testbed struct {
 // nic is the interface of a VM, or of all machines outside of the worker.
 type nic struct {
 	*probe.Capture
-	t       *testing.T
+	t       testing.TB
 	network int // the index of its bridge
 	who     []netip.Addr
 	seen    int // frames

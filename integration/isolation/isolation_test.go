@@ -106,6 +106,9 @@ func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int
 		w.checkTraces(dp, drawn.inIPv6())
 	}
 	w.checkNames(d, drawn)
+	if !t.Failed() && (!isExtra || total.selectorGaps(false) != nil || total6.selectorGaps(true) != nil) {
+		w.checkSelectors(dp, drawn, count, total, total6)
+	}
 }
 
 // check sends frames and compares their arrivals with the oracle. It compares only after the last

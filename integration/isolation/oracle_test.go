@@ -83,7 +83,8 @@ func (t *topology) admits(p *port, direction string, f frame, remote netip.Addr)
 	for _, g := range p.groups {
 		for _, r := range g.rules {
 			if r.direction == direction && !r.cluster && (r.udpPort == 0 || r.udpPort == f.udpPort) &&
-				(!r.prefix.IsValid() || r.prefix.Contains(remote)) && (r.remote == nil || t.isMember(r.remote, remote, p.network)) {
+				(!r.prefix.IsValid() || r.prefix.Contains(remote)) && (r.remote == nil || t.isMember(r.remote, remote, p.network)) &&
+				(r.peer == nil || t.matchesPeer(asker{selector: r.peer, port: p}, remote)) {
 				return true
 			}
 		}

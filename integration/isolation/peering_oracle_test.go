@@ -11,6 +11,7 @@ import (
 type peering struct {
 	router, peer, key string
 	cidrs, cidrs6     []netip.Prefix
+	discoverable      bool
 }
 
 func anyContains(prefixes []netip.Prefix, ip netip.Addr) bool {

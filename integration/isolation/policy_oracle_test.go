@@ -35,6 +35,7 @@ type policyRule struct {
 	low, high uint16
 	prefix    netip.Prefix
 	except    []netip.Prefix
+	peer      *selector
 }
 
 func (x policy) selectsAll() bool { return len(x.networks)+len(x.ports) == 0 }
@@ -65,9 +66,12 @@ func (r policyRule) matches(direction string, f frame, remote netip.Addr) bool {
 func (t *topology) verdict(p *port, direction string, f frame, remote netip.Addr) (result action, names []string) {
 	var lowest int
 	for _, x := range t.policies {
-		matches := slices.ContainsFunc(x.rules, func(r policyRule) bool { return r.matches(direction, f, remote) })
+		matches := func(r policyRule) bool {
+			a := asker{selector: r.peer, port: p, policy: true, denies: x.action == deny, egress: direction == egress}
+			return r.matches(direction, f, remote) && (r.peer == nil || t.matchesPeer(a, remote))
+		}
 		switch {
-		case !matches || !x.selects(p):
+		case !x.selects(p) || !slices.ContainsFunc(x.rules, matches):
 		case x.priority == lowest && x.action == result:
 			names = append(names, x.name)
 		case result == undecided, x.priority < lowest, x.priority == lowest && (x.action == deny || result == allow):
@@ -87,7 +91,7 @@ func (t *topology) hasDeny(p *port) bool {
 func (t *topology) isQuarantined(p *port, isIPv6 bool) bool {
 	isEgress := func(r policyRule) bool { return r.direction == egress }
 	isAllEgress := func(r policyRule) bool {
-		return isEgress(r) && r.protocol == "" && r.prefix.Bits() <= 0 && r.except == nil && r.coversFamily(isIPv6)
+		return isEgress(r) && r.protocol == "" && r.prefix.Bits() <= 0 && r.except == nil && r.peer == nil && r.coversFamily(isIPv6)
 	}
 	return slices.ContainsFunc(t.policies, func(x policy) bool {
 		return x.action == deny && x.selects(p) && slices.ContainsFunc(x.rules, isAllEgress) && !slices.ContainsFunc(t.policies, func(o policy) bool {

@@ -156,6 +156,9 @@ func (r policyRule) body() object {
 	if r.except != nil {
 		body["except"] = r.except
 	}
+	if r.peer != nil { // only for a failure's message
+		body["peer"] = r.peer.stored().String()
+	}
 	return body
 }
 
@@ -244,7 +247,7 @@ func (d *draft) dependsOn(edit func(*policy), expected []string) bool {
 }
 
 func (d *draft) policyClasses(expected []string) (classes []string) {
-	if d.policies == nil || d.wrapping.isFragment() || !d.opensConnection() {
+	if d.policies == nil || d.envs != nil || d.wrapping.isFragment() || !d.opensConnection() {
 		return nil
 	}
 	for class, edit := range aspects {

@@ -67,7 +67,7 @@ func (t tally) add(f *draft, expected, seen []string) {
 	if class := f.peeringClass(); class != "" {
 		classes = append(classes, class)
 	}
-	for _, class := range append(classes, f.policyClasses(expected)...) {
+	for _, class := range slices.Concat(classes, f.policyClasses(expected), f.selectorClasses(expected)) {
 		c := t[class]
 		if slices.ContainsFunc(seen, func(s string) bool { return strings.HasPrefix(s, vmPrefix) }) {
 			c.delivered++
@@ -113,7 +113,7 @@ func (t tally) gaps() []string {
 	for _, f := range forgeries {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	return slices.Concat(t.require(both, dropped), t.policyGaps(), t.peeringGaps(false), t.distributionGaps())
+	return slices.Concat(t.require(both, dropped), t.policyGaps(), t.peeringGaps(false), t.selectorGaps(false), t.distributionGaps())
 }
 
 // gaps6 is gaps for IPv6. Few hosts may send some of the messages, and few VMs receive them.
@@ -132,7 +132,7 @@ func (t tally) gaps6() []string {
 	for _, f := range forgeries6 {
 		dropped = append(dropped, "forgery: "+f.name)
 	}
-	return slices.Concat(t.require(both, dropped), t.policyGaps(), t.peeringGaps(true))
+	return slices.Concat(t.require(both, dropped), t.policyGaps(), t.peeringGaps(true), t.selectorGaps(true))
 }
 
 // require wants dropped frames in all classes, and delivered ones too in those of both.

@@ -46,6 +46,9 @@ type topology struct {
 	peerings []peering
 	isIPv6   bool // it is a result of inIPv6
 
+	envs    map[string]string // the label of each namespace
+	blindTo string            // a way that selectors miss, to find the frames that depend on it
+
 	// linksChange says that bridges and interfaces come and go while frames are sent. The tunnels must be IPv4's.
 	linksChange bool
 
@@ -108,6 +111,7 @@ type port struct {
 	nested   []mac // the allowedMacs that it holds
 	standby  []mac // those that an older neighbour holds. It never sends from them
 	hasPod   bool  // it has an interface for the cluster ingress
+	labels
 }
 
 type router struct {
@@ -138,6 +142,7 @@ type rule struct {
 	prefix    netip.Prefix
 	remote    *group
 	cluster   bool
+	peer      *selector
 }
 
 const (
@@ -338,6 +343,7 @@ func (t *topology) portsOf(n *network) []*port {
 func (t *topology) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "gateways %v, distributed floating IPs: %t\n", t.gateways, t.distributed)
+	fmt.Fprintf(&b, "namespaces %v\n", t.envs)
 	for _, r := range t.routers {
 		fmt.Fprintf(&b, "router %s on %s: MAC %s, answers with %s, SNAT %s\n", r.name, r.gateway, r.configured, r.mac, r.snat)
 		if r.routeExternal {
@@ -347,7 +353,7 @@ func (t *topology) String() string {
 			fmt.Fprintf(&b, "  %s via %s\n", t.prefix(behindVM), r.nexthop.name)
 		}
 		for _, x := range t.peeringsOf(r) {
-			fmt.Fprintf(&b, "  lists %s with key %s: %v, prefixes %v\n", x.peer, x.key, x.cidrs, t.prefixes(x))
+			fmt.Fprintf(&b, "  lists %s with key %s: %v, prefixes %v, discoverable: %t\n", x.peer, x.key, x.cidrs, t.prefixes(x), x.discoverable)
 		}
 	}
 	for _, f := range t.forwards {
@@ -397,6 +403,9 @@ func (p *port) String() string {
 	if p.nested != nil {
 		s += fmt.Sprint(" nested ", p.nested)
 	}
+	if p.namespace != "" {
+		s += fmt.Sprintf(" %+v", p.labels)
+	}
 	if p.hasPod {
 		s += " with a pod"
 	}
@@ -421,6 +430,9 @@ func (r rule) String() string {
 	}
 	if r.remote != nil {
 		s += " group " + r.remote.id
+	}
+	if r.peer != nil {
+		s += " " + r.peer.stored().String()
 	}
 	return "(" + s + ")"
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // sendToken sends a datagram with a new text, and returns the test for it.
-func sendToken(t *testing.T, from *netns.NS, to netip.Addr) (isToken func(gopacket.Packet) bool) {
+func sendToken(t testing.TB, from *netns.NS, to netip.Addr) (isToken func(gopacket.Packet) bool) {
 	t.Helper()
 	token := []byte(rand.Text())
 	requireNil(t, from.Do(func() error {
@@ -37,7 +37,7 @@ func sendToken(t *testing.T, from *netns.NS, to netip.Addr) (isToken func(gopack
 }
 
 // expectDelivery sends datagrams until one arrives.
-func expectDelivery(t *testing.T, from *netns.NS, to netip.Addr, at *probe.Capture) {
+func expectDelivery(t testing.TB, from *netns.NS, to netip.Addr, at *probe.Capture) {
 	t.Helper()
 	harness.Eventually(t, limit, fmt.Sprint("a datagram for ", to), func() error {
 		_, err := at.Wait(harness.Context(t, time.Second), 1, sendToken(t, from, to))

@@ -152,13 +152,13 @@ func (p *peerTeam) openTCP(family model.Family) []peerSocket {
 // peeringLab has two teams, and a UDP connection between them in each family.
 type peeringLab struct {
 	*Cluster
-	t         *testing.T
+	t         testing.TB
 	ctx       context.Context
 	blue, red *peerTeam
 	udp       []peerSocket
 }
 
-func newPeeringLab(t *testing.T) peeringLab {
+func newPeeringLab(t testing.TB) peeringLab {
 	ctx := harness.Context(t, 10*time.Minute)
 	k := startClusterWith(ctx, t, Config{Servers: 1, Teams: true})
 	blue := &peerTeam{tenant: tenant{k, t, ctx, "blue"}, number: 10}

@@ -32,6 +32,7 @@ func (r *taskRun) checkHub(ctx context.Context, t *testing.T) {
 			})
 		}
 		askHub()
+		team.resolves(v.NS(), "vm1.default.internal", hub.String())
 		for _, target := range closed {
 			if connects, err := probe.ConnectsBefore(v.NS(), target, askHub); connects || err != nil {
 				t.Errorf("%s connects to %s: %t, %v", namespace, target, connects, err)

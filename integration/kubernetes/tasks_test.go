@@ -28,6 +28,7 @@ var tasksInTheLab = [][]string{
 	{"lan"},
 	{"lan", "ssh"},
 	{"lan", "service#with-kvnets-load-balancer"},
+	{"lan", "cluster-api"},
 	{"lan", "ipv6"},
 	{"lan", "diagnose#trace-a-connection"},
 	{"security-groups#write-a-group"},
@@ -40,6 +41,7 @@ var tasksInTheLab = [][]string{
 	{"backup#take-a-backup", "backup#with-the-packages", "backup#check-it"},
 	{"lan", "firewall#block-smtp"},
 	{"firewall#quarantine-a-vm"},
+	{"lan", "ssh", "firewall#keep-development-from-production"},
 	{"lan", "ssh", "firewall#deny-by-default"},
 	{"lan", "firewall#keep-a-team-off-the-internet"},
 	{"lan", "ipv6", "firewall#block-a-published-list"},
@@ -146,6 +148,10 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 		r.checkHub(ctx, t)
 	case "pods":
 		r.checkShop(ctx, t)
+	case "firewall#keep-development-from-production":
+		r.checkDevelopment(ctx, t)
+	case "cluster-api":
+		r.run(ctx, t, "kubectl delete endpointslice inner")
 	case "firewall#deny-by-default":
 		r.checkDefaultDeny(ctx, t)
 	case "firewall#keep-a-team-off-the-internet":

@@ -94,6 +94,8 @@ type Decision struct {
 	Verdict Verdict `json:"verdict,omitempty"`
 	Group   string  `json:"group,omitempty"`
 	Policy  string  `json:"policy,omitempty"`
+	// Selector is in words, if the rule chooses its peers by labels.
+	Selector string `json:"selector,omitempty"`
 }
 
 // Connection stands for all connections of a port that differ only in time, source port and the peer's address within its family.
@@ -113,4 +115,6 @@ type Connection struct {
 	Port   uint16 `json:"port,omitempty"`
 	Group  string `json:"group,omitempty"`
 	Policy string `json:"policy,omitempty"`
+	// Selector is that of the latest's Decision.
+	Selector string `json:"selector,omitempty"`
 }

@@ -148,3 +148,13 @@ func (v View) AnySecurityGroupLogs() bool {
 	}
 	return false
 }
+
+const unlabelledKey = "unlabelled"
+
+// AnyPortLacksLabels reports whether a port from Kubernetes has yet to get its labels, as after an upgrade.
+func (v View) AnyPortLacksLabels() bool {
+	for range names(v, typed(v.t).ports, portByUnlabelled, unlabelledKey) {
+		return true
+	}
+	return false
+}

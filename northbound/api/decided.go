@@ -48,11 +48,12 @@ func keepPort(old, next *model.Port) {
 	was, is := *old, *next
 	for _, p := range []*model.Port{&was, &is} {
 		p.Meta, p.Written, p.IP, p.IPGiven, p.InterfaceIDs = model.Meta{}, model.Written{}, netip.Addr{}, false, nil
-		p.ForeignInterfaces = nil
+		p.ForeignInterfaces, p.Labels = nil, nil
 		p.NetworkNamespace = ""
 	}
 	if old.IP != next.IP && reflect.DeepEqual(was, is) {
 		next.Written, next.InterfaceIDs, next.NetworkNamespace = old.Written, old.InterfaceIDs, old.NetworkNamespace
+		next.Labels = old.Labels
 		next.ForeignInterfaces = old.ForeignInterfaces
 	}
 }

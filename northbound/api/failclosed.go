@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"kvnet/model"
@@ -28,6 +29,8 @@ func (d *decoder) checkMembers(raw json.RawMessage, v reflect.Value, path string
 		switch i, known := info.named[name]; {
 		case d.Full():
 			return
+		case slices.Contains(info.refused, name):
+			d.Add("%s %s", at, fields.OnlyInKubernetes)
 		case !known:
 			d.Add("%s is unknown%s", at, info.hint(name))
 		case seen[name]:

@@ -48,6 +48,8 @@ type FirewallRule struct {
 	RemoteIPPrefix *string `json:"remoteIpPrefix,omitempty" validate:"omitempty,network" example:"198.51.100.0/24" format:"cidr" restricts:"true" teams:"cidr cidrs"`
 	// The peers that the rule does not match. Later policies, and then the security groups, decide about them.
 	Except []string `json:"except,omitempty" validate:"dive,network" example:"198.51.100.0/28" format:"cidr" restricts:"true"`
+	// In a policy from Kubernetes: the peers that the rule chooses by label, in words. A request with this field is refused.
+	Peer *string `json:"peer,omitempty" read:"-" readonly:"true" example:"namespaces with env=prod" restricts:"true"`
 } // @name FirewallRule
 
 func (*FirewallPolicy) failsClosed() {}
@@ -154,6 +156,7 @@ func FirewallPolicyOf(p *model.FirewallPolicy) *FirewallPolicy {
 			Protocol:  textOrNil(r.Protocol),
 			PortMin:   r.PortRangeMin,
 			PortMax:   r.PortRangeMax,
+			Peer:      textOrNil(r.Peer.String()),
 		}
 		if r.RemoteIPPrefix.IsValid() {
 			rule.RemoteIPPrefix = new(r.RemoteIPPrefix.String())

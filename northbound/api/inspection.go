@@ -128,9 +128,10 @@ type SecurityRuleSummary struct {
 	Ports string `json:"ports,omitempty" example:"8000-8080"`
 	// Whether the other end is the VM's pod, which forwards for ordinary Services.
 	Cluster bool `json:"cluster,omitempty" example:"false"`
-	// The other end. If both are absent, it may have any address.
+	// The other end. If all three are absent, it may have any address.
 	RemotePrefix string `json:"remotePrefix,omitempty" example:"198.51.100.0/24"`
 	RemoteGroup  string `json:"remoteGroup,omitempty"`
+	Peer         string `json:"peer,omitempty" example:"namespaces with env=prod"`
 	// Why the rule has no effect.
 	NoEffect string `json:"noEffect,omitempty"`
 } // @name SecurityRuleSummary

@@ -42,6 +42,8 @@ type SecurityGroupRule struct {
 	RemoteGroupID *string `json:"remoteGroupId,omitempty" example:"sg-2" restricts:"true" teams:"securityGroup"`
 	// For ingress rules: the peers are the clients of ordinary Kubernetes Services, in a network with clusterIngress. No other rule admits them. Responses show their address, 198.19.255.1/32, as remoteIpPrefix. ONOS has no such field.
 	Cluster *bool `json:"cluster,omitempty" read:"exact" example:"false" onos:"-" restricts:"true"`
+	// In a group from Kubernetes: the peers that the rule chooses by label, in words. Responses then show a remoteIpPrefix that nobody has. A request with this field is refused.
+	Peer *string `json:"peer,omitempty" read:"-" readonly:"true" example:"namespaces with env=prod" restricts:"true"`
 } // @name KubevirtSecurityGroupRule
 
 // Entity implements Body.
@@ -115,6 +117,9 @@ func valueOfRule(r model.SecurityGroupRule) ruleValue {
 	return v
 }
 
+// nobody keeps a rule with peer closed in the copy of a client that drops unknown fields.
+var nobody = [len(model.Families)]string{model.IPv4: "0.0.0.0/32", model.IPv6: "::/128"}
+
 // SecurityGroupOf returns a security group as clients see it.
 func SecurityGroupOf(g *model.SecurityGroup) *SecurityGroup {
 	out := &SecurityGroup{ID: &g.ID, Name: &g.Name, Description: g.Description, Log: textOrNil(string(g.Log))}
@@ -137,6 +142,9 @@ func SecurityGroupOf(g *model.SecurityGroup) *SecurityGroup {
 		}
 		if r.Cluster {
 			x.Cluster = new(true)
+		}
+		if !r.Peer.IsZero() {
+			x.Peer, x.RemoteIPPrefix = new(r.Peer.String()), new(nobody[r.Family()])
 		}
 		out.Rules = append(out.Rules, x)
 	}

@@ -54,6 +54,8 @@ type LoggedConnection struct {
 	Group string `json:"group,omitempty" example:"wide"`
 	// Policy is the firewall policy that has denied it. A denial without one means that no group allows it.
 	Policy string `json:"policy,omitempty" example:"no-smtp"`
+	// Selector says which peers the deciding rule chooses by label.
+	Selector string `json:"selector,omitempty" example:"namespaces with env=prod"`
 } // @name LoggedConnection
 
 // Traffic has the counters of one object, for IPv4 and IPv6 together. They are kept by the switches, and start

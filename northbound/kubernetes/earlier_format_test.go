@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"kvnet/internal/test/testsample"
@@ -40,6 +41,9 @@ func TestANewLeaderChangesNothingThatV060HasStored(t *testing.T) {
 	l.restart()
 	after := l.dump("blue")
 	for key, stored := range before {
+		if strings.HasPrefix(key, "port ") { // a port gets its labels, and nothing else
+			stored, after[key] = withoutLabels(t, stored), withoutLabels(t, after[key])
+		}
 		if after[key] != stored {
 			t.Errorf("%s was\n%s\nand is\n%s", key, stored, after[key])
 		}
@@ -48,4 +52,15 @@ func TestANewLeaderChangesNothingThatV060HasStored(t *testing.T) {
 		t.Errorf("the team had %d objects, and has %d", len(before), len(after))
 	}
 	l.refused(l.events(), "takes effect at the VM's next start")
+}
+
+// withoutLabels takes a port of teamLab.dump, and also leaves out its revisions.
+func withoutLabels(t *testing.T, dumped string) string {
+	var p model.Port
+	_, value, _ := strings.Cut(dumped, "}")
+	if err := json.Unmarshal([]byte(value), &p); err != nil {
+		t.Fatal(err)
+	}
+	p.Labels = nil
+	return asJSONText(t, p)
 }

@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -79,11 +80,12 @@ func TestAReleasedRouterKeepsItsPeeringsInAnEmptyStore(t *testing.T) {
 	l.wantPeered(true)
 	r := l.db.Snapshot().Router("blue/edge")
 	wantEqual(t, "its MAC and address", []any{r.MAC, r.SNATIP()}, "[6e:4d:5d:c4:df:5c 203.0.113.164]")
-	var released, now team.Router
+	var released, discoverable, now team.Router
 	l.must(json.Unmarshal(testsample.Read(t, "testdata/format-1/peered-router.json"), &released))
 	l.must(json.Unmarshal(l.latest().At(teamRouters, "blue/edge").RawStatus, &now.Status))
-	testsample.RequireAllFields(t, released.Spec.Peerings...)
-	testsample.RequireAllFields(t, released.Status.Peerings...)
+	l.must(json.Unmarshal(testsample.Read(t, "testdata/format-1/discoverable-router.json"), &discoverable))
+	testsample.RequireAllFields(t, slices.Concat(released.Spec.Peerings, discoverable.Spec.Peerings)...)
+	testsample.RequireAllFields(t, slices.Concat(released.Status.Peerings, discoverable.Status.Peerings)...)
 	wantEqual(t, "status.peerings", now.Status.Peerings, fmt.Sprint(released.Status.Peerings))
 }
 
@@ -91,7 +93,7 @@ func TestAReleasedVirtualRouterKeepsItsPeeringInAnEmptyStore(t *testing.T) {
 	l := newRestoreLab(t)
 	released := l.loadReleased(source.Routers, "peered-virtual-router.json")
 
-	wantEqual(t, "its peerings", l.db.Snapshot().Router("a").Peerings, "[{b 4f9c27d1 [10.50.0.0/16 fd00:50::/48]}]")
+	wantEqual(t, "its peerings", l.db.Snapshot().Router("a").Peerings, "[{b 4f9c27d1 [10.50.0.0/16 fd00:50::/48] false}]")
 	if !meta.IsStatusConditionTrue(released.Status.Conditions, conditionDegraded) {
 		t.Errorf("its status is read as %+v", released.Status)
 	}

@@ -100,7 +100,7 @@ func (s *Server) connectionsOf(p *model.Port) (out []api.LoggedConnection) {
 		}
 		out = append(out, api.LoggedConnection{
 			Time: c.Time, Verdict: string(c.Verdict), Direction: string(c.Direction), Protocol: c.Protocol,
-			Peer: c.Peer.String(), PeerName: c.PeerName, Peers: peers, Port: c.Port, Group: c.Group, Policy: c.Policy,
+			Peer: c.Peer.String(), PeerName: c.PeerName, Peers: peers, Port: c.Port, Group: c.Group, Policy: c.Policy, Selector: c.Selector,
 		})
 	}
 	return out

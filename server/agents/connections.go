@@ -57,7 +57,7 @@ var protocolName = regexp.MustCompile(`^[a-z0-9]{1,8}$`)
 // plausible leaves out what no agent sends, because the rest ends up in statuses and on terminals.
 func plausible(connections []connlog.Connection, now time.Time) (out []connlog.Connection) {
 	for _, c := range connections {
-		names := c.PeerName + c.Group + c.Policy
+		names := c.PeerName + c.Group + c.Policy + c.Selector
 		switch {
 		case c.Verdict != connlog.Deny && c.Verdict != connlog.Audit:
 		case c.Direction != connlog.Ingress && c.Direction != connlog.Egress:

@@ -61,7 +61,8 @@ func (b *batcher) taken(changes []model.Change, now time.Time) {
 func isUrgent(c model.Change) bool {
 	old, wasPort := c.Old.(*model.Port)
 	if now, isPort := c.New.(*model.Port); wasPort && isPort {
-		return !slices.Equal(old.FirewallPolicies, now.FirewallPolicies)
+		// Labels decide which peers a Deny matches.
+		return !slices.Equal(old.FirewallPolicies, now.FirewallPolicies) || old.Labels != nil && !old.Labels.Equal(now.Labels)
 	}
 	return c.Kind == model.KindFirewallPolicy || plan.IsUrgent(c)
 }

@@ -29,7 +29,7 @@ const (
 )
 
 func testSources() connlog.Sources {
-	s := connlog.Sources{Ports: map[string]connlog.Port{}, Lists: map[uint32]connlog.Decision{allowList: {Verdict: connlog.Allow, Group: "web"}}}
+	s := connlog.Sources{Ports: map[string]connlog.Port{}, Lists: map[uint32]connlog.Decision{allowList: {Verdict: connlog.Allow, Group: "web", Selector: "all namespaces"}}}
 	for port := range quiet {
 		s.Ports[port.MAC().String()] = connlog.Port{Zone: zone, Namespace: "loud"}
 	}
@@ -119,7 +119,7 @@ func TestLinesKeepTheirFormat(t *testing.T) {
 		reply.CTState = flow.CTTrk | flow.CTEst | flow.CTRpl
 		f.receive(reply)
 		const port = `"namespace":"quiet","vm":"vm","network":"quiet/net","mac":"00:00:00:00:00:14","protocol":"tcp",`
-		want := `{"time":"2000-01-01T00:00:00Z","verdict":"allow","group":"web","direction":"egress",` + port +
+		want := `{"time":"2000-01-01T00:00:00Z","verdict":"allow","group":"web","selector":"all namespaces","direction":"egress",` + port +
 			`"source":"10.0.0.1","sourcePort":1024,"destination":"10.0.0.2","destinationPort":25,"peerName":"10.0.0.2 in quiet/net"}` + "\n" +
 			`{"time":"2000-01-01T00:00:00Z","verdict":"deny","direction":"ingress",` + port +
 			`"source":"10.0.0.2","sourcePort":25,"destination":"10.0.0.1","destinationPort":80,"peerName":"10.0.0.2 in quiet/net"}` + "\n"

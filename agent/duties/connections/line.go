@@ -72,7 +72,7 @@ func (l *line) peer() netip.Addr {
 func (l *line) summary() connlog.Connection {
 	return connlog.Connection{
 		Time: l.Time, Verdict: l.Verdict, Direction: l.Direction, Protocol: l.Protocol,
-		Peer: l.peer(), PeerName: l.PeerName, Port: l.DestinationPort, Group: l.Group, Policy: l.Policy,
+		Peer: l.peer(), PeerName: l.PeerName, Port: l.DestinationPort, Group: l.Group, Policy: l.Policy, Selector: l.Selector,
 	}
 }
 

@@ -131,6 +131,36 @@ func TestAVMSeesTheNamesBehindItsRouter(t *testing.T) {
 	}
 }
 
+func TestAVMSeesOnlyTheLongNamesOfAPeer(t *testing.T) {
+	d := example(t)
+	asker := ZoneOf("asker")
+	var u Update
+	u.SetZone(asker, &Zone{Domain: "lab", Namespace: "grey", Peers: []Peer{
+		{Zone: app, Namespace: "blue", Prefix: netip.MustParsePrefix("10.10.0.0/24")},
+		{Zone: data, Namespace: "blue", Prefix: netip.MustParsePrefix("10.20.0.12/32")},
+	}})
+	d.Apply(u)
+	for _, c := range []struct {
+		why, name string
+		kind      uint16
+		want      string
+	}{
+		{"a VM, in the asker's domain", "web.blue.lab", dns.TypeA, "NOERROR 10.10.0.11"},
+		{"a Service", "shop.blue.lab", dns.TypeA, "NOERROR 10.10.0.251"},
+		{"a VM wins over a Service", "db.blue.lab", dns.TypeA, "NOERROR 10.20.0.12"},
+		{"only addresses that the peering reaches", "both.blue.lab", dns.TypeA, "NOERROR 10.10.0.13"},
+		{"a family that it does not reach", "web.blue.lab", dns.TypeAAAA, "NOERROR"},
+		{"the peer's own domain", "web.blue.internal", dns.TypeA, forwarded},
+		{"a short name", "web.lab", dns.TypeA, "NXDOMAIN"},
+		{"a guest of the peer's network", "web.red.lab", dns.TypeA, forwarded},
+		{"an address", "11.0.10.10.in-addr.arpa", dns.TypePTR, forwarded},
+	} {
+		if got := ask(t, d, asker, c.name, c.kind); got != c.want {
+			t.Errorf("%s: %s is %q, want %q", c.why, c.name, got, c.want)
+		}
+	}
+}
+
 func TestNamedServersGetWhatHasNoRecord(t *testing.T) {
 	d := example(t)
 	const web, shop, pointer = "NOERROR 10.10.0.11", "NOERROR 10.10.0.251", "NOERROR web.internal."

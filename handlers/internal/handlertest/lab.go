@@ -15,14 +15,14 @@ import (
 
 // Lab is a state with a follower, for tables of steps and the rules after them.
 type Lab struct {
-	T        *testing.T
+	T        testing.TB
 	DB       *state.DB
 	follower *Follower
 	revision int64
 }
 
 // New makes a Lab of an empty state.
-func New(t *testing.T, hs ...desired.Handler) *Lab {
+func New(t testing.TB, hs ...desired.Handler) *Lab {
 	db := state.New()
 	l := &Lab{T: t, DB: db, follower: Follow(db, hs...)}
 	t.Cleanup(l.follower.Close)
@@ -38,7 +38,7 @@ func NewSharing(t *testing.T, hs ...desired.Handler) *Lab {
 
 // NewCloud makes a Lab of two gateways, two workers, networks of all kinds with
 // ports, and the router r1 with the networks net1 and flat1, all decided.
-func NewCloud(t *testing.T, hs ...desired.Handler) *Lab {
+func NewCloud(t testing.TB, hs ...desired.Handler) *Lab {
 	l := New(t, hs...)
 	l.Put(
 		Node(model.NodeGateway, "gw1", 1), Node(model.NodeGateway, "gw2", 2),

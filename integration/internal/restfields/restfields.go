@@ -16,6 +16,8 @@ var notInBodies = []string{
 	"FloatingIP.Origin", "FloatingIP.UseGatewayMAC", "LoadBalancer.Instances", "LoadBalancer.Origin", "Network.ClusterPrefixes", "Network.Origin",
 	"Port.IPGiven", "Port.Incarnation", "Port.InterfaceIDs", "Port.Origin", "Router.Origin", "SecurityGroup.Origin", "SecurityGroup.Salt",
 	"FirewallPolicy.NamedByPorts", "FirewallPolicy.Origin", "Port.FirewallPolicies", "Network.ExternalIPv4", "Network.NoDefaultDNS",
+	"FirewallPolicy.Rules.Peer", "SecurityGroup.Rules.Peer", "Network.Shared", "Port.Labels",
+	"Router.Peerings.Discoverable", // It has no effect without a namespace.
 }
 
 // Add records the object that a request would create. kind is that of its route.

@@ -47,15 +47,21 @@ func (o Object) model() (model.Object, error) {
 
 // Create stops a single server, adds objects to its store in their order, and starts it again.
 func Create(ctx context.Context, s *server.Server, objects ...Object) error {
+	return Edit(ctx, s, func(st *store.Store, _ *state.DB) error { return put(ctx, st, objects) })
+}
+
+// Edit stops a single server, lets a function write to its store, and starts it again. That can set what only Kubernetes does.
+func Edit(ctx context.Context, s *server.Server, write func(*store.Store, *state.DB) error) error {
 	if err := s.Stop(); err != nil {
 		return err
 	}
 	config := store.Config{Dir: s.DataDir(), Name: s.Name, Listen: "127.0.0.1:0", MinFree: -1, Logger: slog.New(slog.DiscardHandler)}
-	st, err := store.Open(ctx, config, state.New())
+	db := state.New()
+	st, err := store.Open(ctx, config, db)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(put(ctx, st, objects), st.Close()); err != nil {
+	if err := errors.Join(write(st, db), st.Close()); err != nil {
 		return err
 	}
 	return s.Start(ctx)

@@ -101,11 +101,11 @@ var teamKinds = []teamKind{
 	{"floatingips", "KubevirtFloatingIp", map[string]string{"vm": "vmName", "address": "fixedIp", "externalAddress": "floatingIp", "network": ""}},
 	{"securitygroups", "KubevirtSecurityGroup", map[string]string{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
-		"securityGroup": "remoteGroupId", "ipFamilies": "rules.etherType", "network": "", "vmSelector": "",
+		"securityGroup": "remoteGroupId", "ipFamilies": "rules.etherType", "network": "", "vmSelector": "", "namespaceSelector": "",
 	}},
 	{"firewallpolicies", "FirewallPolicy", map[string]string{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
-		"cidrs": "", "namespaceSelector": "", "vmSelector": "",
+		"cidrs": "", "namespaceSelector": "", "vmSelector": "", "sameNamespace": "",
 	}},
 	{plural: "ports"},
 	{plural: "availablenetworks"},

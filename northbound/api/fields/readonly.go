@@ -14,6 +14,9 @@ var readOnlyRemedies = map[string]string{
 	"selects":          "change the policy's selectors with kubectl",
 }
 
+// OnlyInKubernetes follows the path of a read-only field that restricts. To ignore it would allow more, so it is refused.
+const OnlyInKubernetes = "is read-only: only the kinds of kvnet.io in Kubernetes can choose peers by label"
+
 // IgnoredWarning returns the warning for a write that tries to change a read-only field, or "". stored is the struct as
 // responses show it, and read decodes the written value into its argument.
 func (f Field) IgnoredWarning(stored reflect.Value, read func(reflect.Value) error) string {

@@ -14,7 +14,7 @@ func denyOfOneFamily(p *model.FirewallPolicy) (out Findings) {
 	}
 	for i, r := range p.Rules {
 		families := r.Families()
-		if len(families) > 1 || r.RemoteIPPrefix.Bits() > 0 {
+		if len(families) > 1 || !r.IsForAllPeers() {
 			continue
 		}
 		other := model.IPv6
@@ -36,7 +36,7 @@ func denyOfOneFamily(p *model.FirewallPolicy) (out Findings) {
 // coversIn reports whether twin is about the direction and service of r, for all addresses of a family but its exceptions.
 // ICMP types are not compared, because they differ between the families.
 func coversIn(f model.Family, twin, r *model.FirewallRule) bool {
-	if twin.IsEgress() != r.IsEgress() || twin.RemoteIPPrefix.Bits() > 0 || !slices.Contains(twin.Families(), f) {
+	if twin.IsEgress() != r.IsEgress() || !twin.IsForAllPeers() || !slices.Contains(twin.Families(), f) {
 		return false
 	}
 	has, _ := twin.In(f).ProtocolNumber()

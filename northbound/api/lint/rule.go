@@ -82,7 +82,7 @@ func misplacedPeers(g *model.SecurityGroup) (out Findings) {
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		list, noEffect := r.List()
-		if noEffect == "" && r.SecurityGroupID != "" && r.SecurityGroupID != g.ID && list.Group == "" && !r.RemoteIPPrefix.IsValid() {
+		if noEffect == "" && r.SecurityGroupID != "" && r.SecurityGroupID != g.ID && list.Group == "" && list.Peer.IsZero() && !r.RemoteIPPrefix.IsValid() {
 			out.Add("{rules[%d].securityGroupId} %s has no effect, and the rule allows every address: write {remoteGroupId} for the VMs of that group, or else %s here",
 				i, model.Shown(r.SecurityGroupID), model.Shown(g.ID))
 		}

@@ -133,7 +133,7 @@ func asGroup(p *model.FirewallPolicy, f model.Family, selects func(*model.Firewa
 }
 
 func isForAllPeers(r *model.FirewallRule) bool {
-	return r.RemoteIPPrefix.Bits() <= 0 && len(r.Except) == 0
+	return r.IsForAllPeers() && len(r.Except) == 0
 }
 
 func targetName(rule model.LoadBalancerRule) string {

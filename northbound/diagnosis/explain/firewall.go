@@ -20,7 +20,19 @@ func (f *fabric) decision(s trace.Step) (d connlog.Decision) {
 
 // decides puts the decision of a step into words; empty: it makes none.
 func (f *fabric) decides(s trace.Step) string {
-	switch d := f.decision(s); {
+	d := f.decision(s)
+	return f.verdictOf(s, d) + bySelector(d)
+}
+
+func bySelector(d connlog.Decision) string {
+	if d.Selector == "" {
+		return ""
+	}
+	return " by its rule for " + d.Selector
+}
+
+func (f *fabric) verdictOf(s trace.Step, d connlog.Decision) string {
+	switch {
 	case d.Verdict == connlog.Audit:
 		return "only audit group " + f.groupNames(d.Group) + " allows it"
 	case d.Group != "":
@@ -59,7 +71,7 @@ func (f *fabric) whyDenied(l leg) string {
 		return ""
 	}
 	if d := f.decision(last); d.Policy != "" {
-		return fmt.Sprintf("firewall policy %s denies %s (%s, %s)", d.Policy, p.Service(), vmName(vm), peer)
+		return fmt.Sprintf("firewall policy %s denies %s (%s, %s)", d.Policy, p.Service(), vmName(vm), peer) + bySelector(d)
 	}
 	if _, missing := f.DB.FirewallPoliciesOf(vm); len(missing) > 0 {
 		return fmt.Sprintf("%s passes no traffic while firewall policy %s is missing", vmName(vm), strings.Join(missing, " or "))

@@ -131,6 +131,191 @@ spec:
                       maxItems: 64
                       nullable: true
                       type: array
+                    peer:
+                      description: The peers by the labels of their namespaces and
+                        VMs.
+                      nullable: true
+                      properties:
+                        namespaceSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: The peers' namespaces. {} selects all.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                        sameNamespace:
+                          description: 'In place of namespaceSelector: the namespace
+                            of the VM to which the rule applies.'
+                          nullable: true
+                          type: boolean
+                        vmSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: Narrows the peers to the VMs and attached pods
+                            with some labels, which their teams can change.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: 'set either namespaceSelector, or sameNamespace:
+                          true'
+                        rule: has(self.namespaceSelector) != has(self.sameNamespace)
+                          && (!has(self.sameNamespace) || self.sameNamespace)
+                      - message: has a key without a value, or an unknown one; the
+                          keys are namespaceSelector, sameNamespace, vmSelector
+                        rule: 'size(dyn(self)) == (has(self.namespaceSelector) ? 1
+                          : 0) + (has(self.sameNamespace) ? 1 : 0) + (has(self.vmSelector)
+                          ? 1 : 0)'
                     port:
                       description: The destination port. Defaults to all.
                       format: int32
@@ -169,12 +354,16 @@ spec:
                   - fieldPath: .cidrs
                     message: excludes cidr
                     rule: '!has(self.cidrs) || !has(self.cidr)'
+                  - fieldPath: .peer
+                    message: excludes cidr, cidrs and except
+                    rule: '!has(self.peer) || !has(self.cidr) && !has(self.cidrs)
+                      && !has(self.except)'
                   - message: has a key without a value, or an unknown one; the keys
-                      are cidr, cidrs, endPort, except, port, protocol
+                      are cidr, cidrs, endPort, except, peer, port, protocol
                     rule: 'size(dyn(self)) == (has(self.cidr) ? 1 : 0) + (has(self.cidrs)
                       ? 1 : 0) + (has(self.endPort) ? 1 : 0) + (has(self.except) ?
-                      1 : 0) + (has(self.port) ? 1 : 0) + (has(self.protocol) ? 1
-                      : 0)'
+                      1 : 0) + (has(self.peer) ? 1 : 0) + (has(self.port) ? 1 : 0)
+                      + (has(self.protocol) ? 1 : 0)'
                 maxItems: 64
                 type: array
                 x-kubernetes-validations:
@@ -228,6 +417,191 @@ spec:
                       maxItems: 64
                       nullable: true
                       type: array
+                    peer:
+                      description: The peers by the labels of their namespaces and
+                        VMs.
+                      nullable: true
+                      properties:
+                        namespaceSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: The peers' namespaces. {} selects all.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                        sameNamespace:
+                          description: 'In place of namespaceSelector: the namespace
+                            of the VM to which the rule applies.'
+                          nullable: true
+                          type: boolean
+                        vmSelector:
+                          anyOf:
+                          - required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 1
+                          - not:
+                              anyOf:
+                              - required:
+                                - matchLabels
+                              - required:
+                                - matchExpressions
+                          description: Narrows the peers to the VMs and attached pods
+                            with some labels, which their teams can change.
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              description: Requirements that must all hold. At most
+                                16.
+                              items:
+                                description: Requirement tests one label.
+                                properties:
+                                  key:
+                                    description: The label.
+                                    maxLength: 317
+                                    minLength: 1
+                                    type: string
+                                  operator:
+                                    description: How the label is tested.
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    description: The values for In and NotIn. At most
+                                      64.
+                                    items:
+                                      description: The value of a label.
+                                      maxLength: 63
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                                x-kubernetes-validations:
+                                - message: In and NotIn need values, and the other
+                                    operators have none
+                                  rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                    && size(self.values) > 0)
+                              maxItems: 16
+                              nullable: true
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                description: The value of a label.
+                                maxLength: 63
+                                nullable: true
+                                type: string
+                              description: Labels that must all be present. At most
+                                16.
+                              maxProperties: 16
+                              nullable: true
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'has a label without a value: give it one,
+                                  write "" for an empty one, or remove it'
+                                rule: self.all(k, dyn(self[k]) != null)
+                          type: object
+                          x-kubernetes-map-type: atomic
+                          x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-validations:
+                          - message: has a key without a value, or an unknown one;
+                              the keys are matchExpressions, matchLabels
+                            rule: 'size(dyn(self)) == (has(self.matchExpressions)
+                              ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) || size(dyn(self))
+                              == 2 && (has(self.matchLabels) && size(self.matchLabels)
+                              > 0 || has(self.matchExpressions) && size(self.matchExpressions)
+                              > 0)'
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: 'set either namespaceSelector, or sameNamespace:
+                          true'
+                        rule: has(self.namespaceSelector) != has(self.sameNamespace)
+                          && (!has(self.sameNamespace) || self.sameNamespace)
+                      - message: has a key without a value, or an unknown one; the
+                          keys are namespaceSelector, sameNamespace, vmSelector
+                        rule: 'size(dyn(self)) == (has(self.namespaceSelector) ? 1
+                          : 0) + (has(self.sameNamespace) ? 1 : 0) + (has(self.vmSelector)
+                          ? 1 : 0)'
                     port:
                       description: The destination port. Defaults to all.
                       format: int32
@@ -266,12 +640,16 @@ spec:
                   - fieldPath: .cidrs
                     message: excludes cidr
                     rule: '!has(self.cidrs) || !has(self.cidr)'
+                  - fieldPath: .peer
+                    message: excludes cidr, cidrs and except
+                    rule: '!has(self.peer) || !has(self.cidr) && !has(self.cidrs)
+                      && !has(self.except)'
                   - message: has a key without a value, or an unknown one; the keys
-                      are cidr, cidrs, endPort, except, port, protocol
+                      are cidr, cidrs, endPort, except, peer, port, protocol
                     rule: 'size(dyn(self)) == (has(self.cidr) ? 1 : 0) + (has(self.cidrs)
                       ? 1 : 0) + (has(self.endPort) ? 1 : 0) + (has(self.except) ?
-                      1 : 0) + (has(self.port) ? 1 : 0) + (has(self.protocol) ? 1
-                      : 0)'
+                      1 : 0) + (has(self.peer) ? 1 : 0) + (has(self.port) ? 1 : 0)
+                      + (has(self.protocol) ? 1 : 0)'
                 maxItems: 64
                 type: array
                 x-kubernetes-validations:

@@ -127,6 +127,10 @@ spec:
                         optionalOldSelf: true
                         rule: '!self.exists(p, p.endsWith(''/0'')) || oldSelf.hasValue()
                           && self == oldSelf.value()'
+                    discoverable:
+                      description: Lets the peer resolve the names of this namespace's
+                        VMs and Services, and select its VMs by label.
+                      type: boolean
                     key:
                       description: 8 to 64 characters that both Routers must have,
                         so that the next owner of a name does not inherit the peering.
@@ -329,6 +333,10 @@ spec:
                   description: PeeringStatus says how an entry of a Router's peerings
                     works.
                   properties:
+                    discoverable:
+                      description: Whether the peer lets this Router's VMs resolve
+                        its names, and select its VMs by label.
+                      type: boolean
                     namespace:
                       description: The namespace of the other Router.
                       maxLength: 63
@@ -377,6 +385,15 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-validations:
+        - fieldPath: .spec.peerings
+          message: 'a Router cannot peer with itself: give the entry the namespace
+            of the other Router'
+          optionalOldSelf: true
+          rule: '!has(self.spec.peerings) || !self.spec.peerings.exists(p, p.router
+            == self.metadata.name && (!has(p.__namespace__) || size(p.__namespace__)
+            == 0)) || oldSelf.hasValue() && has(oldSelf.value().spec.peerings) &&
+            self.spec.peerings == oldSelf.value().spec.peerings'
     served: true
     storage: true
     subresources:

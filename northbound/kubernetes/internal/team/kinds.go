@@ -63,6 +63,7 @@ type Network struct {
 
 // Router connects the networks of a namespace with each other, and optionally with an external network.
 //
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.peerings) || !self.spec.peerings.exists(p, p.router == self.metadata.name && (!has(p.__namespace__) || size(p.__namespace__) == 0)) || oldSelf.hasValue() && has(oldSelf.value().spec.peerings) && self.spec.peerings == oldSelf.value().spec.peerings",optionalOldSelf=true,message="a Router cannot peer with itself: give the entry the namespace of the other Router",fieldPath=".spec.peerings"
 // +kubebuilder:resource:shortName=krouter,categories=kvnet;kvnet-team
 // +kubebuilder:subresource:status
 // +kubebuilder:printcolumn:name=Ready,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`

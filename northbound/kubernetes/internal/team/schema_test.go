@@ -164,7 +164,8 @@ func restrictions(path string, released, next *schema) (out []string) {
 	for _, r := range next.Rules {
 		kept := slices.ContainsFunc(released.Rules, func(old struct{ Rule string }) bool { return old.Rule == r.Rule || old.Rule == relaxedRules[r.Rule] })
 		kept = kept || r.Rule == "isIP(self)" && released.Keywords["format"] == "ipv4"
-		kept = kept || strings.Contains(r.Rule, "oldSelf.status.cidr") // it passes if cidr stays, as it had to
+		kept = kept || strings.Contains(r.Rule, "oldSelf.status.cidr")           // it passes if cidr stays, as it had to
+		kept = kept || strings.Contains(r.Rule, "oldSelf.value().spec.peerings") // a Router that peers with itself was Invalid, and may stay so
 		kept = kept || slices.Contains(plainRules, r.Rule)
 		kept = kept || slices.Contains(released.Rules, struct{ Rule string }{strings.Replace(r.Rule, "!has(self.cidr) || ", "", 1)})
 		kept = kept || inSelector && strings.Contains(r.Rule, "dyn(self")

@@ -89,7 +89,7 @@ func (c serviceClients) mayBeIn(peers model.AccessList) bool {
 	switch {
 	case peers.Group != "":
 		return !c.external && !c.hidden
-	case !peers.Prefix.IsValid():
+	case !peers.Prefix.IsValid(): // also with a selector, because no warning may tell what that selects
 		return true
 	case peers.Prefix.Bits() >= c.network.Bits() && c.network.Overlaps(peers.Prefix):
 		return !c.external && inRanges(c.network) && (!c.hidden || peers.Prefix.Contains(c.gateway))

@@ -154,6 +154,8 @@ type PeeringStatus struct {
 	// +kubebuilder:validation:items:Type=string
 	// +kubebuilder:validation:items:MaxLength=49
 	Prefixes []netip.Prefix `json:"prefixes,omitempty"`
+	// Whether the peer lets this Router's VMs resolve its names, and select its VMs by label.
+	Discoverable bool `json:"discoverable,omitempty"`
 }
 
 // UpstreamRoute is a route to a Router, of either family.

@@ -58,7 +58,7 @@ func (r *request) noteClosedInterface(p *model.Port) {
 		for _, rule := range g.Rules {
 			switch list, _ := rule.List(); {
 			case list.Egress:
-			case list.Group != "", rule.RemoteIPPrefix.Overlaps(own.Prefix()), !rule.RemoteIPPrefix.IsValid() && rule.Protocol == nil:
+			case list.Group != "", !list.Peer.IsZero(), rule.RemoteIPPrefix.Overlaps(own.Prefix()), !rule.RemoteIPPrefix.IsValid() && rule.Protocol == nil:
 				return
 			default:
 				admitted = append(admitted, rule.RemoteIPPrefix)

@@ -25,9 +25,13 @@ func (d *details) peerings(db state.Snapshot, r *model.Router) {
 			d.link(link...)
 			continue
 		}
-		d.add(name, api.PeeringActive)
+		if status.Discoverable {
+			d.add(name, api.PeeringActive+", and the peer is discoverable")
+		} else {
+			d.add(name, api.PeeringActive)
+		}
 		d.link(link...)
-		d.add("prefixes of "+entry.Router, api.PeeringStatusOf(entry.Router, status.Active, status.Prefixes).Prefixes...)
+		d.add("prefixes of "+entry.Router, api.PeeringStatusOf(entry.Router, status.Active, status.Discoverable, status.Prefixes).Prefixes...)
 	}
 	var requests []*model.Router
 	for other := range db.Routers() {

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -55,7 +56,7 @@ func firewallRuleSummary(p *model.FirewallPolicy, r *model.FirewallRule) api.Fir
 	inGroup := ruleSummary("", r.In(families[0]), false)
 	s := api.FirewallRuleSummary{
 		Policy: p.Name, Priority: p.Priority, Action: string(p.Action),
-		Direction: inGroup.Direction, Family: inGroup.Family, Protocol: inGroup.Protocol, Ports: inGroup.Ports, Peers: "any",
+		Direction: inGroup.Direction, Family: inGroup.Family, Protocol: inGroup.Protocol, Ports: inGroup.Ports, Peers: cmp.Or(r.Peer.String(), "any"),
 	}
 	if len(families) > 1 {
 		s.Family = "both"

@@ -42,7 +42,7 @@ func ruleSummary(group string, r *model.SecurityGroupRule, onos bool) api.Securi
 		Group: group, ID: r.ID, Direction: strings.ToLower(r.Direction), Family: r.Family().String(),
 		Protocol: cmp.Or(protocolNames[number], fmt.Sprint(number)), RemoteGroup: list.Group, NoEffect: why,
 	}
-	s.Cluster = list.Cluster
+	s.Cluster, s.Peer = list.Cluster, list.Peer.String()
 	if list.Group == "" && r.RemoteIPPrefix.IsValid() {
 		s.RemotePrefix = r.RemoteIPPrefix.Masked().String()
 	}

@@ -161,7 +161,7 @@ function securityRulesCard(kind, { securityRules: rules = [], groupNames }) {
     r.direction, r.family, r.protocol, r.ports ? h('code', {}, r.ports) : muted('all'),
     [
       muted(r.direction === 'egress' ? 'to ' : 'from '),
-      (r.cluster && 'the cluster') || (r.remoteGroup && ['group ', groupLink(r.remoteGroup, groupNames)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
+      (r.cluster && 'the cluster') || r.peer || (r.remoteGroup && ['group ', groupLink(r.remoteGroup, groupNames)]) || (r.remotePrefix && h('code', {}, r.remotePrefix)) || 'anywhere',
       r.noEffect && h('p.reason', {}, badge('warning', 'no effect'), ' ', r.noEffect),
     ],
     kind === 'port' ? groupLink(r.group, groupNames) : muted(r.id),

@@ -75,9 +75,10 @@ const membersTable = (samples, names) => table(['Member', 'To it', 'Total', 'Fro
   }),
 ]));
 
-function decidedBy({ group, policy }, names) {
-  if (policy) return ['Firewall policy ', objectLink('firewall-policy', policy)];
-  return group ? ['Security group ', names.group(group)] : muted('No security group allows it');
+function decidedBy({ group, policy, selector }, names) {
+  const peers = selector && muted(`, for ${selector}`);
+  if (policy) return ['Firewall policy ', objectLink('firewall-policy', policy), peers];
+  return group ? ['Security group ', names.group(group), peers] : muted('No security group allows it');
 }
 
 const connectionsCard = (connections, names) => connections && card('Denied and audited connections', muted('The latest for each service'),
