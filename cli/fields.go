@@ -58,6 +58,9 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 	for _, member := range n.Fields {
 		f, known := fieldNamed(v.Type(), member.Name)
 		path, value := prefix+model.Shown(member.Name), member.Value
+		if f.ReadOnly && f.Restricts {
+			return document.Errorf(member.Line, "%s %s", path, fields.OnlyInKubernetes)
+		}
 		rule, isRule := v.Addr().Interface().(*api.SecurityGroupRule)
 		if isRule && f.Restricts {
 			f.Restricts = restrictsRule(n, member.Name)
@@ -75,8 +78,6 @@ func (r *fieldReader) object(n *document.Node, v reflect.Value, prefix string) e
 		switch {
 		case f.ReadOnly && path == "selects" && !isTrue(n.Get("namedByPorts")):
 			return document.Errorf(member.Line, "selects is read-only, and restricts nothing: list the ids of networks in networks, or MACs in ports")
-		case f.ReadOnly && f.Restricts:
-			return document.Errorf(member.Line, "%s %s", path, fields.OnlyInKubernetes)
 		case f.ReadOnly, path == "kind":
 		case !known && isRule && (rule.Ignores(member.Name) || value.Kind == document.Null):
 		case !known:

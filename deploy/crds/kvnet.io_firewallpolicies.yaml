@@ -307,8 +307,8 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
-                      - message: 'set either namespaceSelector, or sameNamespace:
-                          true'
+                      - message: 'set either namespaceSelector or sameNamespace: true,
+                          and leave the other out'
                         rule: has(self.namespaceSelector) != has(self.sameNamespace)
                           && (!has(self.sameNamespace) || self.sameNamespace)
                       - message: has a key without a value, or an unknown one; the
@@ -593,8 +593,8 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
-                      - message: 'set either namespaceSelector, or sameNamespace:
-                          true'
+                      - message: 'set either namespaceSelector or sameNamespace: true,
+                          and leave the other out'
                         rule: has(self.namespaceSelector) != has(self.sameNamespace)
                           && (!has(self.sameNamespace) || self.sameNamespace)
                       - message: has a key without a value, or an unknown one; the

@@ -150,8 +150,6 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 		r.checkShop(ctx, t)
 	case "firewall#keep-development-from-production":
 		r.checkDevelopment(ctx, t)
-	case "cluster-api":
-		r.run(ctx, t, "kubectl delete endpointslice inner")
 	case "firewall#deny-by-default":
 		r.checkDefaultDeny(ctx, t)
 	case "firewall#keep-a-team-off-the-internet":
@@ -392,7 +390,7 @@ func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
 	for _, p := range r.pods {
 		requireNil(t, p.complete())
 	}
-	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw --all; kubectl delete service/web service/metrics service/shop secret/ssh-key --ignore-not-found")
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw --all; kubectl delete service/web service/inner endpointslice/inner service/metrics service/shop secret/ssh-key --ignore-not-found")
 	r.expect(ctx, t, "kvnet get networks,ports,routers,firewall-policies 2>&1", "No objects found.")
 }
 

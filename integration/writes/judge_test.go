@@ -409,6 +409,9 @@ func (a responder) mayShareWith(b responder) bool {
 	}
 	switch o := a.object.(type) {
 	case *model.FloatingIP:
+		if _, otherIsRouter := b.object.(*model.Router); otherIsRouter && ownerOf(o) == fromKubernetes.Kind {
+			return false // only the key "router" shares a Router's address, and no Service here has that
+		}
 		return a.object == b.object || b.role == ownAddress && o.SharesWith(b.object)
 	case *model.LoadBalancer:
 		return otherIsBalancer && a.network == b.network

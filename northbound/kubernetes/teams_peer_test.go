@@ -49,16 +49,18 @@ func TestAnInvalidPeerIsRefusedWithItsFieldAndCause(t *testing.T) {
 		return rules
 	}
 	for manifest, cause := range map[string]string{
-		groupWith("peer: {vmSelector: {}}"):                              "ingress[0]: peer.namespaceSelector is missing",
-		groupWith(ofProd + ", cidr: 10.0.0.0/8"):                         "ingress[0]: peer excludes",
-		groupWith("peer: {sameNamespace: true}"):                         "ingress[0]: peer.namespaceSelector is missing",
-		groupWith(distinct(model.MaxGroupPeerSelectors + 1)...):          "17 distinct values of peer",
-		policyWith("peer: {sameNamespace: true, namespaceSelector: {}}"): "egress[0]: peer.sameNamespace excludes namespaceSelector",
-		policyWith("peer: {sameNamespace: false}"):                       "egress[0]: peer.namespaceSelector is missing",
-		policyWith(ofProd + ", except: [10.0.0.0/8]"):                    "egress[0]: peer excludes",
-		policyWith("peer: "):                                             "egress[0].peer",
-		policyWith("peer: {namespaceSelector: {}, vmSelector: }"):        "egress[0].peer",
-		policyWith(distinct(model.MaxFirewallPeerSelectors + 1)...):      "65 distinct values of peer",
+		groupWith("peer: {vmSelector: {}}"):                                                "ingress[0]: peer.namespaceSelector is missing",
+		groupWith(ofProd + ", cidr: 10.0.0.0/8"):                                           "ingress[0]: peer excludes",
+		groupWith("peer: {sameNamespace: true}"):                                           "ingress[0]: peer.namespaceSelector is missing",
+		groupWith(distinct(model.MaxGroupPeerSelectors + 1)...):                            "17 distinct values of peer",
+		policyWith("peer: {sameNamespace: true, namespaceSelector: {}}"):                   "egress[0]: peer.sameNamespace excludes namespaceSelector",
+		policyWith("peer: {sameNamespace: false}"):                                         "egress[0]: peer.namespaceSelector is missing",
+		policyWith(ofProd + ", except: [10.0.0.0/8]"):                                      "egress[0]: peer excludes",
+		groupWith(ofProd, "peer: {namespaceSelector: {matchLabels: {env: 'a b'}}}"):        "ingress[1].peer.namespaceSelector: label selector",
+		policyWith("peer: {sameNamespace: true, vmSelector: {matchLabels: {app: 'a b'}}}"): "egress[0].peer.vmSelector: label selector",
+		policyWith("peer: "): "egress[0].peer",
+		policyWith("peer: {namespaceSelector: {}, vmSelector: }"):   "egress[0].peer",
+		policyWith(distinct(model.MaxFirewallPeerSelectors + 1)...): "65 distinct values of peer",
 	} {
 		l := newTeamLab(t)
 		kind, namespace, path := team.KindFirewallPolicy, "", "apart"
@@ -179,6 +181,13 @@ func TestAServiceWithoutASelectorTakesTheEndpointsOfItsNamespace(t *testing.T) {
 
 	l.apply("blue", sliceYAML("b", "30081", endpoint(second, "")))
 	wantEqual(t, "with another port", members(), fmt.Sprintf("[%s] 30080", first))
+	l.wantStatus(team.KindService, "blue/nodes", "EndpointSlice b is ignored: it has the ports [30081]")
 	l.delete(source.EndpointSlices, "blue/a")
 	wantEqual(t, "without the first slice", members(), fmt.Sprintf("[%s] 30081", second))
+
+	for _, mistake := range []string{"name: htp", "name: http, protocol: UDP"} {
+		l.apply("blue", strings.Replace(sliceYAML("b", "30081", endpoint(second, "")), "name: http", mistake, 1))
+		wantEqual(t, "with "+mistake, members(), "[] 8080")
+		l.wantStatus(team.KindService, "blue/nodes", "EndpointSlice b is ignored: it has no TCP port named")
+	}
 }

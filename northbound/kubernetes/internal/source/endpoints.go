@@ -15,7 +15,7 @@ const handwrittenSlices = serviceNameLabel + ",endpointslice.kubernetes.io/manag
 var EndpointSlices = &Kind{
 	Name: "EndpointSlice", Resource: resource("discovery.k8s.io", "endpointslices"),
 	parse: func(o *Object, raw []byte) error {
-		o.Slice = &team.EndpointSlice{}
+		o.Slice = &team.EndpointSlice{Name: o.Name}
 		return json.Unmarshal(raw, o.Slice)
 	},
 	ifAbsent: "a Service without a selector gets no members until the roles of this version are applied",

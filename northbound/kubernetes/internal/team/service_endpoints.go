@@ -2,6 +2,7 @@ package team
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -15,17 +16,22 @@ import (
 
 // EndpointSlice is what is read of one.
 type EndpointSlice struct {
-	Endpoints []struct {
+	Name        string `json:"-"`
+	AddressType string `json:"addressType"`
+	Endpoints   []struct {
 		// Addresses are text, because a slice may have host names. Kubernetes uses only the first.
 		Addresses  []string `json:"addresses"`
 		Conditions struct {
 			Ready *bool `json:"ready"`
 		} `json:"conditions"`
 	} `json:"endpoints"`
-	Ports []struct {
-		Name string `json:"name"`
-		Port int32  `json:"port"`
-	} `json:"ports"`
+	Ports []slicePort `json:"ports"`
+}
+
+type slicePort struct {
+	Name     string `json:"name"`
+	Protocol string `json:"protocol"`
+	Port     int32  `json:"port"`
 }
 
 // endpoints says of each address that a Service's slices list whether it is ready.
@@ -46,31 +52,46 @@ func (t Translator) withEndpoints(r *Result, o *Object, spec *ServiceSpec, old *
 		}
 		return &out, listed
 	}
-	targets := map[string]int32{} // by name
+	var targets []int32
 	for _, slice := range all {
-		if len(slice.Endpoints) > 0 && !slice.agreesWith(targets) {
-			r.Warnings.Add(diagnosis.NotServed, "an EndpointSlice is ignored, because another one has another number for one of its ports: all members need the same")
-			continue
+		numbers, why := slice.targetsOf(spec.Ports)
+		if why == "" && targets != nil && !slices.Equal(numbers, targets) {
+			why = fmt.Sprintf("it has the ports %v, but all members need those of an earlier slice, %v", numbers, targets)
 		}
-		slice.addTo(listed)
+		switch {
+		case len(slice.Endpoints) == 0: // a placeholder has no ports either
+		case why != "":
+			r.Warnings.Add(diagnosis.NotServed, "EndpointSlice %s is ignored: %s", slice.Name, why)
+		default:
+			targets = numbers
+			slice.addTo(listed)
+		}
 	}
 	for i, p := range out.Ports {
-		out.Ports[i].TargetPort = intstr.FromInt32(cmp.Or(targets[p.Name], p.TargetPort.IntVal))
+		out.Ports[i].TargetPort = intstr.FromInt32(p.TargetPort.IntVal) // Kubernetes ignores it here, so a name is no fault
+		if targets != nil {
+			out.Ports[i].TargetPort = intstr.FromInt32(targets[i])
+		}
 	}
 	return &out, listed
 }
 
-// agreesWith adds the slice's ports to those of earlier slices, unless one has another number there.
-func (s *EndpointSlice) agreesWith(targets map[string]int32) bool {
-	for _, p := range s.Ports {
-		if number := targets[p.Name]; number != 0 && number != p.Port {
-			return false
+// targetsOf returns the slice's number for each port of its Service, or why its endpoints cannot be members.
+func (s *EndpointSlice) targetsOf(ports []ServicePort) (numbers []int32, why string) {
+	if s.AddressType == "FQDN" {
+		return nil, "it has host names instead of addresses"
+	}
+	for _, p := range ports {
+		protocol := cmp.Or(p.Protocol, model.ProtocolTCP)
+		i := slices.IndexFunc(s.Ports, func(o slicePort) bool {
+			return o.Name == p.Name && cmp.Or(o.Protocol, model.ProtocolTCP) == protocol && o.Port > 0
+		})
+		if i < 0 {
+			return nil, fmt.Sprintf("it has no %s port named %q, as the Service has", protocol, p.Name)
 		}
+		numbers = append(numbers, s.Ports[i].Port)
 	}
-	for _, p := range s.Ports {
-		targets[p.Name] = p.Port
-	}
-	return true
+	return numbers, ""
 }
 
 func (s *EndpointSlice) addTo(listed endpoints) {
@@ -78,7 +99,7 @@ func (s *EndpointSlice) addTo(listed endpoints) {
 		if len(e.Addresses) == 0 {
 			continue
 		}
-		if ip, err := netip.ParseAddr(e.Addresses[0]); err == nil { // Kubernetes itself serves no host name
+		if ip, err := netip.ParseAddr(e.Addresses[0]); err == nil {
 			listed[ip] = listed[ip] || e.Conditions.Ready == nil || *e.Conditions.Ready
 		}
 	}
@@ -102,8 +123,11 @@ func (t Translator) listedVMs(r *Result, namespace string, vms []VM, listed endp
 		}
 	}
 	if len(unknown) > 0 && t.Cluster.VMsListed() {
-		r.Warnings.Add(diagnosis.NotServed, "endpoint %s is ignored: no %s of the namespace has that address in a Network",
-			slices.MinFunc(slices.Collect(maps.Keys(unknown)), netip.Addr.Compare), t.memberKinds())
+		first := slices.MinFunc(slices.Collect(maps.Keys(unknown)), netip.Addr.Compare).String()
+		if len(unknown) > 1 {
+			first += fmt.Sprintf(", like %d more,", len(unknown)-1)
+		}
+		r.Warnings.Add(diagnosis.NotServed, "endpoint %s is ignored: no %s of the namespace has that address in a Network", first, t.memberKinds())
 	}
 	return out
 }

@@ -89,7 +89,9 @@ func (c serviceClients) mayBeIn(peers model.AccessList) bool {
 	switch {
 	case peers.Group != "":
 		return !c.external && !c.hidden
-	case !peers.Prefix.IsValid(): // also with a selector, because no warning may tell what that selects
+	case !peers.Peer.IsZero(): // no warning may tell what it selects, but that is never a host outside
+		return !c.external
+	case !peers.Prefix.IsValid():
 		return true
 	case peers.Prefix.Bits() >= c.network.Bits() && c.network.Overlaps(peers.Prefix):
 		return !c.external && inRanges(c.network) && (!c.hidden || peers.Prefix.Contains(c.gateway))
@@ -102,7 +104,7 @@ func (c serviceClients) remedy() string {
 	case len(c.ranges) > 0:
 		return "add a rule with a cidr of loadBalancerSourceRanges"
 	case c.external:
-		return "add a rule with their cidr, or with no peer"
+		return "add a rule with their cidr, or one that names no source"
 	}
 	return "they appear as the gateway address " + c.gateway.String() + ", so allow that, or set the annotation kvnet.io/preserve-client-address"
 }
