@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/api"
 	"kvnet/northbound/diagnosis"
@@ -33,9 +34,10 @@ type problemMetrics struct {
 const (
 	// problemsTimeout stays within Prometheus's default timeout, although a server may not respond.
 	problemsTimeout = 3 * time.Second
-	// A result is kept for so many times as long as it took, within problemsMaxAge. That bounds the cost in a large site.
-	problemsRestFactor = 1000
-	problemsMaxAge     = 2 * time.Minute
+	// A result is kept for longer in a larger site, which bounds the cost. It does not depend on how long the check took, or a
+	// busy server would show an outage for minutes after its end.
+	problemsAgePerObject = 10 * time.Millisecond
+	problemsMaxAge       = 2 * time.Minute
 )
 
 // collect publishes the gauges. A scrape beside another one gets the last result.
@@ -57,8 +59,8 @@ func computeProblems(d diagnoser) *problemMetrics {
 	out := &problemMetrics{expires: time.Now()}
 	counts := map[string]float64{"node": 0} // the metric is never absent on a leader
 	findings := d.checkWith(ctx, func(s check.Sources) []api.Finding {
-		began := time.Now()
-		defer func() { out.expires = time.Now().Add(min(problemsRestFactor*time.Since(began), problemsMaxAge)) }()
+		objects := s.DB.Len(model.KindNode) + s.DB.Len(model.KindRouter) + s.DB.Len(model.KindPort)
+		out.expires = time.Now().Add(min(time.Duration(objects)*problemsAgePerObject, problemsMaxAge))
 		out.metrics = freeAddresses(s.DB)
 		return check.Infrastructure(s)
 	})
