@@ -122,13 +122,20 @@ func TestNamesWithEveryFieldOfFormat1Open(t *testing.T) {
 	withPod := agentapi.Names{Bridges: want.Bridges}
 	withPod.SetZone(app, &localdns.Zone{Domain: "internal", Namespace: "blue"})
 	withPod.SetRecord(app, "port/02:00:00:00:00:05", &localdns.Record{Label: "job", Namespace: "blue", Pod: true, Addresses: only("10.10.0.5")})
-	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, later, withPod)
+	withPeers := agentapi.Names{Bridges: want.Bridges}
+	withPeers.SetZone(app, &localdns.Zone{Domain: "internal", Peers: []localdns.Peer{{Zone: app, Namespace: "hub", Prefix: netip.MustParsePrefix("10.50.0.0/24")}}})
+	withPeers.Log = &connlog.Sources{
+		Ports: map[string]connlog.Port{"02:00:00:00:00:01": {NetworkID: "blue/app"}},
+		Lists: map[uint32]connlog.Decision{5: {Verdict: connlog.Deny, Policy: "apart", Selector: "namespaces with env=prod"}},
+	}
+	testsample.RequireAllFieldsExcept(t, []string{"Sections.Moves"}, later, withPod, withPeers)
 	if moving := (agentapi.Sections{Moves: &agentapi.Moves{}}); moving.Stored().Moves != nil {
 		t.Error("moves are stored, so they need a sample")
 	}
 
 	for dir, want := range map[statedir.Dir]agentapi.Names{
 		"../testdata/format-1-v0.6.0": {}, "../testdata/format-1-v0.7.0": want, "../testdata/format-1-v0.8.0": later, "../testdata/format-1-pods": withPod,
+		"../testdata/format-1-peers": withPeers,
 	} {
 		s := NewStream(envOf(t, dir), nil)
 		s.Load()

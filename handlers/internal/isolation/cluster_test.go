@@ -68,7 +68,7 @@ var (
 	prefix = netip.MustParsePrefix
 )
 
-func newCluster(t *testing.T, l layout) *cluster {
+func newCluster(t testing.TB, l layout) *cluster {
 	c := &cluster{handlertest.New(t), l, map[string]model.MAC{}}
 	c.Put(&model.Policy{SecurityGroups: model.SecurityGroupsOn, Guard: true, TunnelFamily: l.tunnels})
 	for i, name := range []string{"w1", "w2", "combined", "gw"} {
