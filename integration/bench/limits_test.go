@@ -38,6 +38,7 @@ func TestEveryListOfTheSceneHasACaseAtItsLimit(t *testing.T) {
 		for _, s := range model.Sizes(o) {
 			// REST can't write these, and no rule depends on them.
 			kubernetesOnly := slices.Contains([]string{"interfaceIds", "foreignInterfaces", "grantedAddresses"}, s.Field)
+			kubernetesOnly = kubernetesOnly || strings.HasSuffix(s.Unit, "of peer") // BenchmarkNewVMUnderASelector measures that
 			if !strings.HasPrefix(s.Unit, "bytes") && !kubernetesOnly &&
 				!slices.ContainsFunc(cases, func(c limitCase) bool { return c.kind == o.Kind() && c.field == s.Field && c.unit == s.Unit }) {
 				t.Fatalf("no case for the %s in %s of a %s", s.Unit, s.Field, o.Kind())

@@ -19,7 +19,7 @@ func (w *world) group() {
 	for range w.rnd.IntN(4) {
 		like := w.firewallRule()
 		r := like.In(pick(w, like.Families()...))
-		if !r.RemoteIPPrefix.IsValid() {
+		if !r.RemoteIPPrefix.IsValid() && r.Peer.IsZero() {
 			sometimes(w, &r.RemoteGroupID, new(pick(w, groupIDs...)))
 			sometimes(w, &r.Cluster, r.RemoteGroupID == nil && !like.IsEgress())
 		}
@@ -56,6 +56,7 @@ func (w *world) firewallRule() model.FirewallRule {
 		sometimes(w, &r.Except, []netip.Prefix{netip.PrefixFrom(p.Addr(), p.Bits()+2)})
 	} else {
 		sometimes(w, &r.EtherType, "IPv4", "IPv6")
+		sometimes(w, &r.Peer, model.PeerSelector{Namespaces: pick(w, model.AllNamespaces, model.SameNamespace, "env=prod"), VMs: pick(w, "", "app=web")})
 	}
 	return r
 }

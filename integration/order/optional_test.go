@@ -50,6 +50,8 @@ func (w *world) drawOptional(o model.Object) {
 		sometimes(w, &x.IP6, addr6(x.NetworkID, 10), addr6(x.NetworkID, 11))
 		x.SecurityGroups = pick(w, nil, groupIDs[:1], groupIDs[1:], groupIDs)
 		sometimes(w, &x.FirewallPolicies, policyNames[:1], policyNames[1:])
+		web := model.Labels{"app": "web"}
+		sometimes(w, &x.Labels, &model.PortLabels{Namespace: model.Labels{"env": pick(w, "dev", "prod")}, VM: pick(w, nil, model.Labels{}, web), Instance: pick(w, nil, web)})
 		sometimes(w, &x.IPGiven, true)
 		sometimes(w, &x.InterfaceIDs, []string{"pod/net1"})
 		sometimes(w, &x.Incarnation, 1, 2)
@@ -83,6 +85,7 @@ func (w *world) drawOptionalOfNetwork(n *model.Network) {
 	sometimes(w, &n.DNSDomain, "internal")
 	sometimes(w, &n.NoDefaultDNS, true)
 	sometimes(w, &n.ExternalIPv4, true)
+	sometimes(w, &n.Shared, true)
 	sometimes(w, &n.DHCPOptions, model.DHCPOptions{
 		HostName: true, DomainName: "red.test", SearchDomains: []string{"test"}, NTPServers: []netip.Addr{w.addr4(0)}, BootServer: w.addr4(0), BootFile: "boot",
 	})

@@ -24,6 +24,7 @@ func (w *world) drawPeerings(r *model.Router) {
 			continue
 		}
 		p := model.Peering{Router: peer, Key: "usual key"}
+		sometimes(w, &p.Discoverable, true)
 		if w.rnd.IntN(6) == 0 {
 			p.Key = "wrong key"
 		}
