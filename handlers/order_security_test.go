@@ -116,11 +116,12 @@ func drawFirewallPolicy(t *rapid.T, name string) *model.FirewallPolicy {
 			r.PortRangeMin = new(int32(21))
 			r.PortRangeMax = usually(t, "last port", nil, new(int32(25)))
 		}
-		if rapid.Bool().Draw(t, "selects by label") {
+		switch pick(t, "peers", []string{"labels", "prefix", "all"}) {
+		case "labels":
 			r.Peer, r.Except = drawPeerSelector(t), nil
-		} else if rapid.Bool().Draw(t, "has a prefix") {
+		case "prefix":
 			r.RemoteIPPrefix = netip.MustParsePrefix(pick(t, "prefix", prefixes))
-		} else {
+		default:
 			r.EtherType = usually(t, "ether type", "", "IPv4", "IPv6")
 		}
 		p.Rules = append(p.Rules, r)
