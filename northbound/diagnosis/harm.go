@@ -63,7 +63,7 @@ func newFindings(before, after state.Snapshot, o model.Object) lint.Findings {
 	}
 	had := Findings(before, o, lint.Advisory)
 	return slices.DeleteFunc(found, func(f lint.Finding) bool {
-		return slices.ContainsFunc(had, func(g lint.Finding) bool { return g.Check == f.Check && g.Field == f.Field })
+		return f.MayPass || slices.ContainsFunc(had, func(g lint.Finding) bool { return g.Check == f.Check && g.Field == f.Field })
 	})
 }
 

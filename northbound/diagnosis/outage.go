@@ -143,7 +143,7 @@ func failingMember(db state.Snapshot, lb *model.LoadBalancer) lint.Findings {
 	}
 	for _, ip := range lb.Members {
 		if p := db.HolderOfAddress(lb.NetworkID, ip); p != nil && LinkDown(db, p) {
-			return lint.Found("the link of member %s is down", ip).CausedBy(model.RefOf(p), "")
+			return lint.Found("the link of member %s is down", ip).CausedBy(model.RefOf(p), "").Passing() // a VM's link comes up after its plug
 		}
 	}
 	return nil

@@ -42,7 +42,8 @@ func Written(w Write) lint.Findings {
 			out = append(out, changedIPv6(w.After, old.Addressing6(), n)...)
 		}
 	}
-	return append(out, harmed(w.Before, w.After, dependents(w), out)...)
+	out = append(out, harmed(w.Before, w.After, dependents(w), out)...)
+	return slices.DeleteFunc(out, func(f lint.Finding) bool { return f.MayPass })
 }
 
 // reservedFromVMs lists the VMs for whose addresses kvnet responds because of an object.

@@ -19,6 +19,8 @@ type Finding struct {
 	// Cause and CauseField say what to correct, if rules may wait for the same thing. Without a field, Cause is missing or unreachable.
 	Cause      model.Ref
 	CauseField string
+	// MayPass says that a correct setup has the finding for a moment, so that no write is warned of it.
+	MayPass bool
 }
 
 // Problem converts a finding of a check.
@@ -89,6 +91,9 @@ func (l Findings) CausedBy(cause model.Ref, field string) Findings {
 		f.CauseField = field
 	})
 }
+
+// Passing returns the findings with MayPass.
+func (l Findings) Passing() Findings { return l.with(func(f *Finding) { f.MayPass = true }) }
 
 // Renamed returns the findings with the paths of another API.
 func (l Findings) Renamed(rename func(path string) string) Findings {
