@@ -143,6 +143,7 @@ func (p *peerTeam) openTCP(family model.Family) []peerSocket {
 		client, err = net.DialTimeout("tcp", listener.Addr().String(), limit)
 		return err
 	}))
+	requireNil(p.t, listener.(*net.TCPListener).SetDeadline(time.Now().Add(limit)))
 	accepted, err := listener.Accept()
 	requireNil(p.t, err)
 	p.t.Cleanup(func() { _, _ = client.Close(), accepted.Close() })
