@@ -154,32 +154,6 @@ func TestARollbackOfTheDefinitionsOpensNoRuleWithAPeer(t *testing.T) {
 	}
 }
 
-func TestTheDefinitionsRefuseAPeerThatMeansEverybodyByMistake(t *testing.T) {
-	onEachKubernetes(t, func(t *testing.T) {
-		w := newWorldWith(t, server.Config{}, true)
-		const create = "kubectl create --dry-run=server -f -"
-		for _, kind := range []string{"SecurityGroup", "FirewallPolicy"} {
-			for peer, fault := range map[string]string{
-				"{namespaceSelector: {}}":                         "",
-				"{}":                                              "namespaceSelector",
-				"{namespaceSelector: }":                           "peer",
-				"{namespaceSelector: {}, vmSelector: }":           "peer",
-				"{namespaceSelector: {matchLabels: }}":            "peer",
-				"{namespaceSelector: {}, podSelector: {}}":        "peer",
-				"{namespaceSelector: {env: prod}}":                "peer",
-				"{namespaceSelector: {}}, cidr: 10.0.0.0/8":       "excludes cidr",
-				"{namespaceSelector: {matchLabels: {env: null}}}": "peer",
-			} {
-				spec := map[string]string{"SecurityGroup": "vmSelector: {}", "FirewallPolicy": "priority: 1, action: Deny, namespaceSelector: {}"}[kind]
-				w.refuses(create, namespacedManifest(kind, "default", "x", spec+", ingress: [{peer: "+peer+"}]"), fault)
-			}
-		}
-		const entry = "networks: [], peerings: [{router: edge, key: 4f9c27d1, cidrs: [10.50.0.0/16]%s}]"
-		w.refuses(create, aRouter.manifest("edge", fmt.Sprintf(entry, "")), "cannot peer with itself")
-		w.refuses(create, aRouter.manifest("edge", fmt.Sprintf(entry, ", namespace: hub")), "")
-	})
-}
-
 // checkDevelopment gives development the prefix of the first VM, which is in production and has a floating IP.
 func (r *taskRun) checkDevelopment(ctx context.Context, t *testing.T) {
 	address := netip.MustParseAddr(r.must(t, ctx, "kubectl get kfip vm1 -o 'jsonpath={.status.externalAddress}'"))

@@ -106,8 +106,9 @@ var (
 	aPolicy     = specForm{"FirewallPolicy", "priority: 1, action: Deny, namespaceSelector: {}, "}
 )
 
+// manifest puts the object's name in place of SELF.
 func (f specForm) manifest(name, fields string) string {
-	return teamManifest(f.kind, name, "{"+f.required+fields+"}") + "\n---\n"
+	return teamManifest(f.kind, name, "{"+f.required+strings.ReplaceAll(fields, "SELF", name)+"}") + "\n---\n"
 }
 
 // largestRules must stay within the cost of CEL that an API server allows at run time.
@@ -188,6 +189,8 @@ var verdicts = []struct {
 	{aRouter, peerings(65, "key: 4f9c27d1, cidrs: [10.50.0.0/16]"), "at most 64"},
 	{aRouter, peerings(64, "key: 4f9c27d1, cidrs: ["+strings.Repeat("'fd00::/8',", 5)+"]"), "256 cidrs in all"},
 	{aRouter, peerings(64, "key: 4f9c27d1, cidrs: ["+strings.Repeat("'fd00::/8',", 4)+"]"), ""},
+	{aRouter, "networks: [a], peerings: [{router: SELF, key: 4f9c27d1, cidrs: [10.50.0.0/16]}]", "cannot peer with itself"},
+	{aRouter, "networks: [a], peerings: [{router: SELF, namespace: hub, key: 4f9c27d1, cidrs: [10.50.0.0/16]}]", ""},
 	{aFloatingIP, "address: 10.0.0.1", "set either vm"},
 	{aGroup, "ingress: [{port: 80}]", "port needs the protocol"},
 	{aGroup, "ingress: [{port: 80, protocol: null}]", "port needs the protocol"},
@@ -200,6 +203,16 @@ var verdicts = []struct {
 	{aGroup, "egress: [{cidr: 'fd00::1/8'}]", "without host bits"},
 	{aGroup, "ingress: [" + strings.Repeat("{},", 65) + "]", "at most 64"},
 	{aGroup, "ingress: [{cidr: '::/0', protocol: TCP, port: 80, endPort: 80}, {cluster: true}]", ""},
+	{aGroup, "ingress: [{peer: {namespaceSelector: {}}}]", ""},
+	{aGroup, "ingress: [{peer: {}}]", "namespaceSelector"},
+	{aGroup, "ingress: [{peer: {namespaceSelector: {}, vmSelector: }}]", "the keys are namespaceSelector, vmSelector"},
+	{aGroup, "ingress: [{peer: {namespaceSelector: {matchLabels: {env: null}}}}]", "has a label without a value"},
+	{aGroup, "ingress: [{peer: {namespaceSelector: {env: prod}}}]", "the keys are"},
+	{aGroup, "ingress: [{peer: {namespaceSelector: {}}, cidr: 10.0.0.0/8}]", "excludes cidr, network, securityGroup and cluster"},
+	{aPolicy, "egress: [{peer: {sameNamespace: true}}]", ""},
+	{aPolicy, "egress: [{peer: {}}]", "set either namespaceSelector"},
+	{aPolicy, "egress: [{peer: {namespaceSelector: {}, podSelector: {}}}]", "the keys are namespaceSelector, sameNamespace"},
+	{aPolicy, "egress: [{peer: {namespaceSelector: {}}, except: [10.0.0.0/8]}]", "excludes cidr, cidrs and except"},
 	{aPolicy, "log: All", "set ingress or egress"},
 	{aPolicy, "egress: []", "would match nothing"},
 	{aPolicy, "egress: [{}], vmSelector: null", "vmSelector has no value"},
