@@ -185,6 +185,10 @@ func TestAServiceWithoutASelectorTakesTheEndpointsOfItsNamespace(t *testing.T) {
 	l.delete(source.EndpointSlices, "blue/a")
 	wantEqual(t, "without the first slice", members(), fmt.Sprintf("[%s] 30081", second))
 
+	l.apply("blue", instanceYAML("web-2", "app", "02:00:00:00:01:02", false, webLabel))
+	wantEqual(t, "with a listed VM that is not ready", members(), "[] 30081")
+	l.apply("blue", instanceYAML("web-2", "app", "02:00:00:00:01:02", true, webLabel))
+
 	for _, mistake := range []string{"name: htp", "name: http, protocol: UDP"} {
 		l.apply("blue", strings.Replace(sliceYAML("b", "30081", endpoint(second, "")), "name: http", mistake, 1))
 		wantEqual(t, "with "+mistake, members(), "[] 8080")

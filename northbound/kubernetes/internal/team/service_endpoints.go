@@ -115,8 +115,11 @@ func (t Translator) listedVMs(r *Result, namespace string, vms []VM, listed endp
 			ready4, has4 := listed[p.IP]
 			ready6, has6 := listed[ip6]
 			if has4 || has6 {
-				vm.Ready, vm.GraceUntil = ready4 || ready6, time.Time{}
-				out = append(out, candidate{vm, []*model.Port{p}})
+				c := candidate{vm, []*model.Port{p}} // a slice may still list a VM that has stopped
+				if !ready4 && !ready6 {
+					c.vm.Ready, c.vm.GraceUntil = false, time.Time{}
+				}
+				out = append(out, c)
 				delete(unknown, p.IP)
 				delete(unknown, ip6)
 			}
