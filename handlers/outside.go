@@ -62,7 +62,7 @@ func (s Site) FloatingMAC(db state.View, f *model.FloatingIP, p *model.Port) mod
 
 // FirstFloatingIP returns the floating IP of the same router and fixed address that comes
 // before f, if it is another address; nil: there is none. Answers don't tell which of the two
-// a client has asked (row L-23 of docs/develop/deviations.md).
+// a client has asked (row L-23 of docs/develop/onos-differences.md).
 func FirstFloatingIP(db state.View, f *model.FloatingIP) *model.FloatingIP {
 	first := f
 	for _, id := range byaddress.FloatingIPs(db, f.RouterName, f.FixedIP) {

@@ -4,9 +4,9 @@
 //   - netns and ovs make namespaces and switches, lab joins them to a data centre
 //     in miniature, relay records the OpenFlow between switches and server,
 //     server runs the binary and speaks its REST, probe sends and captures
-//     packets. freeport chooses addresses on loopback that stay free.
+//     packets.
 //   - internal/testbed builds a lab with its servers for all suites and benchmarks,
-//     and harness ties that to a Go test.
+//     and harness ties that to a Go test. New labs build on internal/testsite.
 //   - golden replays recorded lives of ONOS's data plane and compares the rules.
 //   - packets sends packets through the lab.
 //   - cluster runs several servers on machines of their own, on a network that can

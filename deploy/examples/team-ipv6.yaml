@@ -1,4 +1,4 @@
-# A team's dual-stack network, with a Service that clients outside reach over both families (docs/reference/ipv6.md).
+# A team's dual-stack network, with a Service that clients outside reach over both families (docs/tasks/ipv6.md).
 # First add to provider-network.yaml:
 #   cidr6: 2001:db8::/64                  # the upstream router is its first address
 #   routedPrefixes: [2001:db8:100::/48]   # what the teams' networks get

@@ -160,7 +160,7 @@ func flowMember(n int, ip string, group uint32) string {
 
 const fromRouter = "actions=set_field:" + routerMAC + "->eth_src,load:0xffff->NXM_OF_IN_PORT[],"
 
-// wayIn is L-1, a rule of kvnet's own (row L-1 of docs/develop/deviations.md).
+// wayIn is L-1, a rule of kvnet's own (row L-1 of docs/develop/onos-differences.md).
 func wayIn(n int, vip string) string {
 	return fmt.Sprintf("\na%d table=31,priority=41500,ip,vlan_tci=0x0000/0x1fff,dl_dst=%s,nw_dst=%s,%sct(table=26,zone=16385,nat)", n, routerMAC, vip, fromRouter)
 }

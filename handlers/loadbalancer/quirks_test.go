@@ -16,7 +16,7 @@ import (
 	"kvnet/southbound/openflow"
 )
 
-// Each test shows what kvnet does about a row of docs/develop/deviations.md.
+// Each test shows what kvnet does about a row of docs/develop/onos-differences.md.
 
 const (
 	vip    = "10.10.0.200"

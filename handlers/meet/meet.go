@@ -26,7 +26,7 @@ func (p Pair) turned() Pair {
 }
 
 // asInTheOriginal are the kinds that may meet, because they do in the original and its
-// priorities are kept (row L-22 of docs/develop/deviations.md), and what happens then.
+// priorities are kept (row L-22 of docs/develop/onos-differences.md), and what happens then.
 var asInTheOriginal = map[[2]string]string{
 	{"L-2", "L-2"}:       "the answer for a VIP at a port and the one for an equal VIP everywhere",
 	{"Snat-U", "Snat-D"}: "a VM sends to a SNAT address of its gateway, where nothing answers either way",

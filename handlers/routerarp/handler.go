@@ -20,7 +20,7 @@ func New() desired.Handler {
 }
 
 // router computes the rules of one router. They stay when the MAC is known, so that a
-// changed MAC is noticed (row A-4 of docs/develop/deviations.md). Only as long as it is unknown,
+// changed MAC is noticed (row A-4 of docs/develop/onos-differences.md). Only as long as it is unknown,
 // the peer's questions come as well: whoever asks is there (row A-b).
 func router(db state.View, r *model.Router, out *rule.Output) {
 	site := handlers.SiteOf(db, r.Name)

@@ -10,7 +10,7 @@ import (
 
 // judge looks at an ARP packet. Only an answer that was asked for counts, so that
 // nobody takes the upstream router's place by speaking unasked (row A-2 of
-// docs/develop/deviations.md); what is said unasked makes the prober ask (row A-4).
+// docs/develop/onos-differences.md); what is said unasked makes the prober ask (row A-4).
 func (w *work) judge(pk packetIn) {
 	if pk.arp.Op == packet.ARPReply && pk.arp.TargetIP.IsUnspecified() {
 		w.probeReply(pk)

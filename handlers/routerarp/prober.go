@@ -62,7 +62,7 @@ type ProberConfig struct {
 
 // Prober asks upstream routers for their MACs, and reports to the DB which gateways reach them. It works for the leader only, while
 // Run runs: nothing of it outlives the leadership (row A-1 of
-// docs/develop/deviations.md).
+// docs/develop/onos-differences.md).
 type Prober struct {
 	config  ProberConfig
 	queue   chan packetIn

@@ -10,7 +10,7 @@ import (
 	"kvnet/model"
 )
 
-// Each test shows what kvnet does about a row of docs/develop/deviations.md.
+// Each test shows what kvnet does about a row of docs/develop/onos-differences.md.
 
 func TestS1AllRulesAreOnTheDecidedGateway(t *testing.T) {
 	l := newLab(t)

@@ -79,7 +79,7 @@ func (w *World) Configure(ctx context.Context, m *Member) error {
 }
 
 // talker is the VM that speaks to the outside. Balancers have pings of their members leave
-// with the VIP, and the answers go to any member (row L-11 of docs/develop/deviations.md): which one
+// with the VIP, and the answers go to any member (row L-11 of docs/develop/onos-differences.md): which one
 // is a matter of the hash, and so of the datapath.
 func talker() VM {
 	if ovs.InKernel() {

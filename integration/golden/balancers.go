@@ -13,7 +13,7 @@ import (
 )
 
 // ONOS translates the packets of balancers by rules, and kvnet by conntrack (rows L-11 and L-20 of
-// docs/develop/deviations.md). So their rules have nothing in common but what they are for, and that is
+// docs/develop/onos-differences.md). So their rules have nothing in common but what they are for, and that is
 // compared: which members a VIP leads to, who may answer, and by which floating IP.
 
 var (

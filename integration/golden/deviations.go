@@ -12,10 +12,10 @@ import (
 )
 
 // deviation is something that kvnet does otherwise than ONOS on purpose, in some
-// steps of some scenarios. Each has a row in docs/develop/deviations.md. One of Gone, Come,
+// steps of some scenarios. Each has a row in docs/develop/onos-differences.md. One of Gone, Come,
 // Edit and Over says what it is.
 type deviation struct {
-	Quirk     string // row of docs/develop/deviations.md
+	Quirk     string // row of docs/develop/onos-differences.md
 	Scenarios string // regular expression for the folder's name
 	From, To  int    // steps
 	// Gone matches rules ("of:… table=…") that ONOS holds in these steps and

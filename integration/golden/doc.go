@@ -3,5 +3,5 @@
 //
 // A scenario is a folder with input.json, the steps, and expected-flows.txt, what the switches held
 // after each step under ONOS. Each intended difference is declared in deviations.go or rewrite.go,
-// and has a row in docs/develop/deviations.md.
+// and has a row in docs/develop/onos-differences.md.
 package golden

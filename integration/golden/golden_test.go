@@ -85,7 +85,7 @@ func TestDeviationsAreAboutSomething(t *testing.T) {
 }
 
 func TestEveryDeviationHasARowInTheDocumentation(t *testing.T) {
-	page, err := os.ReadFile("../../docs/develop/deviations.md")
+	page, err := os.ReadFile("../../docs/develop/onos-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestEveryDeviationHasARowInTheDocumentation(t *testing.T) {
 	}
 	for quirk := range quirks {
 		if !regexp.MustCompile(`(?m)^\| ([^|]*, )?` + quirk + `(,| \|)`).Match(page) {
-			t.Errorf("docs/develop/deviations.md has no row %s", quirk)
+			t.Errorf("docs/develop/onos-differences.md has no row %s", quirk)
 		}
 	}
 }

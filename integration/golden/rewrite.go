@@ -14,7 +14,7 @@ import (
 
 // rewrite changes what ONOS held into what kvnet holds where they differ in the
 // shape of rules everywhere, so that all else is still compared. Each change has a
-// row in docs/develop/deviations.md.
+// row in docs/develop/onos-differences.md.
 func (w *wanted) rewrite(want State) (State, error) {
 	want, err := w.internalDrops(want)
 	if err != nil {

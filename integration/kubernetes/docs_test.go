@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/manual"
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 )
@@ -49,7 +50,7 @@ func TestTheSnippetsOfTheTeamsPageWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range codeBlock.FindAllStringSubmatch(string(page), -1) {
+	for _, block := range codeBlock.FindAllStringSubmatch(string(page)+manual.Task(t, "second-interface#vms-on-the-pod-network-too"), -1) {
 		switch language, text := block[1], block[2]; language {
 		case "yaml":
 			if _, err := k.Feed(ctx, text, "kubectl -n blue apply --validate=strict -f -"); err != nil {

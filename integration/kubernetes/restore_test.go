@@ -256,7 +256,7 @@ func (w *restoreWorld) prune() {
 	w.kubectlWith("create", w.shuffled(w.networks)...)
 }
 
-// restoreElsewhere makes the writes of the two restores in docs/tasks/backup.md#with-velero.
+// restoreElsewhere makes the writes of the two restores in docs/tasks/velero.md.
 func (w *restoreWorld) restoreElsewhere() {
 	providers := w.encode(w.backup("kpnet"))
 	all := w.encode(w.backup("-A " + savedKinds))

@@ -48,7 +48,7 @@ var tasksInTheLab = [][]string{
 	{"fixed-address#import-a-vm"},
 	{"windows"},
 	{"gitops"},
-	{"second-interface"},
+	{"second-interface#add-a-network"},
 	{"peering"},
 	{"lan", "pods"},
 	{"lan", "ssh", "bgp"},
@@ -62,13 +62,17 @@ var otherTasks = []string{
 	// Package kubelets follows these.
 	"add-team", "backup#with-the-chart", "backup#without-a-backup", "capture", "diagnose#read-the-logs", "dns", "ipv6-nodes",
 	"security-groups#audit-a-group", "service#with-an-ordinary-service", "upgrading",
+	// TestTheSnippetsOfTheTeamsPageWork follows this.
+	"second-interface#vms-on-the-pod-network-too",
+	// cmd/kvnet applies this.
+	"firewall#in-a-file",
 	// integration/agent follows these.
 	"keep-log", "vlan#a-trunk",
 	// Package kubelets, integration/install and integration/packets run some commands of these.
 	"kubernetes", "encrypt", "install", "moving-from-onos",
 	// No test executes these. Package kubelets has its own copy of the move to the chart, internal/test/doctest compares
 	// the alerts, and restore_test.go makes Velero's writes.
-	"without-helm", "alerts", "backup#with-velero",
+	"without-helm", "alerts", "velero",
 }
 
 func TestEveryExampleOfTheTasksIsAssignedToATest(t *testing.T) {
@@ -139,7 +143,7 @@ func TestTheTasksOfTheManualWork(t *testing.T) {
 func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 	var err error
 	switch page {
-	case "second-interface":
+	case "second-interface#add-a-network":
 		for _, node := range r.Workers {
 			fabric, port := r.SegmentPort(node, lab.SegmentTunnels)
 			err = errors.Join(err, fabric.IP(ctx, "link", "set", port, "mtu", "9000"), r.Node(node).NS.IP(ctx, "link", "set", "eth0", "mtu", "9000"))

@@ -9,7 +9,7 @@ import (
 
 // expectOrder checks that no two rules of one table and priority may match the same
 // packet and do different things with it, but for those of which the original leaves
-// the order open too (row L-22 of docs/develop/deviations.md).
+// the order open too (row L-22 of docs/develop/onos-differences.md).
 func (w *world) expectOrder(seed uint64) {
 	w.t.Helper()
 	unknown, _ := meet.Find(w.db.Snapshot().View, all.Handlers()...)

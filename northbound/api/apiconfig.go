@@ -51,7 +51,7 @@ func (a *APIConfig) Check(f *model.Faults) {
 }
 
 // checkCredentials wants what HTTPS needs: a client certificate with everything
-// about it, or a token in place of one (row C9 of docs/develop/deviations.md; ONOS wants
+// about it, or a token in place of one (row C9 of docs/develop/onos-differences.md; ONOS wants
 // the certificate in any case).
 func (a *APIConfig) checkCredentials(f *model.Faults) {
 	if model.APIScheme(*a.Scheme) != model.SchemeHTTPS {

@@ -20,7 +20,7 @@ import (
 
 // podNetworkAdvice names no other object, so that a VM gets one event however many forward to it.
 var podNetworkAdvice = `the VM is on the pod network too, so its guest may send the responses of a floating IP or Service through that ` +
-	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/reference/teams.md, ` +
+	`interface, and their connections time out. Configure its routes as in "VMs on the pod network too" of kvnet's docs/tasks/second-interface.md, ` +
 	`and then give the VM's template the annotation ` + warning.IgnoreAnnotation + `: ` + diagnosis.AsymmetricRouting.Name
 
 // getsNoAddress reports whether an interface, which may be nil, stays without one from the plugin.

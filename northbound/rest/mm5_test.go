@@ -11,7 +11,7 @@ import (
 
 // TestWritesByMm5AreOnlyAcknowledged: all fifteen answer 200 and {}, say in a
 // Warning and in the log that nothing was changed, and change nothing (row E16 of
-// docs/develop/deviations.md).
+// docs/develop/onos-differences.md).
 func TestWritesByMm5AreOnlyAcknowledged(t *testing.T) {
 	t.Parallel()
 	var log syncBuffer

@@ -11,7 +11,7 @@ import (
 )
 
 // OnGateway writes a responder for each uplink of a FLAT or VLAN network, and tells the machines and switches there that the
-// router's MAC is at its gateway (row S-18 of docs/develop/deviations.md). The MAC is the same on every gateway, so without
+// router's MAC is at its gateway (row S-18 of docs/develop/onos-differences.md). The MAC is the same on every gateway, so without
 // that they would keep sending to the former one.
 func OnGateway(set *rule.Set, site handlers.Site, n *model.Network, tag uint16, r handlers.ARPResponder) {
 	announcement := &flow.Announcement{

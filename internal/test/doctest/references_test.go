@@ -123,8 +123,8 @@ func TestReferencesInCodeResolve(t *testing.T) {
 	var (
 		page       = regexp.MustCompile(`docs/[\w/-]+\.md(#[\w-]+)?`)
 		section    = regexp.MustCompile(`"([A-Z][^"\n]+)" (?:in|of) (?:kvnet's )?(docs/[\w/-]+\.md)`)
-		row        = regexp.MustCompile(`\brows? ([A-Z]-\w+) of docs/develop/deviations`)
-		deviations = prose(t, "docs/develop/deviations.md")
+		row        = regexp.MustCompile(`\brows? ([A-Z]-\w+) of docs/develop/onos-differences`)
+		deviations = prose(t, "docs/develop/onos-differences.md")
 	)
 	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -148,7 +148,7 @@ func TestReferencesInCodeResolve(t *testing.T) {
 		}
 		for _, m := range row.FindAllStringSubmatch(text, -1) {
 			if !regexp.MustCompile(`(?m)^\| ([^|]*, )?` + m[1] + `(,| \|)`).MatchString(deviations) {
-				t.Errorf("%s: docs/develop/deviations.md has no row %s", name, m[1])
+				t.Errorf("%s: docs/develop/onos-differences.md has no row %s", name, m[1])
 			}
 		}
 		return nil
