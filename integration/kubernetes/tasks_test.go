@@ -305,15 +305,28 @@ func (r *taskRun) bootNewVMs(ctx context.Context, t *testing.T) {
 
 // bootServer starts a VM whose guest listens on the ports that the pages use.
 func bootServer(ctx context.Context, t *testing.T, v *kubevirt.VM) {
-	ip := boot(ctx, t, v, "w1")
+	finish(ctx, t, v.Start("w1"))
+	serve(ctx, t, v)
+}
+
+// serve boots the guest of a running VM.
+func serve(ctx context.Context, t *testing.T, v *kubevirt.VM) {
+	lease, err := v.Boot(ctx)
+	requireNil(t, err)
+	ip := netip.MustParseAddr(lease["ip"])
 	harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 22))
 	harness.ServeTCP(t, v.NS(), netip.AddrPortFrom(ip, 8080))
+}
+
+// output runs a command. If that fails, the error has what it printed.
+func (r *taskRun) output(ctx context.Context, command string) (string, error) {
+	return r.Sh(ctx, r.prelude+"out=$("+command+`) && echo "$out" || { echo "$out" >&2; false; }`)
 }
 
 func (r *taskRun) expect(ctx context.Context, t *testing.T, command, shown string) {
 	// kvnet deletes nothing in the first minute of a CRD, and the first cleanup must outlast that.
 	harness.Eventually(t, 3*time.Minute, command, func() error {
-		out, err := r.Sh(ctx, r.prelude+"out=$("+command+`) && echo "$out" || { echo "$out" >&2; false; }`)
+		out, err := r.output(ctx, command)
 		if err != nil {
 			t.Log(strings.TrimPrefix(err.Error(), r.prelude))
 			return err
@@ -335,7 +348,7 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 			r.expect(ctx, t, "kubectl get kport | grep ^"+name, "… "+state+" …")
 		}
 		harness.Eventually(t, 3*time.Minute, "kvnet check", func() error {
-			out, err := r.Sh(ctx, r.prelude+"kvnet check")
+			out, err := r.output(ctx, "kvnet check")
 			// This lab has no agents, and so no node egress, which the README's Router names until a page changes it.
 			expected := strings.Count(out, "ProviderNetwork node-egress: it does not exist")
 			if ovs.VirtualClock() { // on the kernel datapath, agents would also copy connections
@@ -364,7 +377,10 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 	for _, start := range starts {
 		finish(ctx, t, start)
 	}
-	check("Running") // the guests have not asked for leases yet
+	if strings.Contains(r.typed, "kvnet.io/lb") { // a Service is not ready without a healthy member
+		serve(ctx, t, r.vms["vm1"])
+	}
+	check("Running") // the other guests have not asked for leases yet
 	// kube-apiserver's own allocator sometimes reports ClusterIPNotAllocated for a new Service, and repairs it.
 	const warnings = "type=Warning,reason!=ClusterIPNotAllocated"
 	if events := r.must(t, ctx, "kubectl get events -A --no-headers --field-selector "+warnings+" 2>/dev/null"); events != "" {
