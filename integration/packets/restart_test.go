@@ -192,14 +192,15 @@ func (w *world) waitMaster(t testing.TB) {
 		if err := w.Read(w.ctx, "/kvnet/v1/switches", &answer); err != nil {
 			return err
 		}
-		master := 0
+		roles := map[string]string{}
 		for _, s := range answer.Switches {
-			if s.Role == "MASTER" {
-				master++
-			}
+			roles[s.ID] = s.Role
 		}
-		if master != len(w.Controlled) {
-			return fmt.Errorf("of %d: %+v", master, answer.Switches)
+		// The bridges of tunnel networks are not among these, and connect at a time of their own.
+		for _, b := range w.Controlled {
+			if roles[b.DPID.String()] != "MASTER" {
+				return fmt.Errorf("not of %s: %+v", b.Name(), answer.Switches)
+			}
 		}
 		return nil
 	})
