@@ -36,6 +36,7 @@ lab-deps:
 
 deps:
 	@.ci/deps $(LAB) conntrack dhclient dig frr git iptables-nft jq keepalived mount openssl time wg
+	@integration/guest/frr bin/frr
 
 ##@ Build
 

@@ -24,6 +24,19 @@ func isLearned(r netlink.Route) bool {
 	return r.Protocol == unix.RTPROT_BGP || r.Protocol == unix.RTPROT_BIRD
 }
 
+// nexthopOf is invalid unless a route has exactly one. FRR repeats that of IPv6 for each server.
+func nexthopOf(r netlink.Route) netip.Addr {
+	gateway := r.Gw
+	for _, path := range r.MultiPath {
+		if gateway != nil && !gateway.Equal(path.Gw) {
+			return netip.Addr{}
+		}
+		gateway = path.Gw
+	}
+	nexthop, _ := netip.AddrFromSlice(gateway)
+	return nexthop.Unmap()
+}
+
 // learnedRoutes reads what the daemons have put into the upstream router's kernel.
 func (s *site) learnedRoutes() (routes, error) {
 	learned := routes{}
@@ -31,8 +44,7 @@ func (s *site) learnedRoutes() (routes, error) {
 		list, err := netlink.RouteList(nil, netlink.FAMILY_ALL)
 		for _, r := range list {
 			if isLearned(r) {
-				nexthop, _ := netip.AddrFromSlice(r.Gw) // a route without one equals none that a test wants
-				learned[netip.MustParsePrefix(r.Dst.String())] = nexthop.Unmap()
+				learned[netip.MustParsePrefix(r.Dst.String())] = nexthopOf(r)
 			}
 		}
 		return err

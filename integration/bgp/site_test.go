@@ -103,6 +103,11 @@ func (s *site) connectUpstream() {
 	s.NoError(lab.Veth(s.Ctx, neighbour, "management", fabric, port))
 	s.NoError(fabric.IP(s.Ctx, "link", "set", port, "master", lab.SegmentManagement))
 	s.NoError(neighbour.IP(s.Ctx, "addr", "add", peerAddress+"/24", "dev", "management"))
+	toServers := "management"
+	if s.hops > 1 {
+		toServers = "far"
+	}
+	s.NoError(s.upstream.IP(s.Ctx, "addr", "add", "fe80::1/64", "dev", toServers, "nodad")) // or FRR refuses a session for IPv6
 }
 
 func (s *site) serverAddresses() (out []string) {

@@ -24,6 +24,8 @@ func (r *taskRun) startLANRouter(ctx context.Context, t *testing.T, config strin
 		lab.Veth(ctx, ns, "lan", fabric, port),
 		fabric.IP(ctx, "link", "set", port, "master", lab.SegmentExternal),
 		ns.IP(ctx, "address", "add", "203.0.113.11/24", "dev", "lan"),
+		r.Host(lab.External).Command(ctx, "sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=0").Run(),
+		r.Host(lab.External).IP(ctx, "address", "replace", "fe80::1/64", "dev", "eth0", "nodad"), // or FRR refuses a session for IPv6
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,23 +16,26 @@ import (
 	"kvnet/internal/test/testenv"
 )
 
-const (
-	zebra = "/usr/lib/frr/zebra"
-	bgpd  = "/usr/lib/frr/bgpd"
-)
+// zebraLine gives the default VRF a VNI. All other lines of a configuration are bgpd's.
+var zebraLine = regexp.MustCompile(`(?m)^vni .*\n`)
 
-// StartFRR runs zebra, and bgpd with a configuration. restart kills bgpd and starts it again.
+// StartFRR runs FRR with a configuration. restart kills bgpd and starts it again.
 func StartFRR(t testing.TB, ns *netns.NS, config string) (restart func()) {
 	t.Helper()
-	testenv.NeedPrograms(t, "mount", zebra, bgpd)
-	h := newHost(t, ns, map[string]string{"zebra.conf": "", "bgpd.conf": config})
-	// Without the last option, zebra updates an IPv6 route by deleting and adding it.
-	h.start(zebra, "--config_file=/run/zebra.conf", "--vty_port=0", "--log=stdout", "--v6-rr-semantics")
-	testenv.Eventually(t, "zebra listens", func() error { // bgpd would retry only after seconds
-		_, err := os.Stat(filepath.Join(h.dir, "frr/zserv.api"))
-		return err
-	})
-	command := []string{bgpd, "--config_file=/run/bgpd.conf", "--vty_port=0", "--log=stdout"}
+	dir, err := filepath.Abs("../../bin/frr") // of make deps
+	if err != nil {
+		t.Fatal(err)
+	}
+	daemon := func(name string, args ...string) []string {
+		testenv.NeedPrograms(t, "mount", filepath.Join(dir, name))
+		return append([]string{filepath.Join(dir, name), "--vty_port=0", "--log=stdout"}, args...)
+	}
+	h := newHost(t, ns, map[string]string{"mgmtd.conf": zebraLine.FindString(config), "bgpd.conf": zebraLine.ReplaceAllString(config, "")})
+	h.start(daemon("mgmtd")...)
+	h.waitForSocket("frr/mgmtd_be.sock")
+	h.start(daemon("zebra", "--v6-rr-semantics")...) // or it updates an IPv6 route by deleting and adding it
+	h.waitForSocket("frr/zserv.api")
+	command := daemon("bgpd")
 	kill := h.start(command...)
 	return func() {
 		kill()
@@ -70,12 +74,22 @@ func newHost(t testing.TB, ns *netns.NS, files map[string]string) host {
 	return h
 }
 
+// waitForSocket spares the next daemon the seconds after which it would retry.
+func (h host) waitForSocket(name string) {
+	h.t.Helper()
+	testenv.Eventually(h.t, name+" exists", func() error {
+		_, err := os.Stat(filepath.Join(h.dir, name))
+		return err
+	})
+}
+
 // confine stays the first process of its namespace, because FRR changes its user, and so would outlive a test that dies.
 const confine = `
 mount -n --bind "$1" /run
 mkdir -p /run/frr
 chmod a+rwX /run /run/frr /run/*.conf
 for dir in /var/tmp /var/lib; do mount -n -t tmpfs tmpfs $dir; done
+[ ! -d /etc/frr ] || mount -n --bind /run /etc/frr
 shift
 "$@" &
 wait $!`
