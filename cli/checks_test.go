@@ -131,7 +131,9 @@ func (l exampleLab) observe(check string) {
 		l.db.CopyFailureObserved(model.CopyFailure{MAC: port.MAC, PortCreated: port.Created, Target: "w1", Cause: "no agent of node w2 sent them"})
 	case "ClusterIngressInactive":
 		l.decide(&model.PortStatus{MAC: port.MAC, Life: port.Created, NetworkID: port.NetworkID, Interface: "tap0"})
-	case diagnosis.MTUExceedsUnderlay:
+	case "RivalOutside":
+		l.decide(&model.EVPNRoute{To: model.EVPNDestination{VNI: 10100, MAC: port.MAC}, Local: true, Rival: netip.MustParseAddr("10.2.0.1")})
+	case diagnosis.MTUExceedsUnderlay, "SmallFabricMTU":
 		host(model.Host{Agent: model.AgentReport{DataInterface: "eth0", MTUs: []model.InterfaceMTU{{Name: "eth0", MTU: 1500}}}})
 	case diagnosis.NoWayOut:
 		l.decide(onW1)
@@ -193,7 +195,7 @@ func TestEachExampleGetsItsFindingFromAFileAndFromREST(t *testing.T) {
 // refusedExamples are those whose last write is refused. Their checks serve stored objects, and some of them a POST.
 var refusedExamples = []string{
 	"AddressInUse", "ClientAddressHidden", "DisplacesOther", "ExternalAddressInUse", "SegmentInUse", "SeveralFloatingIPs", "SeveralRouters", "SharedPortInUse",
-	"VIPPortInUse",
+	"VIPPortInUse", "VNIInUse",
 	"IneffectiveRule", "InvalidDatapathID", "MisplacedIPv6", "MulticastMAC", "UnsupportedProtocol",
 }
 
@@ -254,8 +256,12 @@ func tryExample(t *testing.T, check *lint.Check) lint.Finding {
 		}
 	}
 	for source, output := range outputs {
-		if strings.Count(output, found.String()) != 1 || strings.Contains(output, "%!") {
-			t.Errorf("want %q once from %s, got\n%s", found, source, output)
+		want := 1
+		if found.MayPass && source != "the stored object" {
+			want = 0
+		}
+		if strings.Count(output, found.String()) != want || strings.Contains(output, "%!") {
+			t.Errorf("want %q %d times from %s, got\n%s", found, want, source, output)
 		}
 	}
 	expectOnlyPathsToNameFields(t, found)

@@ -65,6 +65,7 @@ func TestNoOutputHasTheControlCharactersOfAName(t *testing.T) {
 	hostileList(answers, client.FloatingIPs)
 	hostileList(answers, client.Gateways)
 	hostileList(answers, client.HoldDowns)
+	hostileList(answers, client.EVPNRoutes)
 	hostileList(answers, client.Switches)
 	hostileList(answers, client.PortBindings)
 	hostileList(answers, client.Members)

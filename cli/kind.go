@@ -83,7 +83,7 @@ type row struct {
 func (k *Kind) Writable() bool { return k.store != nil }
 
 // Kinds are all kinds. Among the writable ones, what others refer to comes first.
-var Kinds = []*Kind{nodes, networks, securityGroups, firewallPolicies, routers, ports, loadBalancers, floatingIPs, gateways, addresses, holdDowns, switches, flows, members, events, apiConfigs}
+var Kinds = []*Kind{nodes, networks, securityGroups, firewallPolicies, routers, ports, loadBalancers, floatingIPs, gateways, addresses, holdDowns, evpnRoutes, switches, flows, members, events, apiConfigs}
 
 // WritableKinds returns the kinds that clients write, in the order of Kinds.
 func WritableKinds() []*Kind {

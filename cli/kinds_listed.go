@@ -29,6 +29,15 @@ var holdDowns = &Kind{
 	}, nil),
 }
 
+var evpnRoutes = &Kind{
+	Singular: "evpn-route", Plural: "evpn-routes", wrapper: client.EVPNRoutes.Wrapper, observed: true,
+	columns: []string{"VNI", "TYPE", "DESTINATION", "ADDRESSES", "VTEP", "SEQUENCE", "STATE"},
+	list: listOf(client.EVPNRoutes, func(r api.EVPNRoute) row {
+		return row{key: fmt.Sprint(r.VNI, "/", r.Destination), cells: []string{
+			fmt.Sprint(r.VNI), string(r.Type), r.Destination, commas(r.Addresses), r.VTEP, fmt.Sprint(r.Sequence), r.State}}
+	}, nil),
+}
+
 var switches = &Kind{
 	Singular: "switch", Plural: "switches", aliases: []string{"bridge", "bridges"}, wrapper: client.Switches.Wrapper, observed: true, Filters: []string{"node"},
 	columns: []string{"NAME", "ID", "CONNECTED", "ROLE", "FLOWS", "GROUPS", "LAST-ERROR", "", "ADDRESS", "TLS", "GENERATION"},

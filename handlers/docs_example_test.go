@@ -179,3 +179,22 @@ func plainPageState(t *testing.T) *handlertest.Lab {
 	}
 	return l
 }
+
+// evpnPageState has a stretched network whose router is in a VRF, with a VM on each of two workers.
+func evpnPageState(t *testing.T) *handlertest.Lab {
+	l := handlertest.New(t)
+	n := handlertest.Network(model.NetworkVXLAN, "app", "5001", "192.168.12.0/24")
+	n.EVPN = &model.EVPN{VNI: 10100}
+	r := handlertest.Router("edge", "app")
+	r.External, r.Peer, r.EVPN = nil, nil, &model.EVPN{VNI: 15000, CIDRs: []netip.Prefix{netip.MustParsePrefix("10.77.0.0/16")}}
+	l.Put(handlertest.Node(model.NodeWorker, "w1", 11), handlertest.Node(model.NodeWorker, "w2", 12), n, r,
+		handlertest.Port(0x51, "app", "192.168.12.51", "cb"), handlertest.Port(0x53, "app", "192.168.12.53", "cc"))
+	vtep := netip.MustParseAddr("10.2.0.1")
+	for _, to := range []model.EVPNDestination{
+		{VNI: 10100, VTEP: vtep}, {VNI: 10100, MAC: model.MAC{0x52, 0x54, 0, 0, 0, 1}},
+		{VNI: 15000, VTEP: vtep}, {VNI: 15000, Prefix: netip.MustParsePrefix("10.77.0.0/24")},
+	} {
+		l.Put(&model.EVPNRoute{To: to, NextHop: vtep, Flood: true, RouterMAC: model.MAC{0x52, 0x54, 0, 0, 0, 0xfe}})
+	}
+	return l
+}

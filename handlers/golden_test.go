@@ -70,8 +70,11 @@ func TestTheDumpsOfThePipelinePageAreWhatTheHandlersCompute(t *testing.T) {
 	example := guardedPageState(t).DB.Snapshot().View
 	for _, h := range all.Handlers() {
 		db := example
-		if h.Name == "plain" {
+		switch h.Name {
+		case "plain":
 			db = plainPageState(t).DB.Snapshot().View
+		case "evpn":
+			db = evpnPageState(t).DB.Snapshot().View
 		}
 		compareDump(t, h.Name, dump(t, db, h))
 	}

@@ -136,6 +136,9 @@ func drawNetwork(t *rapid.T, id string) *model.Network {
 		n.CIDR6, n.IPv6Mode = pick(t, "cidr6", cidrs6), usually(t, "ipv6Mode", "", model.ModeSLAAC, model.ModeExternal)
 		n.GatewayIP6 = usually(t, "gateway6", netip.Addr{}, n.CIDR6.Addr().Next().Next())
 	}
+	if n.Type == model.NetworkVXLAN {
+		n.EVPN = usually(t, "evpn", nil, drawEVPN(t, vnis[0]))
+	}
 	if n.Type.IsTunnel() && usually(t, "plain", false, true) {
 		plain := model.PlainNetwork(id, n.MTU)
 		plain.Type = n.Type
@@ -163,6 +166,7 @@ func drawRouter(t *rapid.T, name string) *model.Router {
 		r.Routes[i].RouteExternal = rapid.Bool().Draw(t, "routed behind a VM")
 	}
 	r.Peerings = usually(t, "peerings", nil, drawPeerings(t, name))
+	r.EVPN = usually(t, "evpn", nil, drawEVPN(t, vnis[1]))
 	r.RouteExternal6 = rapid.Bool().Draw(t, "routes IPv6")
 	r.RouteExternal = rapid.Bool().Draw(t, "routes without NAT")
 	r.External.IP6 = usually(t, "ip6", netip.Addr{}, addresses6...)
@@ -241,7 +245,9 @@ func drawOrigin(t *rapid.T, kind model.Kind) model.Origin {
 }
 
 func drawObject(t *rapid.T) model.Object {
-	switch rapid.IntRange(0, 19).Draw(t, "kind") {
+	switch rapid.IntRange(0, 21).Draw(t, "kind") {
+	case 20, 21:
+		return drawEVPNRoute(t)
 	case 19:
 		return drawFirewallPolicy(t, pick(t, "policy", firewallPolicies))
 	case 18:
@@ -386,6 +392,9 @@ func (w *world) populate() {
 	}
 	if rapid.IntRange(0, 3).Draw(w.t, "a floating IP is distributed") == 3 {
 		w.distributeFloatingIP()
+	}
+	if rapid.IntRange(0, 3).Draw(w.t, "there is a fabric") == 3 {
+		w.joinFabric()
 	}
 }
 

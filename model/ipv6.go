@@ -18,7 +18,7 @@ type IPv6Mode string
 const (
 	ModeDHCPv6 IPv6Mode = "DHCPv6"
 	ModeSLAAC  IPv6Mode = "SLAAC"
-	// ModeExternal leaves router advertisements to the router of a FLAT or VLAN network.
+	// ModeExternal leaves router advertisements to a router outside kvnet.
 	ModeExternal IPv6Mode = "External"
 )
 
@@ -183,8 +183,8 @@ func (n *Network) validateIPv6(f *Faults) {
 		f.Add("mtu %d is below %d, the minimum of IPv6", n.MTU, MinMTU6)
 	}
 	external := n.IPv6Mode == ModeExternal
-	if external && n.Type.IsTunnel() {
-		f.Add("ipv6Mode %s needs a FLAT or VLAN network, where a router outside kvnet can advertise itself", ModeExternal)
+	if external && n.Type.IsTunnel() && n.EVPN == nil {
+		f.Add("ipv6Mode %s needs a FLAT or VLAN network, or evpn, where a router outside kvnet can advertise itself", ModeExternal)
 	}
 	switch gateway := n.GatewayIP6; {
 	case !gateway.IsValid(), external && LinkLocal.Contains(gateway):

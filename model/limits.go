@@ -169,6 +169,7 @@ func Sizes(o Object) (sizes []Size) {
 	default:
 		return nil
 	}
+	sizes = append(sizes, EVPNOf(o).sizes()...)
 	texts := textSizes{index: map[string]int{}}
 	texts.measure(reflect.ValueOf(o), "")
 	return append(sizes, texts.sizes...)

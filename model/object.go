@@ -21,6 +21,7 @@ const (
 	KindNodeStatus         Kind = "node-status"
 	KindPortStatus         Kind = "port-status"
 	KindNetworkStatus      Kind = "network-status"
+	KindEVPNRoute          Kind = "evpn-route"
 	KindPolicy             Kind = "policy"
 	KindHoldDown           Kind = "hold-down"
 

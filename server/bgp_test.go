@@ -17,7 +17,7 @@ func TestOnlyAGatewayThatFollowsTheStoreVouchesForIt(t *testing.T) {
 		"its gateway":                  {model.NodeGateway, model.Switch{Generation: generation}, 1, 0},
 		"a gateway of another store":   {model.NodeGateway, model.Switch{Foreign: true}, 0, 1},
 		"a store that was rolled back": {model.NodeGateway, model.Switch{Generation: generation + 1}, 0, 1},
-		"a worker":                     {model.NodeWorker, model.Switch{Generation: generation}, 0, 0},
+		"a worker, without gateways":   {model.NodeWorker, model.Switch{Generation: generation}, 1, 0},
 	} {
 		c.sw.DPID = 1
 		c.sw.Connected = true

@@ -138,7 +138,8 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		},
 	})
 	s.gauges = stats.NewGauges(s.db)
-	if s.bgp, err = bgp.New(c.BGP, bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm, SuppliedElsewhere: s.suppliedElsewhere}); err != nil {
+	speaker := bgp.Host{Name: c.Name, DB: s.db, Logger: log, Confirm: (&routeAuthority{s: s}).confirm, SuppliedElsewhere: s.suppliedElsewhere, IsRedundant: s.isRedundant}
+	if s.bgp, err = bgp.New(c.BGP, speaker); err != nil {
 		return fmt.Errorf("--bgp: %w", err)
 	}
 	registry.MustRegister(collector{s}, s.bgp)
@@ -156,7 +157,7 @@ func runWith(ctx context.Context, c *Config, log *slog.Logger, registry *prometh
 		CheckSources:   diagnoser{s}.objectSources,
 		Accounts:       gate.AccountsConfig{UsersFile: c.UsersFile, AdminPasswordFile: c.AdminPasswordFile, AllowDefaults: c.AllowDefaultAccounts},
 		TLS:            rest.TLSConfig{CertFile: c.RESTTLSCert, KeyFile: c.RESTTLSKey},
-		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings,
+		Logger:         log, Registry: registry, Version: c.Version, Grace: s.node.Grace, BGPPeerings: s.bgp.Peerings, IsEVPNRouteOffered: s.bgp.EVPNRoutes().IsOffered,
 		Capturer: s.capture, Connections: s.connections,
 	})
 	if err != nil {

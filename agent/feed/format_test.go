@@ -99,6 +99,10 @@ func TestSettingsWithEveryFieldOfFormat1Open(t *testing.T) {
 
 	want = agentapi.Settings{DataIP: full.DataIP, OVSDBPort: 6651, PlaintextOVSDBPort: 6650, DataAddresses: []netip.Addr{full.DataIP, full.DataIP.Next()}}
 	expect("../testdata/format-1-data-addresses")
+	full.DataAddresses = want.DataAddresses
+
+	want = agentapi.Settings{DataIP: full.DataIP, OVSDBPort: 6651, PlaintextOVSDBPort: 6650, VTEPs: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")}}
+	expect("../testdata/format-1-vteps")
 	testsample.RequireAllFieldsExcept(t, []string{"Settings.EgressCleanup"}, full, want)
 }
 

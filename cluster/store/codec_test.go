@@ -120,8 +120,11 @@ func full() []model.Object {
 	bandwidth := model.Bandwidth{IngressKbps: &num, EgressKbps: &num}
 	prefixes := []netip.Prefix{netip.MustParsePrefix("2001:db8::/48")}
 	peer := model.PeerSelector{Namespaces: "env=prod", VMs: "app=web"}
+	evpn := model.EVPN{VNI: 10100, RouteTargets: []string{"64500:1"}, CIDRs: prefixes, RoutedPrefixes: prefixes, Instance: "rack"}
 	objects := []model.Object{
-		&model.Network{ID: "n", Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true, Bandwidth: bandwidth,
+		&model.EVPNRoute{To: model.EVPNDestination{VNI: 10100, MAC: mac, Prefix: prefixes[0], VTEP: ip}, NextHop: ip, Local: true, Flood: true, RouterMAC: mac,
+			Addresses: []netip.Addr{ip}, Sequence: 1, Arrived: true, Rival: ip, RivalSequence: 2, From: []uint32{64500}},
+		&model.Network{ID: "n", EVPN: &evpn, Type: model.NetworkVLAN, Name: "n<&>\u2028", MTU: 1, SegmentID: "5", GatewayIP: ip, DefaultRoute: true, Bandwidth: bandwidth,
 			CIDR: "10.0.0.0/24", HostRoutes: []model.HostRoute{{Destination: netip.MustParsePrefix("10.0.0.0/8"), Nexthop: ip}, {}},
 			IPPool: model.IPPool{Start: ip, End: ip6}, DNSes: []netip.Addr{ip, ip6}, NoDefaultDNS: true,
 			Plain: true, InheritsDNS: true, DNSDomain: "d", DNSDomainByDefault: true, ExplicitMTU: true, ClusterIngress: true, GrantedMACs: []model.MACRange{{Start: mac, End: mac}},
@@ -130,7 +133,7 @@ func full() []model.Object {
 			CIDR6:            netip.MustParsePrefix("2001:db8::/64"), GatewayIP6: ip6, IPv6Mode: model.ModeSLAAC, CIDR6From: "p",
 			DistributedFloatingIPs: true, FloatingPool: model.IPPool{Start: ip, End: ip}, RoutedPrefixes: prefixes, BlockedPrefixes: prefixes, AllowedPrefixes: prefixes, ClusterPrefixes: prefixes,
 			DHCPOptions: model.DHCPOptions{HostName: true, DomainName: "d", SearchDomains: []string{"s"}, NTPServers: []netip.Addr{ip}, BootServer: ip, BootFile: "f"}},
-		&model.Router{Name: "r", Description: &text, EnableSNAT: true, RouteExternal: true, RouteExternal6: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
+		&model.Router{Name: "r", EVPN: &evpn, Description: &text, EnableSNAT: true, RouteExternal: true, RouteExternal6: true, MAC: mac, Internal: []string{"a"}, Bandwidth: bandwidth,
 			External: &model.External{IPText: "x", NetworkID: "n", IP6: ip6}, Peer: &model.PeerRouter{IP: ip, IP6: ip6, MAC: mac, Write: 1 << 63},
 			Gateway: "g", GatewayWrite: 1<<64 - 1, Routes: []model.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), Nexthop: ip, RouteExternal: true}},
 			Peerings: []model.Peering{{Router: "hub", Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix("10.50.0.0/16")}, Discoverable: true}}},

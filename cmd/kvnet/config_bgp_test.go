@@ -52,6 +52,15 @@ func TestABadBGPSettingIsRefusedWithItsFieldAndCause(t *testing.T) {
 		peers("address: 192.0.2.1, asn: 1"):                          "peers[0].network is required",
 		peers(valid, "address: 192.0.2.1, asn: 1, network: b"):       "peers[1].address 192.0.2.1 is that of an earlier entry",
 		peers("address: 192.0.2.1, asn: 64512, network: a, hops: 2"): "peers[0].hops has no effect",
+
+		peers(valid + ", evpn: {vteps: [10.1.0.0/24]}"):                    "peers[0].evpn.vnis has 0 entries",
+		peers(valid + ", evpn: {vnis: ['1']}"):                             "peers[0].evpn.vteps has 0 entries",
+		peers(valid + ", evpn: {vnis: [9-1], vteps: [10.1.0.0/24]}"):       `peers[0].evpn.vnis[0] "9-1" is not a VNI`,
+		peers(valid + ", evpn: {vnis: ['8388608'], vteps: [10.1.0.0/24]}"): "is not a VNI from 1 to 8388607",
+		peers(valid + ", evpn: {vnis: ['1'], vteps: [0.0.0.0/0]}"):         `peers[0].evpn.vteps[0] "0.0.0.0/0" is not a prefix that is longer than /0`,
+		peers(valid + ", port: 65536"):                                     "peers[0].port 65536 is not from 1 to 65535",
+		peers(valid + ", listen: true"):                                    "peers[0].port is required with listen",
+		peers(valid + ", listen: true, port: 1179"):                        "peers[0].passwordFile is required with listen",
 	} {
 		_, err := loaded(t, "--bgp", text)
 		if err == nil || !strings.HasPrefix(err.Error(), "--bgp: ") || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {

@@ -12,8 +12,8 @@ import (
 )
 
 const kindsHelp = `Kinds: nodes, networks, security-groups (sg), firewall-policies (fwp), routers, ports,
-loadbalancers (lb), floating-ips (fip), gateways, addresses, hold-downs, switches, flows,
-members, events, api-configs.
+loadbalancers (lb), floating-ips (fip), gateways, addresses, hold-downs, evpn-routes, switches,
+flows, members, events, api-configs.
 NAME is a name or id. A port may be named by its VM, VM.INTERFACE, MAC or IP address, a load
 balancer or floating IP by its address, a switch as NODE/BRIDGE, and an object's events as KIND/NAME.`
 

@@ -44,6 +44,9 @@ func port(db state.View, p *model.Port, out *rule.Output) {
 		if a.Interface != "" {
 			a.fromInterface().Goto(flow.TablePortSecurity)
 			a.reportTakeovers(db)
+			for _, mac := range handlers.AwaitedMACs(db, p) {
+				a.reportReturn(db, a.fromInterface(), mac)
+			}
 		} else {
 			for _, mac := range handlers.MACsOf(db, p) {
 				a.classifyMAC(db, mac, anywhere)
@@ -100,7 +103,7 @@ func (a *attachment) classifyMAC(db state.View, mac model.MAC, anywhere bool) {
 	}
 	switch {
 	case a.Learning:
-		sent.After(a.identify()...).Goto(flow.TablePortSecurity)
+		a.admitUnbound(db, sent.After(a.identify()...), mac)
 		return
 	case a.Tenant != 0:
 	case a.Segment.IsTunnel():
@@ -108,13 +111,37 @@ func (a *attachment) classifyMAC(db state.View, mac model.MAC, anywhere bool) {
 	default:
 		sent = sent.Registers(handlers.InVLAN(tag))
 	}
-	sent.After(a.identify(handlers.LearnInterface(learnCookies.Of(db, a.Switch)))...).Goto(flow.TablePortSecurity)
+	a.admitUnbound(db, sent.After(a.identify(handlers.LearnInterface(learnCookies.Of(db, a.Switch)))...), mac)
+}
+
+// admitUnbound finishes the rule that recognises an unbound port by a MAC.
+func (a *attachment) admitUnbound(db state.View, sent rule.Draft, mac model.MAC) {
+	sent.Goto(flow.TablePortSecurity)
+	if slices.Contains(handlers.AwaitedMACs(db, a.port), mac) {
+		a.reportReturn(db, sent, mac)
+	}
+}
+
+// reportReturn tells the leader when a guest sends from a MAC that is still outside the cluster. IPv6 shows nothing, because
+// the kernel of a waiting pod sends it too.
+func (a *attachment) reportReturn(db state.View, classify rule.Draft, mac model.MAC) {
+	if a.Interface != "" && a.mayTakeOver(db, mac) { // all its frames are reported
+		return
+	}
+	for _, t := range []uint16{flow.EthTypeARP, flow.EthTypeRARP, flow.EthTypeIPv4} {
+		virtualip.ReportSender(classify.EthType(t), a.port, mac)
+	}
+}
+
+// mayTakeOver reports whether a MAC is a virtual one from which a bound port has not sent last.
+func (a *attachment) mayTakeOver(db state.View, mac model.MAC) bool {
+	return slices.Contains(handlers.VirtualMACs(db, a.port), mac) && !slices.Contains(db.PortStatus(a.port).HeldMACs, mac)
 }
 
 // reportTakeovers classifies a bound port's frames from the virtual MACs that it does not hold yet, and copies them to the leader.
 func (a *attachment) reportTakeovers(db state.View) {
 	for _, mac := range handlers.VirtualMACs(db, a.port) {
-		if !slices.Contains(db.PortStatus(a.port).HeldMACs, mac) {
+		if a.mayTakeOver(db, mac) {
 			virtualip.ReportSender(a.fromInterface(), a.port, mac)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
 	"kvnet/handlers/internal/rule"
+	"kvnet/internal/dedup"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -27,7 +28,7 @@ func ReportSender(classify rule.Draft, p *model.Port, mac model.MAC) {
 
 // macReports sends those copies through the port's meter. They have not passed port security, so no other handler may get them.
 func macReports(db state.View, p *model.Port, out *rule.Output) {
-	macs := handlers.VirtualMACs(db, p)
+	macs := dedup.List(slices.Concat(handlers.VirtualMACs(db, p), handlers.AwaitedMACs(db, p)))
 	if len(macs) == 0 {
 		return
 	}
@@ -46,6 +47,9 @@ func (l *Listener) handleMACReport(db state.Snapshot, sw model.DPID, inPort uint
 	}
 	p := db.Port(model.MAC(frame[:6]))
 	mac := model.MAC(frame[6:12])
+	if p != nil && mac == p.MAC { // the copy of a frame from an awaited MAC, which is for the learner of EVPN routes
+		return true
+	}
 	if p == nil || !slices.Contains(p.AllowedMACs, mac) || senderOf(db, mac, sw, inPort) != p {
 		return false
 	}

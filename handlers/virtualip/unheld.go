@@ -61,7 +61,7 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 	if site := handlers.SiteOf(db, r.Name); len(site.Check(handlers.RequireGateway, handlers.RequireMAC)) == 0 {
 		unheldOnGateway(set.On(site.Integration), site.MAC, allowedBehind(db, table.Internal))
 	}
-	if table.Peered || handlers.WorksWithoutGateway(db, r.Name) { // these packets pass no gateway
+	if table.Peered || table.InVRF || handlers.WorksWithoutGateway(db, r.Name) { // these packets pass no gateway
 		tunnels := slices.DeleteFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.Prefix.IsSingleIP() })
 		unheldOnWorkers(set, r.Name, table.MAC, allowedBehind(db, tunnels))
 	}

@@ -19,6 +19,9 @@ import (
 
 const name = "virtualip"
 
+// ReportsOwner is the handler whose rules send the copies of ReportSender to the leader.
+const ReportsOwner = name
+
 // New makes the handler. It has an owner for each port with allowed addresses, and for its routers.
 func New() desired.Handler {
 	return desired.Handler{Name: name, Each: []desired.Each{rule.ForFamilies(port), rule.ForFamilies(unheld), rule.For(macReports)}}

@@ -19,6 +19,15 @@ type AddressPool struct{ pool ipam.Pool }
 func AddressPoolOf(db state.View, n *model.Network) AddressPool {
 	p := AddressPool{db.FreeIn(n, emptyPool(n))}
 	p.Use(n.GatewayIP) // n need not be stored
+	if n.EVPN.HasVNI() {
+		for r := range db.EVPNRoutesIn(n.EVPN.VNI, model.RouteToMAC) {
+			for _, ip := range r.Addresses {
+				if r.IsRemote() && ip.Is4() {
+					p.Use(ip)
+				}
+			}
+		}
+	}
 	return p
 }
 

@@ -173,7 +173,7 @@ func candidates(db state.View, h Holding) (out []model.Object) {
 	case MAC:
 		out = macCandidates(db, h)
 	case Segment:
-		out = appendAll(out, db.NetworksBySegment(h.ID))
+		out = appendAll(db.ObjectsByVNI(h.ID), db.NetworksBySegment(h.ID))
 	case VLAN:
 		out = appendAll(out, db.NetworksByVLAN(uint16(h.ID)))
 	case Attachment:

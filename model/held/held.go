@@ -22,7 +22,7 @@ const (
 	VIPPorts                   // ports of Protocol at the VIP Addr of Network
 	ForwardedPorts             // ports of Protocol at the address Addr that Router's floating IPs share
 	MAC                        // MAC, and the Network of a port
-	Segment                    // the tunnel key ID
+	Segment                    // the tunnel key ID: a segment id or a VNI
 	VLAN                       // the VLAN ID on the wire of Network; 0 is untagged
 	Prefix                     // the allocated IPv6 prefix that begins at Addr
 	Attachment                 // Network, as an internal network of a router
@@ -115,6 +115,9 @@ func By(db state.View, o model.Object) []Holding {
 		out = byLoadBalancer(db, o)
 	case *model.Node:
 		out = addresses(db, o, "", nil)
+	}
+	if e := model.EVPNOf(o); e.HasVNI() {
+		out = append(out, Holding{Kind: Segment, ID: e.VNI, Field: "evpn.vni"})
 	}
 	holder := model.RefOf(o)
 	for i := range out {

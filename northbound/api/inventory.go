@@ -52,8 +52,16 @@ type Vertex struct {
 	FaultyFloatingIPs []ObjectSummary `json:"faultyFloatingIps,omitempty"`
 	// The nodes that answer for them, if their external network has distributedFloatingIps.
 	Distributions []AddressDistribution `json:"distributions,omitempty"`
+	EVPN          *VertexEVPN           `json:"evpn,omitempty"`
 	Omitted       *Omitted              `json:"omitted,omitempty"`
 } // @name Vertex
+
+// VertexEVPN is the VNI of a network or router.
+type VertexEVPN struct {
+	VNI uint32 `json:"vni" validate:"required" example:"10100"`
+	// How many VTEPs outside the cluster have announced it.
+	VTEPs int `json:"vteps" validate:"required" example:"2"`
+} // @name VertexEvpn
 
 // AddressDistribution is the distribution of one of a vertex's floating IPs.
 type AddressDistribution struct {

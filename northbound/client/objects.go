@@ -45,6 +45,7 @@ var (
 	Switches     = Collection[api.SwitchView]{ownPath + "/switches?leader=true", "switches"}
 	PortBindings = Collection[api.PortBinding]{ownPath + "/bindings", "bindings"}
 	HoldDowns    = Collection[api.HoldDown]{ownPath + "/hold-downs", "holdDowns"}
+	EVPNRoutes   = Collection[api.EVPNRoute]{ownPath + "/evpn-routes", "evpnRoutes"}
 	Members      = Collection[api.Member]{ownPath + "/members", "members"}
 	Events       = Collection[api.PastEvent]{ownPath + "/events/latest", "events"}
 )

@@ -29,6 +29,10 @@ var (
 		Name: "PoolExhausted", Severity: lint.Degraded, Field: "cidr",
 		Summary: "A Network or ProviderNetwork has no free address.",
 	}
+	EVPNNotGranted = &lint.Check{
+		Name: "EVPNNotGranted", Severity: lint.Degraded, Field: "evpn",
+		Summary: "The EVPNInstance of a Network or Router is missing, is for another namespace, or is taken.",
+	}
 	IdleField = &lint.Check{
 		Name: "IdleField", Severity: lint.Advisory, Field: "spec",
 		Summary: "A field or an annotation has no effect beside the object's other settings.",
@@ -131,5 +135,5 @@ var kubernetesChecks = lint.Table{
 	UnreadAnnotation, MisplacedLabel, EmptyValue, InvalidValue, LimitExceeded, PoolExhausted, IdleField, PluginMismatch, SharedExternalMode, AddressOfDNSServer,
 	SelectsNoVM, UnmatchedPeer, UncoveredInterface, ClosedInterface, NotServed, NodeOnlyAddress, VMInOtherNetwork, UnreachableVM, RequestRefused,
 	NeedsRestart, UnfitNode, GuestAddressDropped, AsymmetricRouting, SeveralDefaultRoutes, CardIgnoresMTU, ClusterIngressConflict,
-	MissingInterface, OmittedRoute, PodRangeOverlap, NeedsRouteExternal6,
+	MissingInterface, OmittedRoute, PodRangeOverlap, NeedsRouteExternal6, EVPNNotGranted,
 }

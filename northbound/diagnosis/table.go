@@ -387,6 +387,33 @@ var stateChecks = lint.Table{
 		NotInKubernetes: lint.Refused,
 	},
 	{
+		Name: "VNIInUse", Severity: lint.Degraded, Field: "evpn", Run: withVNI(takenVNI),
+		Summary:         "An older network or router has the VNI.",
+		Example:         "network/app {evpn: {vni: 10100}}; router/edge {evpn: {vni: 10100, cidrs: [10.77.0.0/16]}}",
+		NotInKubernetes: "the younger object is not granted the VNI",
+	},
+	{
+		Name: "NoVTEP", Severity: lint.Degraded, Field: "evpn", Run: withVNI(withoutVTEP),
+		Summary: "No VTEP outside the cluster has announced the VNI of a network or router.",
+		Example: "network/app {evpn: {vni: 10100}}",
+	},
+	{
+		Name: "IdleVRF", Severity: lint.Degraded, Field: "evpn", Run: lint.For(idleVRF),
+		Summary: "No network of a router takes part in its IP-VRF.",
+		Example: "router/edge {evpn: {vni: 15000, cidrs: [10.77.0.0/16], routedPrefixes: [10.9.0.0/16]}}",
+	},
+	{
+		Name: "SmallFabricMTU", Severity: lint.Advisory, Field: "evpn", Run: withVNI(smallFabricMTU),
+		Summary: "The nodes' tunnels do not carry the 1500 bytes that hosts of a fabric usually send.",
+		Example: "network/app {evpn: {vni: 10100}}",
+	},
+	{
+		Name: "RivalOutside", Severity: lint.Degraded, Field: "macAddress", Run: lint.For(rivals),
+		Summary:         "A host outside the cluster has the MAC or an address of a running VM.",
+		Example:         "network/app {evpn: {vni: 10100}}; port/web {vmName: www}",
+		NotInKubernetes: "it needs a BGP peer",
+	},
+	{
 		Name: "IdleInPlainNetwork", Severity: lint.Degraded, Field: "ipAddress", ForPlain: true,
 		Run:             lint.Join(lint.For(idlePortFields), plainReferences, lint.For(plainFloatingIP), lint.For(plainPolicyTargets)),
 		Summary:         "An object relies on addresses or filters that a plain network does not have.",

@@ -92,6 +92,8 @@ type Config struct {
 	Leader Leader
 	// BGPPeerings returns this server's BGP sessions, for describe; nil: it has none.
 	BGPPeerings func() []model.BGPPeering
+	// IsEVPNRouteOffered reports whether a peer announces a stored route to this server; nil: none does.
+	IsEVPNRouteOffered func(*model.EVPNRoute) bool
 	// ManagesBridges says that kvnet makes the bridges of nodes.
 	ManagesBridges bool
 	// RequiresAgents says that the servers reach only hosts that have an agent.

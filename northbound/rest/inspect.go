@@ -14,6 +14,7 @@ func (s *Server) inspectRoutes() []route {
 		{method: http.MethodGet, path: ownPath + "/flows", output: true, stateless: true, readsRules: true, handle: s.flows},
 		{method: http.MethodGet, path: ownPath + "/switches", output: true, stateless: true, by: leaderIfAsked, handle: s.switches},
 		{method: http.MethodGet, path: ownPath + "/hold-downs", output: true, stateless: true, by: leaderOnly, handle: s.listHoldDowns},
+		{method: http.MethodGet, path: ownPath + "/evpn-routes", output: true, by: leaderOnly, handle: s.listEVPNRoutes},
 		{method: http.MethodGet, path: ownPath + "/bindings", output: true, handle: s.portBindings},
 		{method: http.MethodGet, path: ownPath + "/kubernetes", output: true, stateless: true, by: leaderOnly, handle: s.kubernetes},
 		{method: http.MethodGet, path: "/onos/v1/cluster", output: true, stateless: true, handle: s.cluster},

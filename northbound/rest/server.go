@@ -34,33 +34,34 @@ type Server struct {
 	db        *state.DB
 	inspector Inspector
 	// managesBridges says that kvnet makes the bridges of nodes.
-	managesBridges bool
-	requiresAgents bool
-	bgpPeerings    func() []model.BGPPeering
-	waiting        func() string
-	trouble        func() string
-	refused        func() string
-	grace          func() time.Duration
-	epochs         Epochs
-	adopter        Adopter
-	members        Members
-	keeper         Cluster
-	diagnoser      Diagnoser
-	leaderSources  func(context.Context, state.Snapshot) check.Sources
-	traffic        TrafficReader
-	session        func(model.DPID) *openflow.Session
-	connections    *connlog.Recent
-	capturer       Capturer
-	leader         Leader
-	feed           *events.Feed
-	auth           authenticator
-	audit          *gate.Auditor
-	metrics        *metrics
-	limits         Limits
-	bodies         *gate.Budget
-	outbox         *gate.Outbox
-	lists          *listCache
-	tunnels        defaults.Tunnels
+	managesBridges     bool
+	requiresAgents     bool
+	bgpPeerings        func() []model.BGPPeering
+	isEVPNRouteOffered func(*model.EVPNRoute) bool
+	waiting            func() string
+	trouble            func() string
+	refused            func() string
+	grace              func() time.Duration
+	epochs             Epochs
+	adopter            Adopter
+	members            Members
+	keeper             Cluster
+	diagnoser          Diagnoser
+	leaderSources      func(context.Context, state.Snapshot) check.Sources
+	traffic            TrafficReader
+	session            func(model.DPID) *openflow.Session
+	connections        *connlog.Recent
+	capturer           Capturer
+	leader             Leader
+	feed               *events.Feed
+	auth               authenticator
+	audit              *gate.Auditor
+	metrics            *metrics
+	limits             Limits
+	bodies             *gate.Budget
+	outbox             *gate.Outbox
+	lists              *listCache
+	tunnels            defaults.Tunnels
 	// readers and writers are the places of requests that are worked on.
 	readers, writers chan struct{}
 	// costly are those of requests that read all rules of switches.
@@ -126,23 +127,24 @@ func New(c Config) (*Server, error) {
 	s := &Server{
 		log: c.Logger, store: c.Store, db: c.DB, waiting: c.Waiting, trouble: c.Trouble, refused: c.Refused, grace: c.Grace, inspector: c.Inspector, epochs: c.Epochs, adopter: c.Adopter, members: c.Members, keeper: c.Cluster, managesBridges: c.ManagesBridges,
 		auth: auth, audit: gate.NewAuditor(c.Logger), metrics: m, limits: c.Limits, diagnoser: c.Diagnoser, traffic: c.Traffic, session: c.Session, connections: c.Connections, leader: c.Leader,
-		requiresAgents: c.RequiresAgents,
-		leaderSources:  c.CheckSources,
-		bgpPeerings:    c.BGPPeerings,
-		capturer:       c.Capturer,
-		captures:       make(chan struct{}, maxCaptures),
-		costly:         make(chan struct{}, maxCostly),
-		staging:        make(chan struct{}, maxCostly),
-		feed:           events.NewFeed(c.DB, func([]model.Change) {}, c.Limits.Events, m.events, c.Logger),
-		streams:        make(chan struct{}, c.Limits.Events.Streams),
-		lists:          &listCache{limit: maxCachedLists},
-		bodies:         gate.NewBudget(c.Limits.Bodies),
-		outbox:         gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
-		readers:        make(chan struct{}, c.Limits.Concurrent),
-		writers:        make(chan struct{}, c.Limits.Concurrent),
-		lookup:         lookupIP,
-		tunnels:        defaults.Tunnels{Family: c.TunnelFamily, Encrypted: c.EncryptTunnels},
-		reach:          connects,
+		requiresAgents:     c.RequiresAgents,
+		leaderSources:      c.CheckSources,
+		bgpPeerings:        c.BGPPeerings,
+		isEVPNRouteOffered: c.IsEVPNRouteOffered,
+		capturer:           c.Capturer,
+		captures:           make(chan struct{}, maxCaptures),
+		costly:             make(chan struct{}, maxCostly),
+		staging:            make(chan struct{}, maxCostly),
+		feed:               events.NewFeed(c.DB, func([]model.Change) {}, c.Limits.Events, m.events, c.Logger),
+		streams:            make(chan struct{}, c.Limits.Events.Streams),
+		lists:              &listCache{limit: maxCachedLists},
+		bodies:             gate.NewBudget(c.Limits.Bodies),
+		outbox:             gate.NewOutbox(c.Limits.Answers, c.Limits.Wait),
+		readers:            make(chan struct{}, c.Limits.Concurrent),
+		writers:            make(chan struct{}, c.Limits.Concurrent),
+		lookup:             lookupIP,
+		tunnels:            defaults.Tunnels{Family: c.TunnelFamily, Encrypted: c.EncryptTunnels},
+		reach:              connects,
 	}
 	s.handler = s.engine()
 	if s.rest, err = s.listen(c.Listen, s.handler); err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"kvnet/model"
 	"kvnet/model/state"
+	"kvnet/server/evpn"
 )
 
 // routeFeed turns the state's changes into a peer's route changes. It outlasts a speaker, because the peer's stale routes do.
@@ -13,24 +14,28 @@ type routeFeed struct {
 	revision int64
 	table    *routeTable
 	stale    *staleRoutes
+	evpn     *evpn.Exporter
 }
 
 // newRouteFeed subscribes to db. The caller closes changes.
-func newRouteFeed(db *state.DB, networks model.BGPNetworks, restartTime time.Duration) *routeFeed {
+func newRouteFeed(db *state.DB, p peer, restartTime time.Duration) *routeFeed {
 	changes, snap := db.Subscribe()
-	table, _ := newRouteTable(snap.View, networks)
-	return &routeFeed{changes: changes, revision: snap.Revision(), table: table, stale: newStaleRoutes(table, restartTime)}
+	table, _ := newRouteTable(snap.View, p.networks)
+	return &routeFeed{changes: changes, revision: snap.Revision(), table: table, stale: newStaleRoutes(table, restartTime), evpn: evpn.NewExporter(snap.View, p.evpn)}
 }
 
 // take returns what has changed since the last call, and the store's revision.
 func (f *routeFeed) take() (changes routeChanges, revision int64) {
 	snap, changed := f.changes.Take()
 	f.revision = snap.Revision()
-	return f.stale.override(f.table.update(snap.View, changed), time.Now()), f.revision
+	changes = f.stale.override(f.table.update(snap.View, changed), time.Now())
+	changes.evpn = f.evpn.Update(snap.View, changed)
+	return changes, f.revision
 }
 
 // all returns the routes for a new speaker, and their revision.
 func (f *routeFeed) all() (changes routeChanges, revision int64) {
+	changes.evpn = f.evpn.All()
 	for prefix := range f.table.claims {
 		changes.announce = append(changes.announce, model.Route{Destination: prefix, Nexthop: f.table.nexthop(prefix)})
 	}

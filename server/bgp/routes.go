@@ -9,6 +9,7 @@ import (
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
+	"kvnet/server/evpn"
 )
 
 // routeSources are the kinds of the objects that need routes.
@@ -40,6 +41,7 @@ type routeCount [len(model.Families)]int
 type routeChanges struct {
 	announce []model.Route
 	withdraw []netip.Prefix
+	evpn     evpn.Changes
 }
 
 // newRouteTable returns the table of a state, and all its routes.

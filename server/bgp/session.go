@@ -11,8 +11,9 @@ import (
 type failure struct{ cause, remedy string }
 
 var (
-	connecting    = failure{"it is connecting", "try again"}
-	tooManyRoutes = failure{"the peer sends too many routes", "on the peer, export no routes to kvnet, which uses none"}
+	connecting      = failure{"it is connecting", "try again"}
+	tooManyRoutes   = failure{"the peer sends too many routes", "on the peer, export to kvnet only the EVPN routes of its VNIs, or no routes"}
+	nobodyConnected = failure{"it has not connected", "check that the other side lists this server with its port, and has the same password"}
 	// connectionLost is the end of a session without a notification or a timeout.
 	connectionLost = failure{"the connection was lost", checkPeer}
 )
@@ -24,6 +25,8 @@ type sessionState struct {
 	// The peer's capabilities, while it is established.
 	gracefulRestart bool
 	families        []model.Family
+	// hasEVPN says that the peer takes that family, and evpnRestart that it keeps its routes in a graceful restart.
+	hasEVPN, evpnRestart bool
 	// supplied says that the peer has been sent the routes, and that this server is not about to close the session.
 	supplied bool
 }
@@ -68,6 +71,15 @@ func (s *session) establish(state sessionState) {
 	s.mu.Unlock()
 	s.onEstablished()
 	s.log.Info("the BGP session is established", "graceful_restart", state.gracefulRestart)
+}
+
+// resume is establish for a connection that has never ended.
+func (s *session) resume(state sessionState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.state.established() && s.state.failure != tooManyRoutes {
+		s.state = state
+	}
 }
 
 func (s *session) setSupplied(supplied bool) {

@@ -22,7 +22,7 @@ var definitionOf = map[string]string{
 	"node": "KubevirtNode", "network": "KubevirtNetwork", "security-group": "KubevirtSecurityGroup", "router": "KubevirtRouter",
 	"port": "KubevirtPort", "loadbalancer": "KubevirtLoadBalancer", "floating-ip": "KubevirtFloatingIp", "gateway": "Gateway",
 	"hold-down": "HoldDown", "switch": "Switch", "flow": "Flow", "member": "rest.Member", "event": "PastEvent", "api-config": "KubevirtApiConfig",
-	"firewall-policy": "FirewallPolicy",
+	"firewall-policy": "FirewallPolicy", "evpn-route": "EvpnRoute",
 }
 
 // schema is the part of a Swagger schema that is printed.

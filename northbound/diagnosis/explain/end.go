@@ -71,7 +71,7 @@ func (f *fabric) whyDropped(l leg) string {
 	if lb := f.balancer(l.path.Packet); lb != nil && last.Rule != nil && loadbalancer.ExcludesClient(last.Rule.Table, last.Rule.Priority) {
 		return fmt.Sprintf("%s is in none of the sourceRanges of load balancer %s", l.path.Packet.Src, lb.Name)
 	}
-	if why := cmp.Or(f.whyNotBalancedForPeer(l), f.whyNotPeered(l)); why != "" {
+	if why := cmp.Or(f.whyNotThroughEVPN(l), f.whyNotBalancedForPeer(l), f.whyNotPeered(l)); why != "" {
 		return why
 	}
 	switch {
@@ -92,7 +92,7 @@ func (f *fabric) whyNotRouted(l leg) string {
 	p := l.path.Packet
 	asked := f.DB.RouterByMAC(p.EthDst)
 	if r := l.path.Last().Rule; r != nil && r.Table == flow.TableGwDrop && r.Priority >= flow.PrioritySpoofed {
-		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router, or in the cidrs of its peerings", p.Src)
+		return fmt.Sprintf("it comes from the external network, but %s is in an internal network of the router, or in the cidrs of its peerings or its VRF", p.Src)
 	}
 	if l.path.Last().Table == flow.TableGwLeave && (p.Dst == limitedBroadcast || p.Dst.IsMulticast()) {
 		return "a router forwards neither broadcast nor multicast"

@@ -162,7 +162,7 @@ func (f *fabric) withoutRoute(name string, request leg) string {
 	if own == nil || target == nil || !target.Type.IsTunnel() || !target.Prefix().Contains(dst) || slices.Contains(own.Internal, target.ID) {
 		return ""
 	}
-	if own.PeeringFor(dst) != nil || slices.ContainsFunc(own.Routes, func(r model.Route) bool { return r.Destination.Contains(dst) }) {
+	if own.PeeringFor(dst) != nil || own.EVPN.Lists(dst) || slices.ContainsFunc(own.Routes, func(r model.Route) bool { return r.Destination.Contains(dst) }) {
 		return ""
 	}
 	for r := range db.RoutersByInternal(target.ID) {

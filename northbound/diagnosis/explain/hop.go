@@ -66,7 +66,7 @@ func (f *fabric) Follow(b *trace.Bridge, out trace.Port, p trace.Packet) trace.H
 				return hop
 			}
 		}
-		return lost("no node has the dataIp %s", p.TunDst)
+		return f.toVTEP(p)
 	case !isLink(out):
 		return f.deliver(b, out, p)
 	}

@@ -24,6 +24,8 @@ type machine struct {
 	network *model.Network
 	// podOf is set instead for the pod that forwards to a VM.
 	podOf *model.Port
+	// remote is set instead for a host behind a VTEP.
+	remote *remoteHost
 }
 
 func (m machine) String() string {
@@ -34,6 +36,8 @@ func (m machine) String() string {
 		return "a host in network " + m.network.ID
 	case m.podOf != nil:
 		return "the pod of " + vmName(m.podOf)
+	case m.remote != nil:
+		return "a host behind VTEP " + m.remote.vtep.String()
 	}
 	return outside
 }
@@ -69,7 +73,9 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 		}
 		return resolveCluster(db, q.To, p)
 	}
-	if from, p.Src, err = sender(db, q.From, family); err != nil {
+	if from.remote = remoteSender(db, q); from.remote != nil {
+		p.Src = parseAddress(q.From)
+	} else if from, p.Src, err = sender(db, q.From, family); err != nil {
 		return from, p, err
 	}
 	if p.Dst = parseAddress(q.To); from.port != nil && isDHCPRequest(p) && (p.Dst == limitedBroadcast || p.Dst == allDHCPv6Servers) {

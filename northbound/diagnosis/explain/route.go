@@ -175,6 +175,9 @@ func routeName(r handlers.Route) string {
 	if r.Peer != "" {
 		return fmt.Sprintf("the route to %s of the peering with %s", r.Destination, r.Peer)
 	}
+	if r.EVPN {
+		return fmt.Sprintf("the route to %s of its VRF", r.Destination)
+	}
 	return fmt.Sprintf("the static route to %s via %s", r.Destination, r.Nexthop)
 }
 

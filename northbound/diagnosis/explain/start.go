@@ -25,6 +25,8 @@ func (f *fabric) start(from machine, p trace.Packet) trace.Hop {
 	switch {
 	case from == machine{}:
 		return f.fromOutside(p)
+	case from.remote != nil:
+		return f.fromVTEP(from.remote, p)
 	case from.podOf != nil:
 		return f.fromPod(from.podOf, p)
 	case from.network == nil:
@@ -115,6 +117,9 @@ func (f *fabric) neighbour(n *model.Network, ip netip.Addr) (mac model.MAC, trou
 	if p := db.HolderOfAddress(n.ID, ip); p != nil {
 		return macFor(f.DB, p, ip), ""
 	}
+	if mac, found := f.remoteNeighbour(n.ID, ip); found && !balanced {
+		return mac, ""
+	}
 	if ip == n.GatewayIP && ip.Is4() && network.HasStandIn(db, n.ID) {
 		return model.ResponderMAC, ""
 	}
@@ -189,6 +194,9 @@ func (f *fabric) toGateway(r *model.Router, p trace.Packet, by string) trace.Hop
 
 // receiver returns the machine at the end of a path.
 func (f *fabric) receiver(p trace.Path) machine {
+	if h := f.remoteReceiver(p.Packet); h != nil {
+		return machine{remote: h}
+	}
 	if vm := f.portWith(p.Packet.EthDst); vm != nil {
 		return machine{port: vm, network: f.DB.Network(vm.NetworkID)}
 	}

@@ -127,6 +127,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 		}
 	case *model.Port:
 		d.port(db, x)
+		d.awaitedMACs(db, x)
 		d.clusterIngress(db, x)
 		d.firewallPoliciesOf(db, x)
 	case *model.FirewallPolicy:
@@ -173,6 +174,7 @@ func detailsOf(db state.Snapshot, o model.Object) (d details) {
 	case *model.Node:
 		d.node(db, x)
 	}
+	d.evpn(db, o)
 	if name := dns.NameOf(db.View, o); name != "" {
 		d.add("DNS name", name)
 	}

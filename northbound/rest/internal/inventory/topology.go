@@ -130,9 +130,18 @@ func (g *graph) vertex(e entry) int {
 	if !ok {
 		i = len(g.Vertices)
 		g.index[e.object] = i
-		g.Vertices = append(g.Vertices, api.Vertex{Object: new(e.summary(g.db.Snapshot))})
+		g.Vertices = append(g.Vertices, api.Vertex{Object: new(e.summary(g.db.Snapshot)), EVPN: g.evpn(e.object)})
 	}
 	return i
+}
+
+// evpn returns nil for an object without a VNI.
+func (g *graph) evpn(o model.Object) *api.VertexEVPN {
+	e := model.EVPNOf(o)
+	if !e.HasVNI() {
+		return nil
+	}
+	return &api.VertexEVPN{VNI: e.VNI, VTEPs: len(slices.Collect(g.db.EVPNRoutesIn(e.VNI, model.RouteToVTEP)))}
 }
 
 func (g *graph) connect(from, to int) {

@@ -70,7 +70,7 @@ function withDistribution(ip, distributions) {
 }
 
 /** A small box has only the name and one address. The rest is in its tooltip. */
-function objectBox({ object, external, floatingIps = [], faultyFloatingIps = [], distributions = [], peeringWaits }, small, namespace) {
+function objectBox({ object, external, floatingIps = [], faultyFloatingIps = [], distributions = [], evpn, peeringWaits }, small, namespace) {
   const { kind, key, name, addresses = [], details = [], severity = '', readiness } = object;
   const reason = object.reason ?? readiness.reason;
   const faults = faultyFloatingIps.map((f) => `floating IP ${f.addresses[0]}: ${f.reason ?? f.readiness.reason}`);
@@ -79,6 +79,7 @@ function objectBox({ object, external, floatingIps = [], faultyFloatingIps = [],
   const ipv6 = addresses.slice(1).filter((address) => address.includes(':'));
   // A prefix leaves no room for the type of the network beside it.
   const facts = kind === 'network' ? [addresses[0], ...ipv6, detail] : [[addresses[0], detail].filter(Boolean).join(' · '), ...ipv6];
+  const fabric = evpn && `VNI ${evpn.vni} · ${evpn.vteps} ${evpn.vteps === 1 ? 'VTEP' : 'VTEPs'}`;
   const shortName = namespace && name.startsWith(namespace) ? name.slice(namespace.length) : name;
   const floating = floatingIps.map((ip) => withDistribution(ip, distributions));
   const lines = small ? [
@@ -86,13 +87,13 @@ function objectBox({ object, external, floatingIps = [], faultyFloatingIps = [],
     h(`span.floating.${floatingTone}`, {}, muted(addresses[0] ?? 'no address'), floatingIps.length > 0 && icon('floating-ip')),
   ] : [
     h('strong', {}, icon(external ? 'outside' : kind), h('span', {}, name)),
-    facts.filter(Boolean).map((text) => muted(text)),
+    [...facts, fabric].filter(Boolean).map((text) => muted(text)),
     floatingIps.length > 0 && h(`span.floating.${floatingTone}`, {}, icon('floating-ip'), h('span', {}, floating[0]), floatingIps.length > 1 && ` +${floatingIps.length - 1}`),
     reason && h('span.why', {}, reason),
     !reason && faults.length > 0 && h(`span.why.${floatingTone}`, {}, faults[0]),
     !reason && peeringWaits && muted('a peering is Waiting'),
   ];
-  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, ...floating.map((text) => `floating IP ${text}`), reason, ...faults];
+  const description = [`${external ? 'External network' : kindLabel(kind, name)} ${name}`, ...addresses, ...details, fabric, ...floating.map((text) => `floating IP ${text}`), reason, ...faults];
   const title = description.filter(Boolean).join('\n');
   return h(`a.vertex.${kind}.${severity}`, { href: objectURL(kind, key), title, 'aria-label': title }, lines);
 }
