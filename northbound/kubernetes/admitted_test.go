@@ -33,6 +33,11 @@ func admittedBy(db state.View) admitted {
 	for p := range db.Ports() {
 		a.addPort(db, p)
 	}
+	for n := range db.Networks() {
+		if vni := handlers.VNIOf(db, n.ID); vni != 0 {
+			a.add("network %s is in VNI %d", n.ID, vni)
+		}
+	}
 	for r := range db.Routers() {
 		a.addRouter(db, r)
 	}
@@ -115,6 +120,10 @@ func (c connection) passes(db state.View, p *model.Port) bool {
 func (a admitted) addRouter(db state.View, r *model.Router) {
 	for _, network := range r.Internal {
 		a.add("router %s routes %s", r.Name, network)
+	}
+	vrf := handlers.VRFOf(db, r.Name)
+	for _, s := range vrf.Subnets {
+		a.add("VNI %d reaches %s of router %s", vrf.VNI, s.ID, r.Name)
 	}
 	for _, p := range r.Peerings {
 		for _, family := range model.Families {

@@ -66,7 +66,7 @@ type checkExample struct {
 // applyAsKubectl keeps the manifest in an annotation, and drops the keys without a value.
 func (l *teamLab) applyAsKubectl(u *unstructured.Unstructured, ignored string) {
 	u = u.DeepCopy()
-	if !slices.Contains([]string{"ProviderNetwork", "FirewallPolicy", "Node", "VirtualRouter"}, u.GetKind()) && u.GetAPIVersion()+u.GetKind() != "kubevirt.io/v1FloatingIP" {
+	if !slices.Contains([]string{"ProviderNetwork", "FirewallPolicy", "EVPNInstance", "Node", "VirtualRouter"}, u.GetKind()) && u.GetAPIVersion()+u.GetKind() != "kubevirt.io/v1FloatingIP" {
 		u.SetNamespace("blue")
 	}
 	written, err := u.MarshalJSON()
@@ -92,7 +92,7 @@ func (l *teamLab) observe(need string) {
 		l.storeDecision(&model.RouterStatus{Name: r.Name, Life: r.Created, Gateway: "gw1", PeerIP: r.Peer.IP, PeerMAC: upstreamMAC, PeerWrite: r.Peer.Write})
 	}
 	switch p := l.port("blue", "web"); need {
-	case "":
+	case "", "the namespace blue":
 	case "groups off":
 		l.storeDecision(&model.Policy{SecurityGroups: model.SecurityGroupsOff})
 	case "port security off":

@@ -60,6 +60,7 @@ func seededMistakes() map[*source.Kind][]string {
 		source.FirewallPolicies: {
 			"spec: {namespaceSelector: " + badSelector + "}", "spec: {priority: typo}", "spec: {egress+: [{cidrs: [typo]}]}", "spec: {egress+: [{cidr: null}]}",
 		},
+		source.EVPNInstances:      {"spec: {vni: 0}", "spec: {routedPrefixes: [typo]}", "spec: {routeTargets: [typo]}"},
 		source.Instances:          {"metadata: " + badVM, "metadata: {annotations: {securityGroups: typo}}"},
 		source.Machines:           {"spec: {template: {metadata: " + badVM + "}}"},
 		source.NetworkDefinitions: {"metadata: {annotations: {network-config: typo}}"},

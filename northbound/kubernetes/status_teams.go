@@ -134,7 +134,7 @@ func teamCondition(ref team.Ref, in statusInput, warnings []*model.Problem) (rea
 			return condition(r)
 		}
 		notes = slices.Concat(notes, r.Blocking, r.Notes)
-		if router, ok := o.(*model.Router); ok && router.External == nil && len(router.Routes)+len(router.Peerings) == 0 { // no event, because that may be meant
+		if router, ok := o.(*model.Router); ok && router.External == nil && len(router.Routes)+len(router.Peerings) == 0 && router.EVPN == nil { // no event, because that may be meant
 			notes = append(notes, &model.Problem{Code: model.CodeWarning, Message: "it has no external, so its VMs reach nothing beyond its networks"})
 		}
 	}

@@ -81,9 +81,7 @@ func (t *teamReconciler) reconcile(ctx context.Context, x subject) error {
 	var gone removal
 	var withdrawal store.Write
 	in := t.tracker.RunLatest(x, func(in source.Input) bool {
-		if x.isTeamsRouter() {
-			withdrawal = planWithdrawal(in, ref.ID())
-		}
+		withdrawal = planTeamsWithdrawal(in, x)
 		if !canTranslate(in, ref.Kind) {
 			return true
 		}

@@ -60,7 +60,7 @@ func TestANetworkTakesAPrefixFromAProvider(t *testing.T) {
 	l.apply("blue", network("cidr6: 'fd00::/48'"))
 	l.wantStatus(team.KindNetwork, "blue/app", "must have the length 64")
 	l.apply("blue", network("cidr6: auto, ipv6Mode: External"))
-	l.wantStatus(team.KindNetwork, "blue/app", "must be DHCPv6 or SLAAC")
+	l.wantStatus(team.KindNetwork, "blue/app", "ipv6Mode External needs evpn")
 }
 
 func TestASecurityGroupAdmitsIPv6OnlyOnRequest(t *testing.T) {

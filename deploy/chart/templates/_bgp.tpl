@@ -11,10 +11,27 @@
 {{- end }}
 {{- end }}
 {{- $byAddress := dict }}
+{{- $byPort := dict }}
 {{- range $i, $peer := $bgp.peers }}
-{{- if and $.Values.nodeEgress (has .network (list "node-egress" "kvnet.io/node-egress")) }}
+{{- if and $.Values.nodeEgress (has (.network | default "") (list "node-egress" "kvnet.io/node-egress")) }}
 {{- fail (printf "bgp.peers[%d].network: nobody outside can reach the routers of the node egress" $i) }}
 {{- end }}
+{{- if not (or .network .evpn) }}
+{{- fail (printf "bgp.peers[%d] needs network or evpn" $i) }}
+{{- end }}
+{{- if and .evpn $.Values.encryptTunnels }}
+{{- fail (printf "bgp.peers[%d].evpn excludes encryptTunnels, which VTEPs outside the cluster cannot use" $i) }}
+{{- end }}
+{{- range (.evpn | default dict).vnis }}
+{{- $ends := splitList "-" . }}
+{{- if not (and (regexMatch `^[1-9][0-9]{0,6}(-[1-9][0-9]{0,6})?$` .) (le (atoi (first $ends)) (atoi (last $ends))) (le (atoi (last $ends)) 8388607)) }}
+{{- fail (printf "bgp.peers[%d].evpn.vnis: %q is not a VNI from 1 to 8388607, or a range such as 10000-19999" $i .) }}
+{{- end }}
+{{- end }}
+{{- if and .listen (hasKey $byPort (toString .port)) (ne (get $byPort (toString .port)) .address) }}
+{{- fail (printf "bgp.peers[%d].port is that of an earlier entry with listen" $i) }}
+{{- end }}
+{{- if .listen }}{{ $_ := set $byPort (toString .port) .address }}{{ end }}
 {{- if and .hops (eq (int64 .asn) (int64 $bgp.asn)) }}
 {{- fail (printf "bgp.peers[%d].hops has no effect on a peer in kvnet's own AS" $i) }}
 {{- end }}

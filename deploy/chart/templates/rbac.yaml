@@ -24,7 +24,7 @@ rules:
   resources: [network-attachment-definitions]
   verbs: [list, watch, create, update, delete]
 - apiGroups: [kvnet.io]
-  resources: [providernetworks, networks, routers, floatingips, securitygroups, firewallpolicies]
+  resources: [providernetworks, networks, routers, floatingips, securitygroups, firewallpolicies, evpninstances]
   verbs: [list, watch]
 - apiGroups: [kvnet.io]
   resources: [providernetworks/status, networks/status, routers/status, floatingips/status, securitygroups/status, firewallpolicies/status]

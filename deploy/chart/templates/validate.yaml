@@ -60,6 +60,15 @@ Helm renders templates in the reverse order of their names, so no other has used
 {{- include "kvnet.requireASN" (list (print $path "/asn") .asn) }}
 {{- include "kvnet.requireForm" (list (print $path "/source") .source
   `^([0-9]{1,3}(\.[0-9]{1,3}){3}(/([12]?[0-9]|3[0-2]))?|[0-9a-fA-F]*:[0-9a-fA-F:]+(/[0-9]{1,3})?)$` "an address or a prefix") }}
+{{- $octet := `(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])` }}
+{{- $ipv4 := printf `%s(\.%s){3}` $octet $octet }}
+{{- $prefix := printf `%s/([1-9]|[12][0-9]|3[0-2])|[0-9a-fA-F]*:[0-9a-fA-F:]+/([1-9][0-9]?|1[01][0-9]|12[0-8])` $ipv4 }}
+{{- if .listen }}
+{{- include "kvnet.requireForm" (list (print $path "/address") .address (printf `^(%s|%s|[0-9a-fA-F]*:[0-9a-fA-F:]+)$` $prefix $ipv4) "an address or a prefix") }}
+{{- end }}
+{{- range $j, $vteps := (.evpn | default dict).vteps }}
+{{- include "kvnet.requireForm" (list (printf "%s/evpn/vteps/%d" $path $j) $vteps (printf `^(%s)$` $prefix) "a prefix that is longer than /0, such as 10.1.0.0/24") }}
+{{- end }}
 {{- with .passwordSecret }}
 {{- include "kvnet.requireForm" (list (print $path "/passwordSecret/key") .key
   `^[-._a-zA-Z0-9]+$` "the key of a Secret, which has only letters, digits, dashes, dots and underscores") }}

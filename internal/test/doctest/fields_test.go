@@ -91,13 +91,13 @@ type teamKind struct {
 
 var networkNames = map[string]string{
 	"gateway": "gatewayIp", "pool": "ipPool", "dnsServers": "dnses", "ingress": "ingressKbps", "egress": "egressKbps", "vlan": "segmentId",
-	"cidr6From": "", "grantedAddresses": "", "ipv4Mode": "", "namespaceSelector": "", "external": "", "routerBandwidth": "",
+	"cidr6From": "", "grantedAddresses": "", "ipv4Mode": "", "namespaceSelector": "", "external": "", "routerBandwidth": "", "evpn": "",
 }
 
 var teamKinds = []teamKind{
 	{"networks", "KubevirtNetwork", networkNames},
 	{"providernetworks", "KubevirtNetwork", networkNames},
-	{"routers", "KubevirtRouter", map[string]string{"networks": "internal", "external": "external.network", "externalAddress": "external.ip", "nextHop": "nexthop", "namespace": ""}},
+	{"routers", "KubevirtRouter", map[string]string{"networks": "internal", "external": "external.network", "externalAddress": "external.ip", "nextHop": "nexthop", "namespace": "", "instance": ""}},
 	{"floatingips", "KubevirtFloatingIp", map[string]string{"vm": "vmName", "address": "fixedIp", "externalAddress": "floatingIp", "network": ""}},
 	{"securitygroups", "KubevirtSecurityGroup", map[string]string{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
@@ -107,6 +107,7 @@ var teamKinds = []teamKind{
 		"ingress": "rules", "egress": "rules", "port": "portRangeMin", "endPort": "portRangeMax", "cidr": "remoteIpPrefix",
 		"cidrs": "", "namespaceSelector": "", "vmSelector": "", "sameNamespace": "",
 	}},
+	{plural: "evpninstances", renamed: map[string]string{"namespace": "", "vni": "", "routeTargets": "", "routedPrefixes": ""}},
 	{plural: "ports"},
 	{plural: "availablenetworks"},
 }

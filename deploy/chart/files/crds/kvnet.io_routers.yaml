@@ -75,6 +75,33 @@ spec:
           spec:
             description: What the router connects.
             properties:
+              evpn:
+                description: Puts the Router into an IP-VRF of an EVPN fabric, or
+                  of another cluster.
+                properties:
+                  cidrs:
+                    description: The IPv4 and IPv6 prefixes of the VRF. Nothing else
+                      is sent to it, or accepted from it, and packets for them never
+                      leave by SNAT.
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a prefix without host bits, such as 10.77.0.0/16;
+                          write one address with /32 or /128
+                        rule: isCIDR(self) && cidr(self) in [cidr(self).masked()]
+                    maxItems: 256
+                    minItems: 1
+                    type: array
+                  instance:
+                    description: An EVPNInstance of this namespace.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
+                required:
+                - cidrs
+                - instance
+                type: object
               external:
                 description: An external ProviderNetwork. VMs reach it by SNAT from
                   an address of its pool.

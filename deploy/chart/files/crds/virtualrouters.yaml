@@ -79,6 +79,33 @@ spec:
                 enableSnat:
                   description: 'Whether VMs reach the external network through SNAT to the router''s external address. Example: true'
                   x-kubernetes-preserve-unknown-fields: true
+                evpn:
+                  description: Puts the router into an IP-VRF of an EVPN fabric, or of another cluster. ONOS has no such field.
+                  properties:
+                    cidrs:
+                      description: 'Up to 256 prefixes of the VRF. Nothing else is sent to it, or accepted from it, and packets for them never leave by SNAT. Example: ["10.77.0.0/16"]'
+                      items:
+                        format: cidr
+                        x-kubernetes-int-or-string: true
+                      type: array
+                    routeTargets:
+                      description: 'Up to 16 route targets, which are exported and imported. By default ASN:VNI is exported, and any that ends in this VNI is imported. Example: ["64500:15000"]'
+                      items:
+                        x-kubernetes-int-or-string: true
+                      type: array
+                    routedPrefixes:
+                      description: 'Only the networks inside these prefixes take part. By default all tunnel networks of the router do. Example: ["10.10.0.0/16"]'
+                      items:
+                        format: cidr
+                        x-kubernetes-int-or-string: true
+                      type: array
+                    vni:
+                      description: 'The layer 3 VNI, from 1 to 8388607. No other network or router may have it, nor may it be a network''s segmentId. Example: 15000'
+                      x-kubernetes-int-or-string: true
+                  required:
+                    - vni
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 external:
                   description: The router's external network and address, as a list of at most one. Requests may also give a single object {"ip":…,"network":…}, as ONOS requires.
                   x-kubernetes-preserve-unknown-fields: true

@@ -66,7 +66,8 @@ var Pods = &Kind{
 var Kinds = []*Kind{
 	NetworkDefinitions, Nodes, Routers, FloatingIPs, LoadBalancers, SecurityGroups, SecurityGroupRules, Machines, Instances,
 	TeamKinds[team.KindProviderNetwork], TeamKinds[team.KindNetwork], TeamKinds[team.KindRouter], TeamKinds[team.KindFloatingIP],
-	TeamKinds[team.KindSecurityGroup], TeamKinds[team.KindService], Namespaces, PortViews, ProviderViews, FirewallPolicies, EndpointSlices, Pods,
+	TeamKinds[team.KindSecurityGroup], TeamKinds[team.KindService], Namespaces, PortViews, ProviderViews, FirewallPolicies, EndpointSlices,
+	EVPNInstances, Pods,
 }
 
 // The kinds of teams. Package team translates them.

@@ -64,6 +64,8 @@ type Object struct {
 	Service *OrdinaryService
 	// Slice is set for an EndpointSlice.
 	Slice *team.EndpointSlice
+	// Instance is set for a valid EVPNInstance.
+	Instance *team.EVPNInstanceSpec
 	// Allocated is what counts of team.AllocatedAnnotation, and AllocatedSum the hash of its text. A copy of another object's counts as none.
 	Allocated    team.Allocated
 	AllocatedSum [sha256.Size]byte

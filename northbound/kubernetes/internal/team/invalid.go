@@ -135,6 +135,9 @@ func (t Translator) standIn(o *Object) *Object {
 	if r := stored[*model.Router](t.DB, o.ID()); o.Kind == KindRouter && r != nil {
 		r = t.Consent(o).Restrict(r)
 		spec := &RouterSpec{External: nameOf(externalOf(r)), RouteExternal: r.RouteExternal, RouteExternal6: r.RouteExternal6, storedPeerings: r.Peerings}
+		if r.EVPN != nil {
+			spec.EVPN = &RouterEVPN{Instance: r.EVPN.Instance, CIDRs: r.EVPN.CIDRs}
+		}
 		for _, route := range r.Routes {
 			spec.Routes = append(spec.Routes, Route(route))
 		}

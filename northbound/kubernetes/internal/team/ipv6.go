@@ -22,8 +22,8 @@ func (s *NetworkSpec) addIPv6(n *model.Network) (err error) {
 	switch n.IPv6Mode = s.IPv6Mode; {
 	case s.CIDR6 == "" && s.CIDR6From == "" && s.IPv6Mode == "":
 		return nil
-	case s.IPv6Mode != "" && s.IPv6Mode != model.ModeDHCPv6 && s.IPv6Mode != model.ModeSLAAC:
-		return errors.New("ipv6Mode must be DHCPv6 or SLAAC")
+	case !slices.Contains([]model.IPv6Mode{"", model.ModeDHCPv6, model.ModeSLAAC, model.ModeExternal}, s.IPv6Mode):
+		return errors.New("ipv6Mode must be DHCPv6, SLAAC or External")
 	case (s.CIDR6 == "") == (s.CIDR6From == ""):
 		return errors.New("IPv6 needs either cidr6 or cidr6From")
 	case s.CIDR6From != "":

@@ -157,6 +157,21 @@ type FirewallPolicy struct {
 	Status FirewallPolicyStatus `json:"status"`
 }
 
+// EVPNInstance grants a namespace a VNI of an EVPN fabric, or of another cluster. A Network or a Router there names it.
+//
+// +kubebuilder:resource:scope=Cluster,shortName=kevpn
+// +kubebuilder:printcolumn:name=Namespace,type=string,JSONPath=`.spec.namespace`
+// +kubebuilder:printcolumn:name=VNI,type=integer,JSONPath=`.spec.vni`
+// +kubebuilder:printcolumn:name="Routed-Prefixes",type=string,JSONPath=`.spec.routedPrefixes`
+// +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
+type EVPNInstance struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	// The VNI, and who may use it.
+	// +required
+	Spec EVPNInstanceSpec `json:"spec"`
+}
+
 // Port is an interface of a VM or pod, named NAME.INTERFACE, or the VIP of a Service, named like it. kvnet writes it, and undoes any edit.
 //
 // +kubebuilder:resource:shortName=kport,categories=kvnet-status

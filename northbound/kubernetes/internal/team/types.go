@@ -150,6 +150,8 @@ type Cluster interface {
 	GroupsSelecting(namespace string, vm Labels) []*Object
 	// EndpointSlices returns those of a Service without a selector, by name. listed is false while they are not known.
 	EndpointSlices(service Ref) (all []*EndpointSlice, listed bool)
+	// EVPNInstance returns the spec of a valid one, or nil. listed is false while they are not known.
+	EVPNInstance(name string) (spec *EVPNInstanceSpec, listed bool)
 	// VMsListed reports whether VMs returns all that there are.
 	VMsListed() bool
 	// PodsListed reports whether VMs returns the pods.

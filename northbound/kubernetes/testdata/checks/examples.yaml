@@ -7,6 +7,8 @@ parts:
 - &router {apiVersion: kvnet.io/v1alpha1, kind: Router, metadata: {name: edge}, spec: {networks: [app]}}
 - &peered {<<: *router, spec: {networks: [app], peerings: [{router: hub, key: 4f9c27d1, cidrs: [10.0.0.0/8]}]}}
 - &hub {<<: *router, metadata: {name: hub}, spec: {networks: [shared], peerings: [{router: edge, key: 4f9c27d1, cidrs: [10.10.0.0/24]}]}}
+- &rack {apiVersion: kvnet.io/v1alpha1, kind: EVPNInstance, metadata: {name: rack}, spec: {namespace: blue, vni: 10100, routedPrefixes: [10.9.0.0/16]}}
+- &stretched {<<: *app, spec: {cidr: 10.10.0.0/24, pool: {start: 10.10.0.2, end: 10.10.0.99}, evpn: rack}}
 - &group {apiVersion: kvnet.io/v1alpha1, kind: SecurityGroup, metadata: {name: web}}
 - &policy {apiVersion: kvnet.io/v1alpha1, kind: FirewallPolicy, metadata: {name: example}}
 - &denyNobody {priority: 1, action: Deny, namespaceSelector: {matchLabels: {team: nobody}}}
@@ -114,6 +116,21 @@ examples:
   says: 'mtu 9000 is more than the 1450'
   needs: an underlay
   objects: [{<<: *app, spec: {cidr: 10.10.0.0/24, mtu: 9000}}]
+- check: EVPNNotGranted
+  says: 'EVPNInstance rack is not granted'
+  objects: [*stretched]
+- check: NoVTEP
+  says: 'no VTEP outside the cluster has announced VNI 10100'
+  needs: the namespace blue
+  objects: [*rack, *stretched]
+- check: IdleVRF
+  says: 'lies inside its routedPrefixes'
+  needs: the namespace blue
+  objects: [*rack, *app, {<<: *router, spec: {networks: [app], evpn: {instance: rack, cidrs: [10.77.0.0/16]}}}]
+- check: SmallFabricMTU
+  says: 'tunnels carry only 1450 bytes'
+  needs: an underlay
+  objects: [*rack, *stretched]
 - check: SecurityGroupsOff
   says: 'the security group has no effect'
   needs: groups off
