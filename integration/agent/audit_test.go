@@ -196,7 +196,7 @@ func TestRulesFromAnAuditBreakNothing(t *testing.T) {
 func TestWorkloadSurvivesRulesFromItsAudit(t *testing.T) {
 	harness.Long(t)
 	testenv.Need(t, testenv.KernelDatapath, testenv.VirtualClock)
-	s := newWorkloadSite(t, disturbance{nodes: oneGateway, steps: make([]step, 2)})
+	s := newWorkloadSite(t, disturbance{noFabric: true, nodes: oneGateway, steps: make([]step, 2)})
 	s.setField("security-group", "team", "audit", true)
 	s.settle()
 	s.NoError(s.traffic.Check(noLoss).Err())

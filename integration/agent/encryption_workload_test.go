@@ -24,7 +24,7 @@ func init() {
 func withEncryption(d disturbance) disturbance {
 	encrypted := d
 	encrypted.name = "encrypted " + d.name
-	encrypted.short = false
+	encrypted.short, encrypted.noFabric = false, true
 	encrypted.prepare = func(s *workloadSite) {
 		if d.prepare != nil {
 			d.prepare(s)
@@ -89,7 +89,7 @@ func encryptionOnAndOff() disturbance {
 		expectPlaintext(s)
 	}
 	return disturbance{
-		name: "encryption on and off", nodes: twoGateways, arrange: webApart, prepare: (*workloadSite).useStrictReversePathFilters,
+		name: "encryption on and off", noFabric: true, nodes: twoGateways, arrange: webApart, prepare: (*workloadSite).useStrictReversePathFilters,
 		steps: []step{{"turning it on", turnOn, noLoss}, {"turning it off", turnOff, noLoss}},
 	}
 }

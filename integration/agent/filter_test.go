@@ -22,6 +22,8 @@ type network struct {
 	ctx       context.Context
 	lab       *lab.Lab
 	pod, a, b *netns.NS
+	// vteps make b a VTEP outside the cluster, which has no filter.
+	vteps []netip.Prefix
 }
 
 func (n network) must(err error) {
@@ -137,14 +139,18 @@ func (n network) checkFilter(dropDNAT bool, cases []filterCase) {
 			n.t.Fatalf("%s does not arrive even without the filter", c.name)
 		}
 	}
-	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: dropDNAT}
+	rules := filter.Rules{UDPPorts: []uint16{4790}, TCPPorts: []uint16{7471}, DropDNAT: dropDNAT, VTEPs: n.vteps}
 	for i := range 4 {
 		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprint("2001:db8::", 1+i)))
 	}
 	for i := range 5000 { // a large cluster
 		rules.Nodes = append(rules.Nodes, netip.MustParseAddr(fmt.Sprintf("10.0.%d.%d", i/100, 1+i%100)))
 	}
-	for _, node := range []*netns.NS{n.a, n.b} {
+	nodes := []*netns.NS{n.a}
+	if n.vteps == nil {
+		nodes = append(nodes, n.b)
+	}
+	for _, node := range nodes {
 		n.must(node.Do(func() error {
 			_, err := filter.Apply(rules)
 			return err
@@ -186,6 +192,20 @@ func (n network) addIPv6() {
 		nft add table ip6 services
 		nft add chain ip6 services in '{ type nat hook prerouting priority dstnat; }'
 		nft add rule ip6 services in udp dport 30000 dnat to '[2001:db8::2]:4790'`)
+}
+
+func TestFilterTreatsVTEPsAsNodes(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t)
+	n.vteps = []netip.Prefix{netip.MustParsePrefix("10.0.0.192/27")}
+	n.shell(n.pod, "ip address add 10.0.0.201/32 dev lo")
+	n.checkFilter(true, []filterCase{
+		{"a masqueraded pod to a VTEP", path{n.pod, n.b, "udp4", "", "10.0.0.200:4790", ":4790"}, true},
+		{"a pod with a VTEP's address to its own node", path{n.pod, n.a, "udp4", "10.0.0.201", "10.0.0.1:4790", ":4790"}, true},
+		{"a pod to another port of a VTEP", path{n.pod, n.b, "udp4", "", "10.0.0.200:4789", ":4789"}, false},
+		{"a node to a VTEP", path{n.a, n.b, "udp4", "", "10.0.0.200:4790", ":4790"}, false},
+		{"a VTEP to a node", path{n.b, n.a, "udp4", "10.0.0.200", "10.0.0.1:4790", ":4790"}, false},
+	})
 }
 
 func TestFilterCoversIPv6(t *testing.T) {

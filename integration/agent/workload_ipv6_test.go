@@ -16,6 +16,7 @@ func init() {
 	for _, name := range ipv6OnlyDisturbances {
 		d := disturbances[slices.IndexFunc(disturbances, func(d disturbance) bool { return d.name == name })]
 		d.name, d.nodes, d.short = "without IPv4, "+name, d.nodes.IPv6Only(), name == "failover"
+		d.noFabric = true
 		disturbances = append(disturbances, d)
 	}
 	disturbances = append(disturbances, moveOfTheTunnels(plaintextMoveGap), withEncryption(moveOfTheTunnels(encryptedMoveGap)))
@@ -37,7 +38,7 @@ func moveOfTheTunnels(gap time.Duration) disturbance {
 		}
 	}
 	return disturbance{
-		name: "move of the tunnels", nodes: twoGateways, arrange: webApart,
+		name: "move of the tunnels", noFabric: true, nodes: twoGateways, arrange: webApart,
 		prepare: func(s *workloadSite) { s.NoError(s.AddDataAddresses(s.Ctx, model.IPv6)) },
 		steps: []step{
 			{"the flag", setFlag(model.IPv6), noLoss},

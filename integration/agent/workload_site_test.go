@@ -10,6 +10,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/released"
+	"kvnet/integration/internal/routing"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/workload"
 	"kvnet/integration/lab"
@@ -62,6 +63,8 @@ var (
 //
 //	appliance ───── provider ── providerHost
 //
+//	metal ── leaf ── app; office ── leaf ── the router, through a VRF
+//
 //	peer ────────── shared ── hub, which is peered with the router
 //
 //	public ──────── its router ── a second external network, with distributed floating IPs
@@ -105,7 +108,11 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 		d.arrange(&layout)
 	}
 	t.Log(layout)
-	s := &workloadSite{layout: layout, site: newSiteWithBinary(t, binary, d.nodes, max(d.servers, 1), agentListen, tlsOnly)}
+	flags := []string{agentListen, tlsOnly}
+	if !d.noFabric {
+		flags = append(flags, routing.LeafPeer(t))
+	}
+	s := &workloadSite{layout: layout, site: newSiteWithBinary(t, binary, d.nodes, max(d.servers, 1), flags...)}
 	s.Ctx = harness.Context(t, time.Hour)
 	s.StartAgentsOn(s.Nodes())
 	if d.prepare != nil {
@@ -122,6 +129,9 @@ func newWorkloadSite(t *testing.T, d disturbance) *workloadSite {
 	s.addDistributedFloatingIP(d)
 	s.addOneSourcePort(d)
 	s.addStoppingMember()
+	if !d.noFabric {
+		s.addFabric()
+	}
 	s.settle()
 	s.traffic = s.StartWorkload(workload.Config{Checks: len(d.steps), Listening: s.waitMembersUp, Revoke: s.revoke}, s.paths()...)
 	if d.nodes.Combined > 0 { // a dedicated gateway may die, and then relays nothing

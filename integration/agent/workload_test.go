@@ -27,6 +27,9 @@ type disturbance struct {
 	servers int // default: 1
 	// released starts the lab with the last release.
 	released bool
+	// noFabric is for what EVPN excludes: encryption, tunnels over IPv6, which FRR lacks, and a time without any server, after
+	// which FRR forgets the VMs.
+	noFabric bool
 	// arrange sets the parts of the drawn layout that the steps depend on.
 	arrange func(*siteLayout)
 	// prepare runs before the lab has VMs.
@@ -122,30 +125,35 @@ var disturbances = []disturbance{
 	{name: "edits of a load balancer", nodes: twoGateways, arrange: withPreservedClients(false), steps: editsAndDrain},
 	{name: "edits of a load balancer that preserves client addresses", nodes: twoGateways, arrange: withPreservedClients(true), steps: editsAndDrain},
 
-	{name: "restarts", nodes: oneGateway, arrange: keepRemapped, steps: []step{
+	{name: "restarts", noFabric: true, nodes: oneGateway, arrange: keepRemapped, steps: []step{
 		{"that of the server", restartServers, noLoss},
+		{"that of the agents", restartAgents, noLoss},
+		{"that of ovsdb-server", restartDatabases, noLoss},
+	}},
+	{name: "restarts of three servers", nodes: oneGateway, servers: 3, steps: []step{
+		{"those of the servers, in turn", restartServers, noLoss},
 		{"that of the agents", restartAgents, noLoss},
 		{"that of ovsdb-server", restartDatabases, noLoss},
 	}},
 	{name: "restart of a switch", nodes: lab.BareConfig{Workers: 2, Combined: 1}, prepare: useKvnetSwitch, steps: []step{
 		{"the restart", restartSwitch, workload.Allowance{Gap: time.Second}},
 	}},
-	{name: "upgrade", nodes: oneGateway, released: true, steps: []step{
+	{name: "upgrade", noFabric: true, nodes: oneGateway, released: true, steps: []step{
 		{"the upgrade", upgrade, noLoss},
 		{"a migration", migrateTogether, handover},
 	}},
-	{name: "restore", nodes: oneGateway, steps: []step{
+	{name: "restore", noFabric: true, nodes: oneGateway, steps: []step{
 		{"that of a current backup", restoreAfter(nothing), noLoss},
 		{"that of one from before a migration", restoreAfter(migrateTogether), handover},
 	}},
-	{name: "restore on combined nodes", nodes: combinedNodes, arrange: publicVMMigrates, steps: []step{
+	{name: "restore on combined nodes", noFabric: true, nodes: combinedNodes, arrange: publicVMMigrates, steps: []step{
 		{"that of a backup from before a migration", restoreAfter(migrateTogether), handover},
 	}},
-	{name: "restore without a node", nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutControl)},
-	{name: "restore without an OVSDB", nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutOVSDB)},
+	{name: "restore without a node", noFabric: true, nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutControl)},
+	{name: "restore without an OVSDB", noFabric: true, nodes: oneGateway, arrange: someLeaveW1, steps: restoreWithout((*site).cutOVSDB)},
 
-	{name: "no leader", short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLoss}}},
-	{name: "no leader for a while", nodes: oneGateway, steps: []step{
+	{name: "no leader", noFabric: true, short: true, nodes: combinedNodes, steps: []step{{"the server's death", killServers, noLoss}}},
+	{name: "no leader for a while", noFabric: true, nodes: oneGateway, steps: []step{
 		{"the server's death", killServers, noLoss},
 		{"its return", startServers, noLoss},
 	}},

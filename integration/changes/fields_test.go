@@ -27,6 +27,8 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		noOracle    = "the oracle does not know its effect"
 	)
 	restfields.Check(t, drawn, map[string]string{
+		"Network.EVPN":                      inIsolation,
+		"Router.EVPN":                       inIsolation,
 		"Network.GatewayIP6":                inIsolation,
 		"Network.PhysicalNetwork":           inIsolation,
 		"Network.RoutedPrefixes":            inIsolation,

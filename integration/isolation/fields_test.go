@@ -19,6 +19,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		w.topology.drawDistribution(d)
 		w.topology.drawLogging(d)
 		w.topology.drawPolicies(d)
+		w.topology.drawFabric(d)
 		w.topology.addPlainNetworks()
 		w.createPolicies(w.topology.policies...)
 		w.createNetworksAndGroups()
@@ -30,6 +31,7 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 	}
 	const (
 		inChanges = "the change test draws it"
+		inBGP     = "package bgp tests it"
 		noOracle  = "the oracle does not know its effect"
 	)
 	restfields.Check(t, drawn, map[string]string{
@@ -42,6 +44,12 @@ func TestEveryFieldThatRulesReadIsDrawn(t *testing.T) {
 		"Port.Bandwidth":                inChanges,
 		"Port.DeviceID":                 inChanges,
 		"Router.Bandwidth":              inChanges,
+
+		"Network.EVPN.CIDRs":          "only a router has it",
+		"Network.EVPN.RoutedPrefixes": "only a router has it",
+		"Network.EVPN.RouteTargets":   inBGP,
+		"Router.EVPN.RouteTargets":    inBGP,
+		"Router.EVPN.RoutedPrefixes":  inBGP,
 
 		"LoadBalancer.SourceRanges":   noOracle,
 		"Network.AllowedPrefixes":     noOracle,

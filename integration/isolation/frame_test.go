@@ -33,6 +33,8 @@ type frame struct {
 	pod *port
 	vm  *port
 	lan string
+	// vtep is set instead for a frame from outside the cluster.
+	vtep arrivalFromVTEP
 
 	src, dst     mac
 	tags         []int
@@ -128,6 +130,9 @@ func (f frame) String() string {
 		s += fmt.Sprintf(" ARP operation %d, sender %s %s, target %s", f.operation, f.senderMAC, f.srcIP, f.dstIP)
 	default:
 		s += fmt.Sprintf(" type %#04x", f.etherType)
+	}
+	if f.vtep.vni != 0 {
+		return fmt.Sprintf("%s from a VTEP, %+v", s, f.vtep)
 	}
 	if f.pod != nil {
 		return s + " from the pod of " + f.pod.name

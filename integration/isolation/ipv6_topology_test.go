@@ -125,7 +125,7 @@ func (t *topology) drawIPv6(d dice) {
 
 // inIPv6 returns a copy with the IPv6 addresses and settings in place of IPv4's, so that one oracle serves both families.
 func (t *topology) inIPv6() *topology {
-	t6 := &topology{gateways: t.gateways, policies: t.policies, envs: t.envs, isIPv6: true}
+	t6 := &topology{gateways: t.gateways, policies: t.policies, envs: t.envs, vrf: t.vrf, isIPv6: true}
 	networks, groups := copyAll(&t6.networks, t.networks), copyAll(&t6.groups, t.groups)
 	ports, routers := copyAll(&t6.ports, t.ports), copyAll(&t6.routers, t.routers)
 	for n4, n := range networks {

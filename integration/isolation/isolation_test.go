@@ -41,6 +41,9 @@ func checkTopologies(t *testing.T, tunnels model.Family) {
 	seed := testseed.Get(t)
 	total, total6 := tally{}, tally{}
 	gaps := func() []string {
+		if tunnels == model.IPv4 {
+			return slices.Concat(total.gaps(), total6.gaps6(), total.fabricGaps(), total6.fabricGaps())
+		}
 		return append(total.gaps(), total6.gaps6()...)
 	}
 	for i := 0; (i-extraTopologies)*framesPerTopology < *frames; i++ {
@@ -78,7 +81,8 @@ func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int
 			t.Logf("RAPID_SEED=%d, topology %d:\n%s\nin IPv6:\n%s", seed, i, drawn, drawn.inIPv6())
 		}
 	}()
-	w := build(t, drawn, drawn.hosts(tunnels, i%2 == 1))
+	hosts := drawn.hosts(tunnels, i%2 == 1)
+	w := build(t, drawn, hosts)
 	w.hasKernelIP6GRE = tunnels == model.IPv6 && ovs.InKernel()
 	w.checkTunnelSources()
 	if drawn.distributed {
@@ -95,6 +99,9 @@ func checkTopology(t *testing.T, tunnels model.Family, seed uint64, i, count int
 	w.check(d, drawn, drawFrame, count, total)
 	w.check(d, drawn, drawForPeerings, count/5, total)
 	w.check(d6, drawn.inIPv6(), drawForPeerings, count/5, total6)
+	if hasFabric(hosts) && !t.Failed() {
+		w.checkFabric(dice{rand.New(rand.NewPCG(seed+1, uint64(i)))}, drawn, count, total, total6)
+	}
 	isExtra := i*framesPerTopology >= *frames
 	isCovered := total.policyGaps() == nil && total6.policyGaps() == nil
 	if !t.Failed() && (!isExtra || !isCovered) { // they come last, because a Deny would hide a leak

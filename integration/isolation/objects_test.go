@@ -78,6 +78,9 @@ func (w *world) createNetwork(n *network) {
 	} else {
 		body["physicalNetwork"] = n.physical
 	}
+	if n.vni != 0 {
+		body["evpn"] = object{"vni": n.vni}
+	}
 	if n.cluster {
 		body["clusterIngress"] = true
 	}
@@ -161,6 +164,9 @@ func (w *world) createRouter(r *router) {
 		"routeExternal": r.routeExternal, "external": object{"ip": r.snat, "network": outside.id}, "peerRouter": object{"ip": lab.PeerIP, "mac": lab.PeerMAC}}
 	if r.routeExternal6 {
 		body["routeExternal6"] = true
+	}
+	if r.name == w.topology.vrf {
+		body["evpn"] = object{"vni": routedVNI, "cidrs": []netip.Prefix{vrfCIDR, prefix6(vrfCIDR)}}
 	}
 	var peerings []object
 	for _, x := range w.topology.peeringsOf(r) {

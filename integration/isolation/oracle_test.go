@@ -18,6 +18,8 @@ func (t *topology) expect(f frame) []string {
 	switch p := f.vm; {
 	case f.pod != nil:
 		places = t.fromPod(f)
+	case f.vtep.vni != 0:
+		places = t.fromVTEP(f)
 	case p == nil:
 		places = t.onLAN(f, f.lan, role{})
 	case f.etherType == typeIPv4 && p.isClosed(f.dstIP), t.isQuarantinedClaim(p, f):
@@ -151,7 +153,10 @@ func (t *topology) fromVM(p *port, f frame) []string {
 	case target != nil && target != p && f.asksFor(target.ip):
 		return t.deliver(target, f)
 	}
-	places, _ := t.switched(f, n, workers...)
+	places, known := t.switched(f, n, workers...)
+	if !known {
+		places = append(places, n.toVTEP()...)
+	}
 	return places
 }
 
@@ -159,11 +164,12 @@ func (t *topology) fromVM(p *port, f frame) []string {
 // so probes and announcements get no reply, and all VMs get the request if one may have that address.
 func (t *topology) withoutRouter(p *port, f frame) []string {
 	flooded, _ := t.switched(f, p.network, workers...)
+	flooded = append(flooded, p.network.toVTEP()...)
 	reply := reception(p.name, responderMAC, f.target)
 	switch {
 	case f.srcIP.IsUnspecified() || f.srcIP == f.dstIP:
 		return flooded
-	case slices.ContainsFunc(t.ports, func(o *port) bool { return o.network == p.network && o.allows(f.dstIP) }):
+	case p.network.vni != 0, slices.ContainsFunc(t.ports, func(o *port) bool { return o.network == p.network && o.allows(f.dstIP) }):
 		return append(flooded, reply)
 	}
 	return []string{reply}
@@ -241,12 +247,14 @@ func (t *topology) routed(f frame, from *network) []string {
 		return t.fromRouter(f, t.owner(to, f.dstIP))
 	case r.nexthop != nil && t.prefix(behindVM).Contains(f.dstIP):
 		return t.fromRouter(f, r.nexthop)
+	case t.leadsIntoVRF(r, f.dstIP):
+		return t.toVRF(f, from)
 	case t.lists(r, f.dstIP):
 		return t.peered(f, r)
 	case t.isIPv6 && (source == nil || !t.isRouted(source)): // there is no NAT
 		return nil
-	case floatingPool.cidr.Contains(f.dstIP) && t.gatewayOf(f.dstIP) == exit:
-	// It is not on-link, so it goes to the upstream router. Another gateway would take it from the hub.
+	case floatingPool.cidr.Contains(f.dstIP) && t.gatewayOf(f.dstIP) == exit && t.withFloatingIP(f.dstIP).network.router != r:
+	// Another router's is not on-link, so it goes to the upstream router. Another gateway would take it from the hub.
 	case t.gatewayOf(f.dstIP) != "":
 		if !t.keepsSource(f, source) {
 			f.srcIP = r.snat // or a floating IP: no rule tells them apart

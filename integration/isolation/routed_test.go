@@ -32,10 +32,10 @@ func (t *topology) keepsSource(f frame, source *network) bool {
 }
 
 // refusesSource reports whether a router drops what the external network sends from an address. It does so for its
-// own networks, the cidrs of its peerings, and its static route.
+// own networks, the cidrs of its peerings and its VRF, and its static route.
 func (t *topology) refusesSource(r *router, ip netip.Addr) bool {
 	isOwn := slices.ContainsFunc(t.networks, func(n *network) bool { return n.router == r && n.cidr.Contains(ip) && (t.works(n) || !n.isTunnel()) })
-	return isOwn || t.lists(r, ip) || r.nexthop != nil && t.prefix(behindVM).Contains(ip)
+	return isOwn || t.lists(r, ip) || t.leadsIntoVRF(r, ip) || r.nexthop != nil && t.prefix(behindVM).Contains(ip)
 }
 
 // toFloatingIP follows a frame of the external network to the port with its destination as floating IP, if any.

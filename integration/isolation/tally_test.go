@@ -29,7 +29,9 @@ type counts struct {
 
 func (t tally) add(f *draft, expected, seen []string) {
 	origin := "from " + f.lan
-	if f.pod != nil {
+	if f.vtep.vni != 0 {
+		origin = f.fabricClass()
+	} else if f.pod != nil {
 		origin = "from a pod"
 	} else if f.vm != nil {
 		origin = "from " + f.network.kind

@@ -44,7 +44,8 @@ type topology struct {
 	forwards []forward
 	policies []policy
 	peerings []peering
-	isIPv6   bool // it is a result of inIPv6
+	vrf      string // the router that is in the VRF
+	isIPv6   bool   // it is a result of inIPv6
 
 	envs    map[string]string // the label of each namespace
 	blindTo string            // a way that selectors miss, to find the frames that depend on it
@@ -69,6 +70,7 @@ type network struct {
 	cluster   bool // it has clusterIngress
 	names     bool // it has a dnsDomain
 	plain     bool
+	vni       int
 	ipv4      *network // in the IPv6 topology, its original
 }
 

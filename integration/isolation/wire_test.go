@@ -19,6 +19,7 @@ import (
 // It records where each frame arrives, and is the hub of each physical network. A Linux bridge would
 // do for that only until a faulty pipeline joins two LANs: the loop would drown the test.
 type wire struct {
+	ns      *netns.NS
 	socket  int
 	indexes map[string]int
 	names   map[int]string
@@ -58,17 +59,13 @@ func reception(vm string, src mac, ip netip.Addr) string {
 }
 
 func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
-	w := &wire{indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
+	w := &wire{ns: ns, indexes: map[string]int{}, names: map[int]string{}, hubs: hubs, errors: map[int][]arrival{}, buffer: make([]byte, 2048)}
 	w.responses = map[int][]string{}
 	w.lastCopy = map[int][]byte{}
-	err := ns.Do(func() error {
-		interfaces, err := net.Interfaces()
-		if err != nil {
-			return err
-		}
-		for _, i := range interfaces {
-			w.indexes[i.Name], w.names[i.Index] = i.Index, i.Name
-		}
+	if err := w.readInterfaces(); err != nil {
+		return nil, err
+	}
+	err := ns.Do(func() (err error) {
 		all := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
 		w.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, int(all))
 		return err
@@ -85,6 +82,16 @@ func openWire(ns *netns.NS, hubs map[string][]string) (*wire, error) {
 		return nil, errors.Join(fmt.Errorf("configure packet socket: %w", err), w.close())
 	}
 	return w, nil
+}
+
+func (w *wire) readInterfaces() error {
+	return w.ns.Do(func() error {
+		interfaces, err := net.Interfaces()
+		for _, i := range interfaces {
+			w.indexes[i.Name], w.names[i.Index] = i.Index, i.Name
+		}
+		return err
+	})
 }
 
 func (w *wire) close() error { return unix.Close(w.socket) }
@@ -187,6 +194,9 @@ func isICMPError(rest []byte) bool {
 // handle records a frame and, if it left a node by an uplink, repeats it to the other nodes. It
 // ignores what kvnet itself sends, such as announcements.
 func (w *wire) handle(intf string, data []byte) error {
+	if intf == vtepInterface {
+		intf, data = decapsulate(data)
+	}
 	id, ok := idOf(data)
 	if !ok && w.answersProbes {
 		return w.answerProbe(intf, data)

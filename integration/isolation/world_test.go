@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvnet/integration/harness"
+	"kvnet/integration/internal/routing"
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/internal/unchecked"
 	"kvnet/integration/lab"
@@ -55,11 +56,20 @@ func (t *topology) physicalNetworks(node string) []string {
 	return lans
 }
 
+// hasFabric reports whether the hosts can reach the leaf, which has only IPv4.
+func hasFabric(hosts lab.BareConfig) bool {
+	return hosts.Tunnels == model.IPv4 && hosts.Management == model.IPv4
+}
+
 // build returns when the topology is in force.
 func build(t *testing.T, drawn *topology, hosts lab.BareConfig) *world {
 	w := &world{t: t, ctx: harness.Context(t, ovs.Patience(20*time.Minute))}
 	w.topology, w.markers = drawn.withMarkers()
-	w.Bare = harness.StartBare(t, w.ctx, hosts, harness.Options{SecurityGroups: "true", Args: []string{"--guard=true"}})
+	flags := []string{"--guard=true"}
+	if hasFabric(hosts) {
+		flags = append(flags, routing.LeafPeer(t))
+	}
+	w.Bare = harness.StartBare(t, w.ctx, hosts, harness.Options{SecurityGroups: "true", Args: flags})
 	w.create = func(kind string, body object) { w.Create(w.ctx, kind, body) }
 	if drawn.linksChange {
 		for _, node := range w.Nodes() {
@@ -118,6 +128,12 @@ func (w *world) must(err error) {
 
 func (w *world) send(f frame) int {
 	w.t.Helper()
+	if f.vtep.vni != 0 {
+		id := w.wire.newID()
+		packet, err := w.encapsulate(f.vtep, f.encode(id))
+		w.must(errors.Join(err, w.wire.write(packet, vtepInterface)))
+		return id
+	}
 	id, err := w.wire.send(f)
 	w.must(err)
 	return id

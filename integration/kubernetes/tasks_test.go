@@ -16,6 +16,7 @@ import (
 	"kvnet/integration/harness"
 	"kvnet/integration/internal/checkup"
 	"kvnet/integration/internal/manual"
+	"kvnet/integration/internal/routing"
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
@@ -51,6 +52,7 @@ var tasksInTheLab = [][]string{
 	{"second-interface#add-a-network"},
 	{"peering"},
 	{"lan", "pods"},
+	{"evpn#with-a-fabric"},
 	{"lan", "ssh", "bgp"},
 	{"lan", "remove-node#drain-a-node", "remove-node#remove-a-node"},
 }
@@ -64,6 +66,8 @@ var otherTasks = []string{
 	"security-groups#audit-a-group", "service#with-an-ordinary-service", "upgrading",
 	// TestTheSnippetsOfTheTeamsPageWork follows this.
 	"second-interface#vms-on-the-pod-network-too",
+	// integration/bgp takes its settings from this.
+	"evpn#with-another-cluster",
 	// cmd/kvnet applies this.
 	"firewall#in-a-file",
 	// integration/agent follows these.
@@ -150,6 +154,8 @@ func (r *taskRun) prepareSite(ctx context.Context, t *testing.T, page string) {
 		}
 	case "peering":
 		r.checkHub(ctx, t)
+	case "evpn#with-a-fabric":
+		r.checkFabric(ctx, t)
 	case "pods":
 		r.checkShop(ctx, t)
 	case "firewall#keep-development-from-production":
@@ -198,6 +204,7 @@ type taskRun struct {
 	vms          map[string]*kubevirt.VM
 	podLab       podLab
 	pods         []*labPod
+	leaf         *routing.Leaf
 	// typed has all files and commands so far.
 	typed string
 	// cleanups delete what a check has added outside the namespace default.
@@ -227,7 +234,11 @@ func (r *taskRun) follow(ctx context.Context, t *testing.T, name string) {
 				r.run(ctx, t, strings.TrimSpace(line))
 			}
 		case "frr":
-			r.startLANRouter(ctx, t, text)
+			if name == "bgp" {
+				r.startLANRouter(ctx, t, text)
+			} else {
+				r.leaf = routing.StartLeaf(ctx, t, r.Bare, 10100) // which reads this block
+			}
 		case "console":
 			for _, step := range strings.Split("\n"+text, "\n$ ")[1:] {
 				command, shown, _ := strings.Cut(step, "\n")
@@ -351,7 +362,8 @@ func (r *taskRun) expectNoWarnings(ctx context.Context, t *testing.T) {
 			out, err := r.output(ctx, "kvnet check")
 			// This lab has no agents, and so no node egress, which the README's Router names until a page changes it.
 			expected := strings.Count(out, "ProviderNetwork node-egress: it does not exist")
-			if ovs.VirtualClock() { // on the kernel datapath, agents would also copy connections
+			expected += strings.Count(out, "has no graceful restart for EVPN") // it has one server
+			if ovs.VirtualClock() {                                            // on the kernel datapath, agents would also copy connections
 				expected += strings.Count(out, "no agent to copy the connections")
 			}
 			if err == nil && !checkup.Healthy(expected).MatchString(out) {
@@ -410,7 +422,7 @@ func (r *taskRun) deleteAll(ctx context.Context, t *testing.T) {
 	for _, p := range r.pods {
 		requireNil(t, p.complete())
 	}
-	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw --all; kubectl delete service/web service/inner endpointslice/inner service/metrics service/shop secret/ssh-key --ignore-not-found")
+	r.must(t, ctx, "kubectl delete virtualmachines,kvnet-team,kpnet,kfw,kevpn --all; kubectl delete service/web service/inner endpointslice/inner service/metrics service/shop secret/ssh-key --ignore-not-found")
 	r.expect(ctx, t, "kvnet get networks,ports,routers,firewall-policies 2>&1", "No objects found.")
 }
 

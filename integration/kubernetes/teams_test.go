@@ -111,6 +111,8 @@ func (w *world) checkTeamRights() {
 		"--as=reader create networks.kvnet.io",
 		"--as=dev patch networks.kvnet.io --subresource=status",
 		"--as=dev create providernetworks.kvnet.io",
+		"--as=dev create evpninstances.kvnet.io",
+		"--as=dev patch evpninstances.kvnet.io",
 		"--as=dev create firewallpolicies.kvnet.io",
 		"--as=dev patch firewallpolicies.kvnet.io",
 		"--as=dev delete firewallpolicies.kvnet.io",

@@ -101,6 +101,7 @@ var (
 	aProvider   = specForm{"ProviderNetwork", "physicalNetwork: lan, cidr: 10.0.0.0/24, namespaceSelector: {}, "}
 	anEgress    = specForm{"ProviderNetwork", "physicalNetwork: kvnet-egress, external: true, cidr: 10.0.0.0/24, namespaceSelector: {}, "}
 	aRouter     = specForm{"Router", ""}
+	anInstance  = specForm{"EVPNInstance", "namespace: blue, "}
 	aFloatingIP = specForm{"FloatingIP", ""}
 	aGroup      = specForm{"SecurityGroup", "vmSelector: {}, "}
 	aPolicy     = specForm{"FirewallPolicy", "priority: 1, action: Deny, namespaceSelector: {}, "}
@@ -147,6 +148,16 @@ var verdicts = []struct {
 	{aNetwork, "cidr6: auto, cidr6From: outside", "excludes cidr6"},
 	{aNetwork, "ipv6Mode: SLAAC", "needs cidr6 or"},
 	{aNetwork, "ipv4Mode: External, namespaceSelector: {}", "excludes namespaceSelector"},
+	{aNetwork, "evpn: rack", "needs a pool or ipv4Mode External"},
+	{aNetwork, "evpn: rack, pool: {start: 10.0.0.5, end: 10.0.0.9}, namespaceSelector: {}", "the VNI is granted to one namespace"},
+	{aNetwork, "cidr6: auto, ipv6Mode: External", "External needs evpn"},
+	{aNetwork, "evpn: rack, ipv4Mode: External, cidr6: 'fd00::/64', ipv6Mode: External", ""},
+	{aRouter, "networks: [a], evpn: {instance: office, cidrs: [10.77.0.1/16]}", "without host bits"},
+	{aRouter, "networks: [a], evpn: {instance: office, cidrs: [10.77.0.0/16]}", ""},
+	{anInstance, "vni: 8388608", "spec.vni"},
+	{anInstance, "vni: 1, routeTargets: [64500]", "spec.routeTargets[0]"},
+	{anInstance, "vni: 1, routedPrefixes: [10.10.0.1/16]", "without host bits"},
+	{anInstance, "vni: 1, routeTargets: ['64500:1'], routedPrefixes: [10.10.0.0/16]", ""},
 	{aNetwork, "namespaceSelector: {matchExpressions: [{key: a, operator: In}]}", "need values"},
 	{aNetwork, "namespaceSelector: {matchLabels: {a: null}}", "has a label without a value"},
 	{aNetwork, "namespaceSelector: {team: red}", "the keys are"},

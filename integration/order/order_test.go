@@ -193,8 +193,16 @@ func (w *world) network() {
 		ID: fmt.Sprintf("n%d", i), Name: "net", Type: pick(w, model.NetworkFLAT, model.NetworkVLAN, model.NetworkVXLAN, model.NetworkGRE),
 		SegmentID: fmt.Sprint(firstSegment + w.rnd.IntN(segments)), GatewayIP: netip.AddrFrom4([4]byte{10, 10, byte(i), 1}), CIDR: fmt.Sprintf("10.10.%d.0/24", i),
 		PhysicalNetwork: pick(w, "", pick(w, physicalNetworks...)), DedicatedBridge: w.optional(), DHCP: w.optional(), Strict: w.rnd.IntN(2) == 0,
-		Bandwidth: w.bandwidth(),
+		Bandwidth: w.bandwidth(), EVPN: w.evpn(),
 	})
+}
+
+// evpn draws few VNIs, so that objects compete for them. Package handlers draws learned routes.
+func (w *world) evpn() *model.EVPN {
+	prefix := func() []netip.Prefix {
+		return []netip.Prefix{netip.PrefixFrom(w.addr4(w.rnd.IntN(4)), pick(w, 16, 24)).Masked()}
+	}
+	return pick(w, nil, nil, &model.EVPN{VNI: pick[uint32](w, 10100, 10200), RouteTargets: pick(w, nil, []string{"1:1"}), CIDRs: prefix(), RoutedPrefixes: pick(w, nil, prefix())})
 }
 
 func (w *world) optional() *bool { return pick(w, nil, new(true), new(false)) }
@@ -215,7 +223,7 @@ func (w *world) router() {
 	if w.rnd.IntN(5) > 0 {
 		r.External = &model.External{IPText: fmt.Sprintf("172.16.0.%d", 100+w.rnd.IntN(3)), NetworkID: pick(w, "n3", "n0")}
 	}
-	r.Bandwidth = w.bandwidth()
+	r.Bandwidth, r.EVPN = w.bandwidth(), w.evpn()
 	r.RouteExternal = w.rnd.IntN(3) == 0
 	old := w.db.Snapshot().Router(r.Name)
 	if w.rnd.IntN(6) > 0 {

@@ -174,12 +174,20 @@ func (d *drawer) network(tenant, name string) *model.Network {
 	n.DNSes = sometimes(d, []netip.Addr{netip.MustParseAddr("192.0.2.53")})
 	n.DNSDomain = sometimes(d, "internal")
 	n.ClusterIngress = d.oneIn(6)
+	if n.Type == model.NetworkVXLAN {
+		n.EVPN = pick(d, nil, nil, d.evpn())
+	}
 	n.HostRoutes = sometimes(d, []model.HostRoute{{Destination: prefixes("192.0.2.0/24")[0], Nexthop: host(n.Prefix(), 2)}})
 	n.Bandwidth = d.bandwidth()
 	n.DHCPOptions = sometimes(d, model.DHCPOptions{
 		HostName: true, DomainName: "test", SearchDomains: []string{"test"}, NTPServers: []netip.Addr{host(lan, 2)}, BootServer: host(lan, 2), BootFile: "boot",
 	})
 	return n
+}
+
+// evpn draws one of a few VNIs, for which networks and routers compete.
+func (d *drawer) evpn() *model.EVPN {
+	return &model.EVPN{VNI: pick[uint32](d, 10100, 10200, 10300), RouteTargets: pick(d, nil, []string{"64500:1"})}
 }
 
 // networkOf draws one of a tenant's stored networks, or nil.
@@ -230,6 +238,9 @@ func (d *drawer) router(tenant string) model.Object {
 	r.RouteExternal, r.RouteExternal6 = r.EnableSNAT && d.oneIn(4), d.oneIn(4)
 	if n := get[*model.Network](d.site, r.Internal[0]); n != nil && d.oneIn(3) {
 		r.Routes = []model.Route{{Destination: prefixes("10.99.0.0/24")[0], Nexthop: host(n.Prefix(), 3), RouteExternal: r.RouteExternal}}
+	}
+	if r.EVPN = sometimes(d, d.evpn()); r.EVPN != nil {
+		r.EVPN.CIDRs, r.EVPN.RoutedPrefixes = prefixes("100.64.0.0/16"), sometimes(d, prefixes("10.0.0.0/8"))
 	}
 	other := tenants[2-numberOf(tenant)]
 	r.Peerings = sometimes(d, []model.Peering{{Router: other + "/r1", Key: "4f9c27d1", CIDRs: prefixes(fmt.Sprintf("10.%d.0.0/16", numberOf(other)))}})

@@ -38,16 +38,25 @@ func TestEveryKindAndFieldOfRESTIsDrawn(t *testing.T) {
 		}
 	}
 	restfields.Check(t, drawn, map[string]string{
-		"Network.Plain": "it cannot be changed, and such a network has no addresses",
+		"Network.EVPN.CIDRs":          "only a router has it",
+		"Network.EVPN.RoutedPrefixes": "only a router has it",
+		"Network.Plain":               "it cannot be changed, and such a network has no addresses",
 	})
 }
 
 func TestEveryKindAndFieldOfTeamsIsDrawn(t *testing.T) {
+	const ofAdministrator = "teams do not compete for a VNI, which is granted to one; REST's objects are drawn with VNIs"
 	exempt := map[string]string{
 		"Network.plain":                "it is immutable, and such a network has no addresses",
 		"Network.cidr6From":            "it allocates a prefix, which no spec can request",
 		"ProviderNetwork.vlan":         "it is immutable; REST's networks are drawn with and without one",
 		"ProviderNetwork.floatingPool": "its addresses are outside the prefix on which the objects collide; REST's networks are drawn with one",
+		"Network.evpn":                 ofAdministrator,
+		"Router.evpn":                  ofAdministrator,
+		"EVPNInstance.namespace":       ofAdministrator,
+		"EVPNInstance.vni":             ofAdministrator,
+		"EVPNInstance.routeTargets":    ofAdministrator,
+		"EVPNInstance.routedPrefixes":  ofAdministrator,
 		"FloatingIP.address":           "it names the target that vm names",
 	}
 	drawn := map[string]bool{}
