@@ -128,7 +128,23 @@ func readHolders(ctx context.Context, c client.Client, network string) (x holder
 			x.uses[h.Network] = append(x.uses[h.Network], addressUser{h, name})
 		}
 	}
-	return x, nil
+	return x, x.addRemoteHosts(ctx, c)
+}
+
+// addRemoteHosts adds the addresses that stretched networks have learned.
+func (x holders) addRemoteHosts(ctx context.Context, c client.Client) error {
+	if !slices.ContainsFunc(x.networks, func(n *model.Network) bool { return n.EVPN.HasVNI() }) {
+		return nil
+	}
+	routes, err := client.EVPNRoutes.List(ctx, c)
+	for _, r := range routes {
+		for _, text := range r.Addresses {
+			if ip, _ := netip.ParseAddr(text); r.State != api.EVPNRouteLocal {
+				x.uses[r.NetworkID] = append(x.uses[r.NetworkID], addressUser{ipam.Holder{Addr: ip}, "behind-vtep/" + r.VTEP})
+			}
+		}
+	}
+	return err
 }
 
 // usersIn says who has which address of a network, also in the other networks of its address space.

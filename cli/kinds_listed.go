@@ -30,12 +30,14 @@ var holdDowns = &Kind{
 }
 
 var evpnRoutes = &Kind{
-	Singular: "evpn-route", Plural: "evpn-routes", wrapper: client.EVPNRoutes.Wrapper, observed: true,
-	columns: []string{"VNI", "TYPE", "DESTINATION", "ADDRESSES", "VTEP", "SEQUENCE", "STATE"},
+	Singular: "evpn-route", Plural: "evpn-routes", wrapper: client.EVPNRoutes.Wrapper, observed: true, Filters: []string{"network"},
+	columns: []string{"VNI", "TYPE", "DESTINATION", "ADDRESSES", "VTEP", "SEQUENCE", "STATE", "", "NETWORK", "ROUTER"},
 	list: listOf(client.EVPNRoutes, func(r api.EVPNRoute) row {
 		return row{key: fmt.Sprint(r.VNI, "/", r.Destination), cells: []string{
-			fmt.Sprint(r.VNI), string(r.Type), r.Destination, commas(r.Addresses), r.VTEP, fmt.Sprint(r.Sequence), r.State}}
-	}, nil),
+			fmt.Sprint(r.VNI), string(r.Type), r.Destination, commas(r.Addresses), r.VTEP, fmt.Sprint(r.Sequence), r.State, r.NetworkID, r.Router}}
+	}, func(r api.EVPNRoute, f Filter) bool {
+		return picks(f.Network, r.NetworkID)
+	}),
 }
 
 var switches = &Kind{

@@ -176,6 +176,16 @@ func diagnosis(s *fabricSite) {
 	s.expectOutput(fmt.Sprint("trace --from ", vm.Name, " --to ", office.Addr, " --tcp 22"), "VTEP 10.1.0.1", "15000")
 	s.expectOutput(fmt.Sprint("trace --from ", metal.Addr, " --to ", vm.Name, " --tcp 22"), "behind VTEP 10.1.0.1", "arrives at VM "+vm.Name)
 
+	s.expectOutput(fmt.Sprint("trace --live --from ", metal.Addr, " --to ", vm.Name), "a live trace from the VM tests both directions")
+	s.expectOutput("trace --from 10.77.9.9 --to "+vm.Name, "no peer has announced a route to it")
+	s.AddVM("twin", s.AddNetwork("twin", testsite.VXLAN, testsite.FirstSubnet), "w1", 11)
+	s.expectOutput(fmt.Sprint("trace --from ", metal.Addr, " --to ", vm.Addr), "matches 2 ports")
+	s.expectOutput("get evpn-routes -o wide --network "+red.First.ID, "Learned "+red.First.ID+" <none>")
+	s.expectOutput("get addresses --network "+red.First.ID, "10.10.0.10 false behind-vtep/10.1.0.1")
+	mac := s.NewMAC()
+	s.ExpectWarning("a port with the host's address", s.Add("port", mac.String(), testsite.PortBody("new", red.First, mac, metal.Addr)), "behind VTEP 10.1.0.1")
+	s.Delete("port", mac.String())
+
 	var topology api.Topology
 	s.NoError(s.Read(s.Ctx, "/kvnet/v1/topology?router="+red.Name, &topology))
 	for _, want := range []api.VertexEVPN{{VNI: redVNI, VTEPs: 1}, {VNI: routing.RoutedVNI, VTEPs: 1}} {
@@ -193,7 +203,7 @@ func diagnosis(s *fabricSite) {
 
 	wrongTarget := testbed.Object{"evpn": testbed.Object{"vni": blueVNI, "routeTargets": []string{"1:1"}}}
 	s.AddNetwork("blue", testsite.VXLAN, testsite.FirstSubnet, wrongTarget)
-	s.expectOutput("check", "none of their route targets is imported", "no VTEP outside the cluster has announced VNI 10200")
+	s.expectOutput("check", "imports none of its route targets, which are 64500:10200", "no VTEP outside the cluster has announced VNI 10200")
 }
 
 func conflictingVNIs(s *fabricSite) {
@@ -209,6 +219,11 @@ func conflictingVNIs(s *fabricSite) {
 		if r := s.Request(http.MethodPut, server.ObjectPath("network", other.ID), body); r.Status != http.StatusConflict || testsite.Contains(r.Body, red.First.ID) != nil {
 			s.T.Errorf("a network with %s: %d %s", name, r.Status, r.Body)
 		}
+	}
+	for _, vni := range []int{0, -1, 1 << 23} {
+		body := maps.Clone(other.Body)
+		maps.Copy(body, inVNI(vni))
+		s.NoError(testsite.Contains(s.Request(http.MethodPut, server.ObjectPath("network", other.ID), body).Body, fmt.Sprint("evpn.vni ", vni, " is not from 1")))
 	}
 	router := red.Body()
 	router["evpn"] = testbed.Object{"vni": redVNI, "cidrs": routing.VRFCIDRs}

@@ -29,11 +29,12 @@ type counts struct {
 
 func (t tally) add(f *draft, expected, seen []string) {
 	origin := "from " + f.lan
-	if f.vtep.vni != 0 {
+	switch {
+	case f.vtep.vni != 0:
 		origin = f.fabricClass()
-	} else if f.pod != nil {
+	case f.pod != nil:
 		origin = "from a pod"
-	} else if f.vm != nil {
+	case f.vm != nil:
 		origin = "from " + f.network.kind
 		if f.network.isTunnel() {
 			origin += map[bool]string{true: " on br-int", false: " on a tenant bridge"}[f.vm.bridge == "br-int"]

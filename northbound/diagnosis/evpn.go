@@ -35,7 +35,7 @@ func withoutVTEP(db state.Snapshot, o model.Object, vni uint32) lint.Findings {
 	if takenVNI(db, o, vni) != nil {
 		return nil
 	}
-	return lint.Found("{evpn} reaches nobody, because no VTEP outside the cluster has announced VNI %d", vni).Passing()
+	return lint.Found("{evpn} reaches nobody, because no VTEP outside the cluster has announced VNI %d in a route that kvnet accepts: configure it on the other side", vni).Passing()
 }
 
 // smallFabricMTU is for routers too, because no worker checks the length of what it sends into a VRF.
@@ -58,24 +58,26 @@ func idleVRF(db state.Snapshot, r *model.Router) (out lint.Findings) {
 	return out
 }
 
-// rivals says that a host outside the cluster claims a MAC or an address of a running VM.
+// rivals says that a host outside the cluster claims the MAC of a running VM, or the address of a port with another MAC.
 func rivals(db state.Snapshot, p *model.Port) (out lint.Findings) {
 	if handlers.VNIOf(db.View, p.NetworkID) == 0 {
 		return nil
 	}
-	for _, mac := range handlers.HeldMACs(db.View, p) {
-		own := handlers.RouteToMAC(db.View, p.NetworkID, mac)
-		if !own.IsLocal() {
-			continue
-		}
-		if own.Rival.IsValid() {
-			out.Add("VTEP %s announces the MAC %s too, so hosts outside the cluster may not reach the VM: stop one of the two machines", own.Rival, mac)
-		}
-		i := slices.IndexFunc(own.Addresses, func(ip netip.Addr) bool { return db.RemoteHost(own.To.VNI, ip) != nil })
-		if i >= 0 {
-			other := db.RemoteHost(own.To.VNI, own.Addresses[i])
-			out.Add("%s behind VTEP %s has the address %s too, and its packets are dropped: give one of the two machines another", other.To.MAC, other.NextHop, own.Addresses[i])
+	macs, addresses := handlers.ClaimedMACs(db.View, p), []netip.Addr{p.IP}
+	for _, mac := range macs {
+		if own := handlers.RouteToMAC(db.View, p.NetworkID, mac); own.IsLocal() {
+			addresses = append(addresses, own.Addresses...)
+			if own.Rival.IsValid() {
+				out.Add("VTEP %s announces the MAC %s too, so hosts outside the cluster may not reach the VM: stop one of the two machines", own.Rival, mac)
+			}
 		}
 	}
-	return out.Passing()
+	out = out.Passing() // as while a machine moves
+	for _, ip := range addresses {
+		if other := handlers.RemoteHostOf(db.View, p.NetworkID, ip); other != nil && !slices.Contains(macs, other.To.MAC) {
+			out.Add("%s behind VTEP %s has the address %s too, and its packets are dropped: give one of the two machines another", other.To.MAC, other.NextHop, ip)
+			break
+		}
+	}
+	return out
 }

@@ -409,7 +409,7 @@ var stateChecks = lint.Table{
 	},
 	{
 		Name: "RivalOutside", Severity: lint.Degraded, Field: "macAddress", Run: lint.For(rivals),
-		Summary:         "A host outside the cluster has the MAC or an address of a running VM.",
+		Summary:         "A host outside the cluster has the MAC of a running VM, or the address of a port.",
 		Example:         "network/app {evpn: {vni: 10100}}; port/web {vmName: www}",
 		NotInKubernetes: "it needs a BGP peer",
 	},

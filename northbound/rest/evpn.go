@@ -7,6 +7,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"kvnet/model"
 	"kvnet/northbound/api"
 )
 
@@ -22,10 +23,19 @@ import (
 // @Router      /kvnet/v1/evpn-routes [get]
 func (s *Server) listEVPNRoutes(c *gin.Context) error {
 	list := []api.EVPNRoute{}
-	for r := range s.db.Snapshot().EVPNRoutes() {
-		if r.NextHop.IsValid() {
-			list = append(list, api.EVPNRouteOf(r, s.isEVPNRouteOffered != nil && s.isEVPNRouteOffered(r)))
+	db := s.db.Snapshot()
+	for r := range db.EVPNRoutes() {
+		if !r.NextHop.IsValid() {
+			continue
 		}
+		route := api.EVPNRouteOf(r, s.isEVPNRouteOffered != nil && s.isEVPNRouteOffered(r))
+		switch holder := db.HolderOfVNI(r.To.VNI).(type) {
+		case *model.Network:
+			route.NetworkID = holder.ID
+		case *model.Router:
+			route.Router = holder.Name
+		}
+		list = append(list, route)
 	}
 	slices.SortStableFunc(list, func(a, b api.EVPNRoute) int { return cmp.Or(cmp.Compare(a.VNI, b.VNI), cmp.Compare(a.Type, b.Type)) })
 	return s.answer(c, http.StatusOK, map[string][]api.EVPNRoute{"evpnRoutes": list})

@@ -20,9 +20,9 @@ type reason struct{ cause, remedy string }
 
 // The reasons. A route for which nothing has a use, such as one of a VNI without an object, has none.
 var (
-	unlistedVTEP = reason{"their next hop is outside the peer's evpn.vteps", "add the VTEP to evpn.vteps in --bgp, if it may send into the VNI"}
-	wrongFamily  = reason{"their next hop is not of the tunnels' address family", "give the VTEP an address of the nodes' family"}
-	wrongTarget  = reason{"none of their route targets is imported", "make evpn.routeTargets agree with the other side's"}
+	unlistedVTEP = reason{"its next hop is outside the peer's evpn.vteps", "add the VTEP to evpn.vteps in --bgp, if it may send into the VNI"}
+	wrongFamily  = reason{"its next hop is not of the tunnels' address family", "give the VTEP an address of the nodes' family"}
+	wrongTarget  = reason{"kvnet imports none of its route targets", "make evpn.routeTargets agree with the other side's"}
 	wrongLayer   = reason{"one side uses the VNI for a network, and the other for a router", "give each of them its own VNI"}
 	tableFull    = reason{"the VNI or the cluster has as many routes as it can store", "filter the routes at the peer"}
 )
@@ -41,7 +41,7 @@ func whyIgnored(db state.View, use handlers.VNIUse, o Offer) reason {
 	case !db.TunnelFamily().Has(o.NextHop):
 		return wrongFamily
 	case !slices.ContainsFunc(strings.Fields(o.RouteTargets), imports):
-		return wrongTarget
+		return reason{wrongTarget.cause + ", which are " + model.Shown(o.RouteTargets), wrongTarget.remedy}
 	case o.routed != (use.Router != ""):
 		return wrongLayer
 	}

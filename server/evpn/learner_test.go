@@ -198,9 +198,9 @@ func TestARouteStaysUntilItsPeerHasSaidAllWithoutIt(t *testing.T) {
 
 func TestAnUnusableRouteIsReportedAndHarmsNoOther(t *testing.T) {
 	for cause, spoil := range map[string]func(*Offer){
-		"outside the peer's evpn.vteps":       func(o *Offer) { o.NextHop = netip.MustParseAddr("10.2.0.1") },
-		"none of their route targets":         func(o *Offer) { o.RouteTargets = "64500:110100 10100:1" },
-		"one side uses the VNI for a network": func(o *Offer) { o.To.MAC, o.To.Prefix = model.MAC{}, netip.MustParsePrefix("10.77.0.0/24") },
+		"outside the peer's evpn.vteps":         func(o *Offer) { o.NextHop = netip.MustParseAddr("10.2.0.1") },
+		"route targets, which are 64500:110100": func(o *Offer) { o.RouteTargets = "64500:110100 10100:1" },
+		"one side uses the VNI for a network":   func(o *Offer) { o.To.MAC, o.To.Prefix = model.MAC{}, netip.MustParsePrefix("10.77.0.0/24") },
 	} {
 		s := newSite(t)
 		session := s.open()
@@ -230,7 +230,7 @@ func TestASurplusRouteWaitsForRoom(t *testing.T) {
 	s.runVM(1)
 	s.expect("in a full table", hostMAC, netip.Addr{}, 0)
 	s.expect("in a full table", vmMAC, worker(1), 0)
-	s.expectFindings("as many routes as it can store: 1")
+	s.expectFindings("as many routes as it can store")
 
 	session.complete = true
 	session.Set("0", nil)

@@ -104,9 +104,13 @@ func (l *Learner) Findings() (out []api.Finding) {
 	defer g.mu.Unlock()
 	for group, destinations := range g.groups {
 		example := slices.MinFunc(slices.Collect(maps.Keys(destinations)), func(a, b model.EVPNDestination) int { return cmp.Compare(a.Value(), b.Value()) })
+		var others string
+		if len(destinations) > 1 {
+			others = fmt.Sprintf(", like %d more,", len(destinations)-1)
+		}
 		out = append(out, api.Finding{
 			Severity: api.SeverityWarning, Check: "evpn", Subject: fmt.Sprint("VNI ", group.VNI), Cure: group.remedy,
-			Found: fmt.Sprintf("routes are ignored, because %s: %d, such as the one to %s %s", group.cause, len(destinations), group.Type, example.Value()),
+			Found: fmt.Sprintf("the route to %s %s%s is ignored, because %s", group.Type, example.Value(), others, group.cause),
 		})
 	}
 	slices.SortFunc(out, func(a, b api.Finding) int {

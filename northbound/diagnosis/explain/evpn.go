@@ -22,23 +22,43 @@ type remoteHost struct {
 }
 
 // remoteSender returns the host at a learned address that could reach a query's destination, or nil.
-func remoteSender(snapshot state.Snapshot, q api.TraceQuery) *remoteHost {
+func remoteSender(snapshot state.Snapshot, q api.TraceQuery) (*remoteHost, error) {
 	ip := parseAddress(q.From)
 	if !ip.IsValid() {
-		return nil
+		return nil, nil
 	}
-	db := viewOf(snapshot, ip)
-	for _, p := range append(vmname.Ports(snapshot, q.To), vmname.PortsAt(snapshot, parseAddress(q.To))...) {
-		if r := handlers.RemoteHostOf(db, p.NetworkID, ip); r != nil {
-			return &remoteHost{r.To.VNI, r.NextHop, r.To.MAC}
-		}
-		for router := range db.RoutersByInternal(p.NetworkID) {
-			if r := longestRoute(db, handlers.VRFOf(db, router.Name), ip); r != nil && (router.EVPN.Lists(ip) || r.To.Prefix.IsSingleIP()) {
-				return &remoteHost{r.To.VNI, r.NextHop, r.RouterMAC}
-			}
+	db, atAddress := viewOf(snapshot, ip), vmname.PortsAt(snapshot, parseAddress(q.To))
+	var unrouted error
+	for _, p := range append(vmname.Ports(snapshot, q.To), atAddress...) {
+		h, listedBy := remoteHostFor(db, p, ip)
+		switch {
+		case h != nil && len(atAddress) > 1:
+			_, err := vmname.One("to", q.To, atAddress)
+			return nil, err
+		case h != nil:
+			return h, nil
+		case listedBy != nil && len(vmname.PortsAt(snapshot, ip)) == 0:
+			unrouted = invalid("from: %s is in the evpn.cidrs of router %s, but no peer has announced a route to it", ip, listedBy.Name)
 		}
 	}
-	return nil
+	return nil, unrouted
+}
+
+// remoteHostFor returns the host at an address in a port's network or VRF. If there is none, it returns any router of the port
+// that lists the address.
+func remoteHostFor(db state.View, p *model.Port, ip netip.Addr) (h *remoteHost, listedBy *model.Router) {
+	if r := handlers.RemoteHostOf(db, p.NetworkID, ip); r != nil {
+		return &remoteHost{r.To.VNI, r.NextHop, r.To.MAC}, nil
+	}
+	for router := range db.RoutersByInternal(p.NetworkID) {
+		if r := longestRoute(db, handlers.VRFOf(db, router.Name), ip); r != nil && (router.EVPN.Lists(ip) || r.To.Prefix.IsSingleIP()) {
+			return &remoteHost{r.To.VNI, r.NextHop, r.RouterMAC}, nil
+		}
+		if router.EVPN.Lists(ip) {
+			listedBy = router
+		}
+	}
+	return nil, listedBy
 }
 
 // longestRoute returns the learned route of a VRF to an address, or nil.

@@ -160,6 +160,8 @@ func (f *fabric) probeOf(l leg) (tap.Probe, error) {
 	}
 	first := l.path.Steps[0]
 	switch {
+	case l.sender.remote != nil:
+		return tap.Probe{}, errors.New("kvnet cannot send as a VTEP; a live trace from the VM tests both directions")
 	case first.Packet.EthSrc == strangerMAC || first.Packet.EthDst == strangerMAC:
 		return tap.Probe{}, errors.New("kvnet does not know the MAC of the host in the physical network")
 	case first.In.Number == 0 && first.In.Tag != 0:

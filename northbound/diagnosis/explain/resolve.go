@@ -73,7 +73,10 @@ func resolve(db state.Snapshot, q api.TraceQuery) (from machine, p trace.Packet,
 		}
 		return resolveCluster(db, q.To, p)
 	}
-	if from.remote = remoteSender(db, q); from.remote != nil {
+	if from.remote, err = remoteSender(db, q); err != nil {
+		return from, p, err
+	}
+	if from.remote != nil {
 		p.Src = parseAddress(q.From)
 	} else if from, p.Src, err = sender(db, q.From, family); err != nil {
 		return from, p, err
