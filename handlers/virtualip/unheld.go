@@ -63,7 +63,7 @@ func unheld(db state.View, r *model.Router, out *rule.Output) {
 	}
 	if table.Peered || table.InVRF || handlers.WorksWithoutGateway(db, r.Name) { // these packets pass no gateway
 		tunnels := slices.DeleteFunc(table.Tunnels(), func(s handlers.Subnet) bool { return s.Prefix.IsSingleIP() })
-		unheldOnWorkers(set, r.Name, table.MAC, allowedBehind(db, tunnels))
+		unheldOnWorkers(set, r.Name, table, allowedBehind(db, tunnels))
 	}
 }
 
@@ -81,13 +81,17 @@ func unheldOnGateway(gateway rule.Draft, router model.MAC, blocks []netip.Prefix
 
 // unheldOnWorkers reports what passes below the routes to ports. The packet goes on first, because a meter that refuses the
 // report ends what follows.
-func unheldOnWorkers(set *rule.Set, name string, router model.MAC, blocks []netip.Prefix) {
+func unheldOnWorkers(set *rule.Set, name string, table handlers.RoutingTable, blocks []netip.Prefix) {
 	if len(blocks) == 0 {
 		return
 	}
+	router := table.MAC
 	toRouter := routing.OnWorkersAndPeers(set, name).ToMAC(router).IP()
 	for _, block := range blocks {
 		belowPorts := flow.PriorityRoute(block.Addr().BitLen())
+		if table.InVRF { // and below the learned routes to single hosts
+			belowPorts--
+		}
 		toRouter.In(flow.TableRoute, belowPorts).To(block).After(handlers.ToGateway...).Do(report(router))
 	}
 	sendReports(toRouter, router)

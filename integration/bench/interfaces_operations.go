@@ -83,7 +83,7 @@ func diagnosisRoutes() []operation {
 		get(own+"/topology?namespace="+subject.namespace),
 		get(own+"/search?namespace="+subject.namespace),
 	), each(allObjects,
-		get(own+"/flows"), get(own+"/switches"), get(own+"/hold-downs"), get(own+"/unreadable"),
+		get(own+"/flows"), get(own+"/switches"), get(own+"/hold-downs"), get(own+"/evpn-routes"), get(own+"/unreadable"),
 		get(own+"/traffic/{kind}", "router"), get("/metrics"), get("/metrics/traffic"), get(own+"/events/latest"),
 		request("POST "+own+"/internals", nil), request("POST "+own+"/profiles/{name}", nil, "goroutine"),
 		request("POST "+own+"/cluster/backup", nil),

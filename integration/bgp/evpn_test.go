@@ -133,8 +133,11 @@ func aMachineMoves(s *fabricSite) {
 	}
 
 	rival := s.addLeafHost(redVNI, red.First, 20, testsite.WithMAC(original.MAC))
-	s.ExpectDrop("a rival's frame", rival.UDPTo(client.Endpoint()), client)
-	s.expectOutput("check", fmt.Sprintf("VTEP 10.1.0.1 announces the MAC %s too", original.MAC))
+	s.Eventually("kvnet check names the rival", func() error { // the leaf forgets frames from before the VM's route
+		s.ExpectDrop("a rival's frame", rival.UDPTo(client.Endpoint()), client)
+		out, _ := s.Client(s.Server, "check").CombinedOutput()
+		return testsite.Contains(string(out), fmt.Sprintf("VTEP 10.1.0.1 announces the MAC %s too", original.MAC))
+	})
 	s.ExpectDelivery("a frame for the running VM", client.UDPTo(original.Endpoint()), hosts{imported}, hosts{rival})
 
 	s.Unplug(imported)

@@ -131,6 +131,13 @@ func addLatentValues(db state.View, found duplicates) {
 		}
 		holders[what] = append(holders[what], model.RefOf(o).String())
 	}
+	for _, kind := range []model.Kind{model.KindNetwork, model.KindRouter} {
+		for o := range db.Objects(kind) {
+			if e := model.EVPNOf(o); e.HasVNI() {
+				hold(o, "VNI", e.VNI)
+			}
+		}
+	}
 	for r := range db.Routers() {
 		hold(r, "MAC", r.MAC) // the younger one has a substitute
 		for _, network := range r.Internal {
@@ -409,7 +416,7 @@ func (a responder) mayShareWith(b responder) bool {
 	}
 	switch o := a.object.(type) {
 	case *model.FloatingIP:
-		if _, otherIsRouter := b.object.(*model.Router); otherIsRouter && ownerOf(o) == fromKubernetes.Kind {
+		if _, otherIsRouter := b.object.(*model.Router); otherIsRouter && strings.HasSuffix(o.ID, ":service") { // a deployed object has no origin
 			return false // only the key "router" shares a Router's address, and no Service here has that
 		}
 		return a.object == b.object || b.role == ownAddress && o.SharesWith(b.object)
