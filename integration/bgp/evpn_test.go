@@ -133,7 +133,7 @@ func aMachineMoves(s *fabricSite) {
 	}
 
 	rival := s.addLeafHost(redVNI, red.First, 20, testsite.WithMAC(original.MAC))
-	s.Eventually("kvnet check names the rival", func() error { // the leaf forgets frames from before the VM's route
+	s.Eventually("kvnet check names the rival", func() error { // the leaf may get the VM's route only after its first frame
 		s.ExpectDrop("a rival's frame", rival.UDPTo(client.Endpoint()), client)
 		out, _ := s.Client(s.Server, "check").CombinedOutput()
 		return testsite.Contains(string(out), fmt.Sprintf("VTEP 10.1.0.1 announces the MAC %s too", original.MAC))

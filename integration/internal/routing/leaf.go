@@ -2,10 +2,12 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"kvnet/integration/internal/manual"
 	"kvnet/integration/lab"
 	"kvnet/integration/netns"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -52,8 +55,9 @@ type Leaf struct {
 	// Restart kills bgpd, and starts it again.
 	Restart func()
 
-	t   testing.TB
-	lab *lab.Bare
+	t       testing.TB
+	lab     *lab.Bare
+	daemons host
 }
 
 // StartLeaf connects a leaf to the nodes of a lab, with the manual's configuration and a bridge for each VNI.
@@ -87,7 +91,7 @@ func StartLeaf(ctx context.Context, t testing.TB, b *lab.Bare, vnis ...uint32) *
 
 	_, config, _ := strings.Cut(manual.Task(t, "evpn"), "```frr\n")
 	config, _, _ = strings.Cut(config, "```")
-	l.Restart = StartFRR(t, l.NS, config)
+	l.daemons, l.Restart = startFRR(t, l.NS, config)
 	return l
 }
 
@@ -96,6 +100,14 @@ func (l *Leaf) AddHost(ctx context.Context, vni uint32, c lab.HostConfig) *lab.H
 	l.t.Helper()
 	h, err := l.lab.AddBridgedHost(ctx, l.NS, fmt.Sprint("br", vni), c)
 	l.check(err)
+	// zebra ignores a MAC on a port that it has not yet seen, and the bridge reports each only once.
+	testenv.Eventually(l.t, "zebra knows the port of "+c.Name, func() error {
+		out, err := exec.CommandContext(ctx, "vtysh", "--vty_socket", filepath.Join(l.daemons.dir, "frr"), "-d", "zebra", "-c", "show interface "+h.Tap).CombinedOutput()
+		if !strings.Contains(string(out), "Master interface") {
+			return errors.Join(err, errors.New(string(out)))
+		}
+		return nil
+	})
 	return h
 }
 

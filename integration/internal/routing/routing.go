@@ -22,6 +22,12 @@ var zebraLine = regexp.MustCompile(`(?m)^vni .*\n`)
 // StartFRR runs FRR with a configuration. restart kills bgpd and starts it again.
 func StartFRR(t testing.TB, ns *netns.NS, config string) (restart func()) {
 	t.Helper()
+	_, restart = startFRR(t, ns, config)
+	return restart
+}
+
+func startFRR(t testing.TB, ns *netns.NS, config string) (h host, restart func()) {
+	t.Helper()
 	dir, err := filepath.Abs("../../bin/frr") // of make deps
 	if err != nil {
 		t.Fatal(err)
@@ -30,14 +36,14 @@ func StartFRR(t testing.TB, ns *netns.NS, config string) (restart func()) {
 		testenv.NeedPrograms(t, "mount", filepath.Join(dir, name))
 		return append([]string{filepath.Join(dir, name), "--vty_port=0", "--log=stdout"}, args...)
 	}
-	h := newHost(t, ns, map[string]string{"mgmtd.conf": zebraLine.FindString(config), "bgpd.conf": zebraLine.ReplaceAllString(config, "")})
+	h = newHost(t, ns, map[string]string{"mgmtd.conf": zebraLine.FindString(config), "bgpd.conf": zebraLine.ReplaceAllString(config, "")})
 	h.start(daemon("mgmtd")...)
 	h.waitForSocket("frr/mgmtd_be.sock")
 	h.start(daemon("zebra", "--v6-rr-semantics")...) // or it updates an IPv6 route by deleting and adding it
 	h.waitForSocket("frr/zserv.api")
 	command := daemon("bgpd")
 	kill := h.start(command...)
-	return func() {
+	return h, func() {
 		kill()
 		kill = h.start(command...)
 	}
