@@ -112,25 +112,10 @@ func abortMigrations(s *workloadSite) { s.unplugUnused(s.mobileVMs()...) }
 
 func migrateWhileTheLeaderDies(s *workloadSite) {
 	s.plugTargets(s.mobileVMs()...)
-	s.NoError(s.waitLeader().Kill())
+	s.NoError(s.WaitLeader().Kill())
 	s.handOver(s.mobileVMs()...)
 	s.unplugUnused(s.mobileVMs()...)
-	s.waitLeader()
-}
-
-func (s *workloadSite) waitLeader() (leader *server.Server) {
-	s.Eventually("a leader", func() error {
-		i := slices.IndexFunc(s.Servers, func(m *server.Server) bool {
-			leading, _, err := m.Metric(s.Ctx, "kvnet_leading")
-			return err == nil && leading == 1
-		})
-		if i < 0 {
-			return errors.New("no server leads")
-		}
-		leader = s.Servers[i]
-		return nil
-	})
-	return leader
+	s.WaitLeader()
 }
 
 func (s *workloadSite) gateway() string {

@@ -127,19 +127,6 @@ func (s *fabricSite) updateNetwork(n *testsite.Network) {
 	s.Send(http.MethodPut, server.ObjectPath("network", n.ID), n.Body)
 }
 
-func (s *fabricSite) waitLeader(among []*server.Server) (leader *server.Server) {
-	s.T.Helper()
-	s.Eventually("a leader", func() error {
-		for _, leader = range among {
-			if leading, _, err := leader.Metric(s.Ctx, "kvnet_leading"); err == nil && leading == 1 {
-				return nil
-			}
-		}
-		return errors.New("no server leads")
-	})
-	return leader
-}
-
 // withoutLoss pings some hosts a hundred times a second during an event.
 func (s *fabricSite) withoutLoss(what string, from *testsite.Host, targets hosts, event func()) {
 	s.T.Helper()

@@ -251,11 +251,10 @@ func TestLearnedRoutesOutlastTheLeaderAndThePeer(t *testing.T) {
 		t.Errorf("three servers are warned of their peer:\n%s", out)
 	}
 
-	leader := s.waitLeader(s.Servers)
-	others := slices.DeleteFunc(slices.Clone(s.Servers), func(srv *server.Server) bool { return srv == leader })
+	leader := s.WaitLeader()
 	s.withoutLoss("the leader's death", vm, hosts{metal, office}, func() {
 		s.NoError(leader.Kill())
-		s.waitLeader(others)
+		s.WaitLeader()
 		s.NoError(leader.Start(s.Ctx))
 		s.waitForSessions()
 		s.Settle()

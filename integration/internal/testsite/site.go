@@ -2,6 +2,7 @@ package testsite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -178,4 +179,18 @@ func (s *Site) Settle() {
 	if s.AfterSettle != nil {
 		s.AfterSettle(s)
 	}
+}
+
+// WaitLeader returns the running server that leads, once there is one.
+func (s *Site) WaitLeader() (leader *server.Server) {
+	s.T.Helper()
+	s.Eventually("a leader", func() error {
+		for _, leader = range s.Servers {
+			if leading, _, err := leader.Metric(s.Ctx, "kvnet_leading"); err == nil && leading == 1 {
+				return nil
+			}
+		}
+		return errors.New("no server leads")
+	})
+	return leader
 }
