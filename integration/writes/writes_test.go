@@ -95,7 +95,7 @@ func (o *oracle) populate() {
 	for _, m := range o.manifests {
 		o.apply(m, "")
 	}
-	o.site = o.settle(nil)
+	o.site = o.settle()
 	o.known = o.duplicatesOf(o.site)
 	if shown := o.known.inRules(); len(shown) > 0 {
 		o.t.Fatalf("the first objects have duplicates: %q", shown)
@@ -205,7 +205,9 @@ func (o *oracle) execute(c change) {
 	}
 	o.step = strings.Join(steps, "\n  ")
 
-	after := o.settle(edited)
+	// When VMs swap addresses, their FloatingIPs follow together in a later write.
+	followers := slices.DeleteFunc(slices.Clone(o.requests), func(r *request) bool { return slices.Contains(edited, r) || slices.Contains(waiting, r) })
+	after := o.settle(edited, followers)
 	found := o.duplicatesOf(after)
 	if shown := found.since(o.known).inRules(); len(shown) > 0 {
 		o.fail("a new duplicate was stored: %q", shown)
@@ -230,15 +232,18 @@ func verdict(accepted bool) string {
 	return "refused"
 }
 
-// settle waits until Kubernetes has met each request that it can meet: alone, or together with the edited or all others.
-func (o *oracle) settle(edited []*request) (s site) {
+// settle waits until Kubernetes has met each request that it can meet: alone, or together with the others of its set or with all.
+func (o *oracle) settle(sets ...[]*request) (s site) {
 	testenv.Eventually(o.t, "the requests of Kubernetes after\n  "+o.step+"\n", func() error {
 		s = o.read()
 		unmet := o.unmet(s)
 		if len(unmet) == 0 {
 			return nil
 		}
-		groups := [][]*request{slices.DeleteFunc(slices.Clone(edited), func(r *request) bool { return r.isMet(s) }), unmet}
+		groups := [][]*request{unmet}
+		for _, set := range sets {
+			groups = append(groups, slices.DeleteFunc(slices.Clone(set), func(r *request) bool { return r.isMet(s) }))
+		}
 		groups = slices.DeleteFunc(groups, func(group []*request) bool { return len(group) < 2 })
 		groups = slices.AppendSeq(groups, slices.Chunk(unmet, 1))
 		present := o.duplicatesOf(s)

@@ -253,3 +253,27 @@ func TestAVMKeepsItsFloatingIPWhenItGetsAnotherAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestFloatingIPsFollowVMsThatSwapTheirAddresses(t *testing.T) {
+	l := newSwapLab(t, askers()["VM ipAddress"])
+	l.apply("blue", l.ask(0, 1)...) // which cannot be met
+	// The second FloatingIP of a VM waits for the first.
+	for _, suffix := range []string{"", "-second"} {
+		for n := 1; n <= 3; n++ {
+			l.apply("blue", teamYAML(team.KindFloatingIP, objectName(n)+suffix, fmt.Sprintf("{vm: %s}", objectName(n))))
+		}
+	}
+	for _, values := range [][]int{{2, 1, 3}, {1, 3, 2}, {3, 2, 1}, {1, 2, 3}} {
+		before := l.db.Snapshot()
+		l.apply("blue", slices.Concat(l.ask(1, values[0]), l.ask(2, values[1]), l.ask(3, values[2]))...)
+		l.want("after the edits", values...)
+		after := l.db.Snapshot()
+		for n := 1; n <= 3; n++ {
+			id := "blue/" + objectName(n)
+			f := after.FloatingIP(id)
+			if after.PortOfFloatingIP(f) != portOfObject(after, n) || f.FloatingIP != before.FloatingIP(id).FloatingIP {
+				t.Fatalf("with the addresses %v, %s leads from %s to %s: %s", values, id, f.FloatingIP, f.FixedIP, l.events())
+			}
+		}
+	}
+}
