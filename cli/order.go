@@ -37,6 +37,31 @@ func inWriteOrder(changes []change) []change {
 	return changes
 }
 
+// joinFamilyMoves joins the nodes whose dataIp changes its address family into as few transactions as possible. Only the nodes
+// of one family have tunnels, so routers would move if they were written one by one.
+func joinFamilyMoves(changes []change) {
+	var moves []*change
+	for i := range changes {
+		if changes[i].changesFamily() {
+			moves = append(moves, &changes[i])
+		}
+	}
+	for group := range slices.Chunk(moves, api.MaxTransactionRequests) {
+		for i, c := range group {
+			c.need(group[(i+1)%len(group)])
+		}
+	}
+	if len(moves) > 0 {
+		sortByNeeds(changes)
+	}
+}
+
+func (c *change) changesFamily() bool {
+	before, wasNode := c.before.(*api.Node)
+	after, isNode := c.after.(*api.Node)
+	return wasNode && isNode && before.Model().DataIP.Is6() != after.Model().DataIP.Is6()
+}
+
 // need records that another change must not come after c, and reports whether that is news.
 func (c *change) need(other *change) bool {
 	isNews := !slices.Contains(c.needs, other.objectID)

@@ -175,3 +175,27 @@ floating-ips: [{vmName: web1, routerName: edge, fixedIp: auto}, {vmName: web2, r
 		t.Errorf("the swap prints:\n%s", out)
 	}
 }
+
+func TestNodesChangeTheirAddressFamilyInOneTransaction(t *testing.T) {
+	t.Parallel()
+	l := startServer(t)
+	file := func(dataIP string) string {
+		text := "nodes:\n"
+		for n := 1; n <= 3; n++ {
+			text += fmt.Sprintf("- {hostname: w%d, managementIp: 127.0.0.%[1]d, dataIp: '%s%[1]d'}\n", n, dataIP)
+		}
+		return text
+	}
+	l.output(file("10.0.0."))
+	for _, c := range []struct {
+		dataIP       string
+		transactions int32
+	}{{"10.0.1.", 0}, {"2001:db8::", 1}, {"10.0.0.", 1}} {
+		var transactions atomic.Int32
+		l.expect(l.counting(&transactions, l.apply(file(c.dataIP))), `w3 configured\n$`)
+		l.expect(l.diff(file(c.dataIP)), "^$")
+		if transactions.Load() != c.transactions {
+			t.Errorf("to %s: %d transactions, want %d", c.dataIP, transactions.Load(), c.transactions)
+		}
+	}
+}

@@ -59,7 +59,7 @@ func (s step) request() (api.WriteRequest, error) {
 // explained adds to the refusal of a whole transaction, as for its size, why there is one.
 func (s step) explained(r *client.Refusal) *client.Refusal {
 	if len(s) > 1 && r.Request == nil {
-		r.Message = fmt.Sprintf("it swaps values with other objects, so %d must be stored at once: %s", len(s), r.Message)
+		r.Message = fmt.Sprintf("it can change only together with other objects, so %d must be stored at once: %s", len(s), r.Message)
 	}
 	return r
 }

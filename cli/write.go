@@ -23,6 +23,7 @@ const (
 
 // carryOut has the server try some changes, and then writes and reports them step by step.
 func (s Session) carryOut(ctx context.Context, changes []change, verb string) error {
+	joinFamilyMoves(changes)
 	if err := s.try(ctx, changes); err != nil {
 		return err
 	}
