@@ -81,6 +81,22 @@ func checkGeneratedPage(t *testing.T, name, text string) {
 	}
 }
 
+func TestTheDefaultsOfTheManualAreStored(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/files.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	firstBlock := func(language string) string {
+		return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(string(page))[1]
+	}
+	u := newUser(t)
+	u.expect(0, firstBlock("yaml"), "apply -f -", "created")
+	for _, shown := range strings.Split(firstBlock("console"), "$ kvnet ")[1:] {
+		command, output, _ := strings.Cut(shown, "\n")
+		u.expect(0, "", command, "^"+strings.ReplaceAll(regexp.QuoteMeta(output), "…", ".*")+"$")
+	}
+}
+
 // Examples may refer to the objects of the first one in docs/reference/files.md.
 func TestTheManifestsOfTheManualAreAccepted(t *testing.T) {
 	manifest := regexp.MustCompile("(?s)```yaml\n((?:nodes|networks|security-groups|firewall-policies|routers|ports|loadbalancers|floating-ips):.*?)```")
