@@ -138,6 +138,7 @@ func TestBesideAFirewall(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) {
 			if i > 0 {
 				testenv.Need(t, "-firewalls")
+				testenv.Prefer(t, testenv.HostSwitch) // the shipped stack's kernel has only the modules that kvnet needs
 			}
 			t.Parallel()
 			site, _ := newEgressSite(t)

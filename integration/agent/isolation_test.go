@@ -18,6 +18,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -110,9 +111,7 @@ func TestNoTunnelPacketOfAPodReachesAVM(t *testing.T) {
 }
 
 func TestAFullConntrackZoneLeavesOtherTenantsWorking(t *testing.T) {
-	if ovs.InKernel() {
-		t.Skip("see TestAConntrackFloodLeavesRoomInTheKernelsTable")
-	}
+	testenv.Need(t, testenv.HostSwitch) // see TestAConntrackFloodLeavesRoomInTheKernelsTable
 	harness.Long(t)
 	t.Run("IPv4", func(t *testing.T) { floodUserspaceTable(t, model.IPv4) })
 	t.Run("IPv6", func(t *testing.T) { floodUserspaceTable(t, model.IPv6) })

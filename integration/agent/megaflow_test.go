@@ -10,10 +10,12 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 	"kvnet/model/ovsbugs"
 )
 
 func TestStaleMegaflowsAreReportedUntilAnAgentPurgesThem(t *testing.T) {
+	testenv.Prefer(t, testenv.HostSwitch)
 	t.Parallel()
 	const finding = "can keep outdated flows"
 	s := newSite(t, lab.BareConfig{Gateways: 1, Workers: 2}, 1, agentListen)

@@ -11,6 +11,7 @@ import (
 
 	"kvnet/integration/harness"
 	"kvnet/integration/lab"
+	"kvnet/internal/test/testenv"
 	"kvnet/northbound/api"
 )
 
@@ -73,6 +74,7 @@ func TestCheckNamesEachFaultOfAHostAndChangesNothing(t *testing.T) {
 
 func TestASwitchThatLeaksFragmentsIsOnlyAWarning(t *testing.T) {
 	t.Parallel()
+	testenv.Prefer(t, testenv.HostSwitch)
 	s := newSite(t, lab.BareConfig{Workers: 1}, 1, agentListen, tlsOnly)
 	leaks, err := s.Node(w1).LeaksFragments(s.Ctx)
 	s.NoError(err)
@@ -123,6 +125,7 @@ func TestFailedChecksReachTheServerAndStopNoAgent(t *testing.T) {
 
 func TestABridgeThatDropsFramesOfVMsIsANodesReason(t *testing.T) {
 	harness.Long(t)
+	testenv.Prefer(t, testenv.HostSwitch)
 	if _, err := os.Stat("/proc/sys/net/bridge"); err != nil {
 		t.Skip("the kernel has no br_netfilter")
 	}
@@ -139,6 +142,7 @@ func TestABridgeThatDropsFramesOfVMsIsANodesReason(t *testing.T) {
 
 func TestABridgeThatDropsIPv6FailsOnlyWhileANetworkNeedsIt(t *testing.T) {
 	harness.Long(t)
+	testenv.Prefer(t, testenv.HostSwitch)
 	if _, err := os.Stat("/proc/sys/net/bridge"); err != nil {
 		t.Skip("the kernel has no br_netfilter")
 	}

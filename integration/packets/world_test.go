@@ -23,6 +23,7 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
+	"kvnet/internal/test/testseed"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -107,11 +108,9 @@ type network struct {
 // inside lets all tests run with other networks where they have FLAT ones.
 var inside = flag.String("inside", "FLAT", "type of the internal networks without VLAN: FLAT, VLAN, VXLAN, GRE or GENEVE")
 
-// repeatInTunnels has the long suite run a test with each type of tunnel as well.
+// repeatInTunnels has the long suite run a test with a drawn type of tunnel as well.
 func repeatInTunnels(t *testing.T) {
-	testenv.Repeat(t, "-inside=VXLAN")
-	testenv.Repeat(t, "-inside=GRE")
-	testenv.Repeat(t, "-inside=GENEVE")
+	testenv.Repeat(t, testseed.Pick[testenv.Condition](t, "-inside=VXLAN", "-inside=GRE", "-inside=GENEVE"))
 }
 
 // forTypes runs a test in parallel subtests, with the reference networks as each of these types.

@@ -73,7 +73,7 @@ func runAgentCases(s *site) {
 	const short, long = true, false
 	run := func(name string, short bool, test func(*site, layoutPair)) {
 		s.run(name, short, func(s *site) {
-			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+			for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}}) {
 				s.run(l.String(), i == 0, func(s *site) { test(s, l) })
 			}
 		})

@@ -73,7 +73,7 @@ func TestAMembersConnectionsAfterAGatewayChange(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2})
 	run := func(family string) {
-		for i, l := range []layoutPair{{vlan, vlan}, {vxlan, geneveBrInt}, {vlan, vxlanOnBrInt}} {
+		for i, l := range drawn(s, []layoutPair{{vlan, vlan}, {vxlan, geneveBrInt}, {vlan, vxlanOnBrInt}}) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) {
 				s.run("direct ones survive", true, func(s *site) { directConnectionsRecover(s, s.newBalancer("red", l)) })
 				s.run("a FIN may come first", true, func(s *site) { clientsCloseAfterMove(s, s.newBalancer("red", l)) })

@@ -32,7 +32,7 @@ func TestBalancerClientsNeverWait(t *testing.T) {
 		if family == "IPv6" {
 			s.overIPv6()
 		}
-		for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}, {first: vxlanOnBrInt}} {
+		for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}, {first: vxlanOnBrInt}}) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) {
 				s.run("stopped", true, func(s *site) { s.newBalancerOracle(l).stopMembers() })
 				s.run("deleted", true, func(s *site) { s.newBalancerOracle(l).deleteMembers() })

@@ -12,7 +12,7 @@ func TestConnectionsSurviveAnEditOfPreserveClientAddress(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2})
 	run := func(family string) {
-		for i, l := range []layoutPair{{first: vxlanOnBrInt}, {vxlan, vxlan}} {
+		for i, l := range drawn(s, []layoutPair{{first: vxlanOnBrInt}, {vxlan, vxlan}}) {
 			isShort := s.IPv6 == (i == 1)
 			s.run(family+", "+l.String()+", set", isShort, func(s *site) { editPreserved(s, s.newBalancer("red", l), true) })
 			s.run(family+", "+l.String()+", unset", isShort, func(s *site) { editPreserved(s, s.newBalancer("red", l), false) })

@@ -13,7 +13,7 @@ func TestNarrowedSourceRangesResetConnections(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2})
 	run := func(family string) {
-		for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+		for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}}) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) { narrowedSources(s, s.newBalancer("red", l), false) })
 		}
 		s.run(family+", after a gateway change", true, func(s *site) { narrowedSources(s, s.newBalancer("red", layoutPair{vlan, vlan}), true) })

@@ -70,10 +70,10 @@ func runBalancerCases(build func() *site, last ...balancerCase) {
 	}, last...)
 	testenv.Split(cases, build, func(s *site, c balancerCase) {
 		s.run(c.name, true, func(s *site) {
-			for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}} {
+			for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBrInt}, {geneveBrInt, gre}}) {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", l)) })
 			}
-			for i, l := range []layout{vxlanOnBrInt, vxlan} {
+			for i, l := range drawn(s, []layout{vxlanOnBrInt, vxlan}) {
 				s.run("within "+l.String(), i == 0, func(s *site) { c.test(s, s.newBalancer("red", layoutPair{first: l})) })
 			}
 		})

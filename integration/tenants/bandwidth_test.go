@@ -49,7 +49,7 @@ func TestBandwidth(t *testing.T) {
 				{"limits survive a restart of the switch", limitsAfterRestart, long, []layout{vxlan}},
 			} {
 				s.run(c.name, c.short, func(s *site) {
-					for i, l := range c.layouts {
+					for i, l := range drawn(s, c.layouts) {
 						s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 					}
 				})

@@ -51,7 +51,7 @@ func TestChangedAdvertisements(t *testing.T) {
 		{"a new leader goes on withdrawing", newLeaderWithdraws, long, []layout{vxlan}},
 	} {
 		s.run(c.name, c.short, func(s *site) {
-			for i, l := range c.layouts {
+			for i, l := range drawn(s, c.layouts) {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})

@@ -39,7 +39,7 @@ func TestChangedLAN(t *testing.T) {
 		s.run("VRRP from random addresses in "+l.String(), long, func(s *site) { vrrpFromRandomAddresses(s, l) })
 	}
 	s.run("VRRP from another's address", short, vrrpFromOthersAddresses)
-	for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+	for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}}) {
 		s.run("temporary addresses in "+l.String(), i == 0, func(s *site) { temporaryAddresses(s, l) })
 	}
 	s.run("a mistyped next hop", long, mistypedNextHop6)

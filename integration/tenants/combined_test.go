@@ -65,7 +65,7 @@ func TestCombinedNode(t *testing.T) {
 		{"a router accepts packets only from its networks", first(routerMACFromOutside), long, common},
 	} {
 		s.run(c.name, c.short, func(s *site) {
-			for i, l := range c.layouts {
+			for i, l := range drawn(s, c.layouts) {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})
@@ -75,7 +75,7 @@ func TestCombinedNode(t *testing.T) {
 	s.run("one physical network carries everything", short, func(s *site) {
 		s.SetCombined(s.Ctx, w2, true)
 		s.drain(w2)
-		for i, l := range []layoutPair{{vlan, flat}, {flat, vxlanOnBrInt}, vlans} {
+		for i, l := range drawn(s, []layoutPair{{vlan, flat}, {flat, vxlanOnBrInt}, vlans}) {
 			s.run(l.String(), i == 0, func(s *site) { serviceMatrix(s, l, object{"physicalNetwork": "external"}) })
 		}
 	})

@@ -213,7 +213,7 @@ func TestConnectionsOpenWhileAMemberHasTwoTargets(t *testing.T) {
 			s.finishMigration(member, target)
 		})
 	}
-	for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlan}} {
+	for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlan}}) {
 		s.run(l.String(), i == 0, func(s *site) {
 			s.run("to w3", true, func(s *site) { migrate(s, l, w2, w3) })
 			s.run("to w2", false, func(s *site) { migrate(s, l, w3, w2) })

@@ -39,7 +39,7 @@ func TestCountersOnCombinedNode(t *testing.T) {
 }
 
 func (s *site) runCounterCases() {
-	for i, l := range []layout{vxlanOnBrInt, vlan} {
+	for i, l := range drawn(s, []layout{vxlanOnBrInt, vlan}) {
 		s.run(l.String(), i == 0, func(s *site) {
 			s.run("traffic", true, func(s *site) { countedTraffic(s, l) })
 			s.run("drops", true, func(s *site) { countedDrops(s, l) })

@@ -108,7 +108,7 @@ func TestDistributedFloatingIPs(t *testing.T) {
 		{"no other path exceeds the recirculation budget", recirculationBudget, long},
 	} {
 		s.run(c.name, c.short, func(s *site) {
-			for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vxlan, geneveBrInt}} {
+			for i, l := range drawn(s, []layoutPair{{vxlanOnBrInt, vxlan}, {vxlan, geneveBrInt}}) {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})

@@ -52,7 +52,7 @@ func TestPortForwarding(t *testing.T) {
 				{"connections survive a failover", func(s *site, l layoutPair) { forwardingFailover(s, l, nodes.standby) }, long},
 			} {
 				s.run(c.name, c.short, func(s *site) {
-					for i, l := range layouts {
+					for i, l := range drawn(s, layouts) {
 						s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 					}
 				})

@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
 	"kvnet/integration/ovs"
+	"kvnet/internal/test/testenv"
 )
 
 const (
@@ -161,7 +162,5 @@ func (s *site) acceptFromGuest(guest *qemu.Process, ip netip.Addr, member *host,
 
 // needRealClock skips a test with an emulated guest, which computes without a pause and so would stop a virtual clock.
 func (s *site) needRealClock() {
-	if ovs.VirtualClock() {
-		s.T.Skip("an emulated guest needs CLOCK=real")
-	}
+	testenv.Need(s.T, testenv.RealClock)
 }

@@ -64,7 +64,7 @@ func TestIPv6(t *testing.T) {
 		{"the server answers for a switch that cannot", solicitationsByServer, long, []layoutPair{{vxlanOnBrInt, vlan}}},
 	} {
 		s.run(c.name, c.short, func(s *site) {
-			for i, l := range c.layouts {
+			for i, l := range drawn(s, c.layouts) {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})

@@ -19,7 +19,7 @@ import (
 func TestAMigrationTargetReceivesOnlyAfterItsRARP(t *testing.T) {
 	testenv.Alone(t)
 	s := newSite(t)
-	for i, l := range []layout{vxlan, vxlanOnBrInt, vlan, flat} {
+	for i, l := range drawn(s, []layout{vxlan, vxlanOnBrInt, vlan, flat}) {
 		s.run(l.String(), i == 0, func(s *site) { migration(s, l) })
 	}
 }

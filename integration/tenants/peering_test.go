@@ -47,7 +47,7 @@ var peeringLayouts = []layoutPair{{vxlan, geneveBrInt}, {vxlanOnBrInt, vxlanOnBr
 
 func (s *site) runPeeringCase(name string, short bool, test func(*site, layoutPair)) {
 	s.run(name, short, func(s *site) {
-		for i, l := range peeringLayouts {
+		for i, l := range drawn(s, peeringLayouts) {
 			s.run(l.String(), i == 0, func(s *site) { test(s, l) })
 		}
 	})

@@ -19,7 +19,7 @@ func TestConnectionsToSharedPortsSurviveAGatewayChange(t *testing.T) {
 		if family == "IPv6" {
 			s.overIPv6()
 		}
-		for i, l := range []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}} {
+		for i, l := range drawn(s, []layoutPair{{vxlan, geneveBrInt}, {vlan, vlan}}) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) {
 				s.run("two load balancers", true, func(s *site) { twoBalancersRecover(s, s.newBalancer("red", l)) })
 				s.run("two ports", !s.IPv6, func(s *site) { twoPortsRecover(s, s.newBalancer("red", l)) })

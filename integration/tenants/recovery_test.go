@@ -16,7 +16,7 @@ func TestOnlyTheOwnerSeesARecoveryProbe(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2})
 	run := func(family string) {
-		for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, vlan}} {
+		for i, l := range drawn(s, []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, vlan}}) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) { recoveryProbes(s, l) })
 		}
 	}

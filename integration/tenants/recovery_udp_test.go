@@ -12,7 +12,7 @@ import (
 func TestUDPFlowsKeepTheirPortsInAGatewayChange(t *testing.T) {
 	t.Parallel()
 	s := newSiteOf(t, lab.BareConfig{Gateways: 2, Workers: 2})
-	for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, vlan}} {
+	for i, l := range drawn(s, []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, vlan}}) {
 		s.run(l.String(), i == 0, func(s *site) { udpPortsStay(s, l) })
 	}
 }

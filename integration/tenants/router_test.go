@@ -104,7 +104,7 @@ func TestRouter(t *testing.T) {
 	}
 	testenv.Split(cases, func() *site { return newRouterSite(t) }, func(s *site, c testCase) {
 		s.run(c.name, c.short, func(s *site) {
-			for i, l := range c.layouts {
+			for i, l := range drawn(s, c.layouts) {
 				s.run(l.String(), i == 0, func(s *site) { c.test(s, l) })
 			}
 		})

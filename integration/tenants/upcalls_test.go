@@ -28,7 +28,7 @@ func TestNewPeersAndSourcePortsCostNoUpcalls(t *testing.T) {
 	t.Parallel()
 	s := newRouterSite(t)
 	run := func(family string) {
-		for i, l := range []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, geneveBrInt}} {
+		for i, l := range drawn(s, []layoutPair{{vxlanOnBrInt, vxlan}, {vlan, geneveBrInt}}) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) { newPeers(s, l) })
 		}
 	}

@@ -40,12 +40,20 @@ func (e entry) conditions() (all []testenv.Condition) {
 
 func (e entry) has(c testenv.Condition) bool { return slices.Contains(e.conditions(), c) }
 
-// with returns e with more conditions.
+// with returns e with more conditions. One that this machine provides better takes it off the shipped stack,
+// unless it comes together with KernelDatapath.
 func (e entry) with(conditions ...testenv.Condition) entry {
-	words := strings.Fields(e.Conditions)
+	var added []string
 	for _, c := range conditions {
-		words = append(words, strings.Fields(string(c))...)
+		added = append(added, strings.Fields(string(c))...)
 	}
+	words := strings.Fields(e.Conditions)
+	for _, c := range []testenv.Condition{testenv.HostSwitch, testenv.RealClock, testenv.RaceDetector} {
+		if slices.Contains(added, string(c)) {
+			words = slices.DeleteFunc(words, func(word string) bool { return word == string(testenv.KernelDatapath) })
+		}
+	}
+	words = append(words, added...)
 	slices.Sort(words)
 	e.Conditions = strings.Join(slices.Compact(words), " ")
 	return e
@@ -75,10 +83,10 @@ func (e entry) clock() string {
 	return "virtual"
 }
 
-// runsAlone is false for a test on a virtual clock, which no other test can delay.
-func (e entry) runsAlone() bool {
-	return e.has(testenv.IdleMachine) && (!e.inMachine() || e.has(testenv.RealClock))
-}
+// hasOwnClock is true for a test on a virtual clock, which no other test can delay.
+func (e entry) hasOwnClock() bool { return e.inMachine() && !e.has(testenv.RealClock) }
+
+func (e entry) runsAlone() bool { return e.has(testenv.IdleMachine) && !e.hasOwnClock() }
 
 // sharesProcessWith reports whether two tests are quick ones of one package, for which a process each would double the time.
 func (e entry) sharesProcessWith(other entry) bool {

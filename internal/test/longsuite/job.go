@@ -125,7 +125,7 @@ func (j *job) command(ctx context.Context, binaries *binaries, openedFiles strin
 	if !first.Repetition {
 		env = append(env, testenv.EntryVariable+"="+first.Test)
 	}
-	if first.has(testenv.IdleMachine) {
+	if first.runsAlone() || first.hasOwnClock() {
 		env = append(env, testenv.IdleVariable+"=1")
 	}
 	if first.inMachine() {

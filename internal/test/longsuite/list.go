@@ -12,7 +12,7 @@ import (
 	"kvnet/internal/test/testenv"
 )
 
-// suite is the list of tests. It begins with each test function on this machine, and grows by what their results ask for.
+// suite is the list of tests. It begins with each test function, and grows by what their results ask for.
 type suite struct {
 	tree   *tree
 	record *record
@@ -72,7 +72,11 @@ func (s *suite) list() (items []item) {
 	}
 	for dir, p := range s.tree.packages {
 		for _, test := range p.tests {
-			add(entry{Package: dir, Test: test}, true)
+			e := entry{Package: dir, Test: test}
+			if p.shipped && e.isLab() {
+				e = e.with(testenv.KernelDatapath)
+			}
+			add(e, true)
 		}
 	}
 	return items
@@ -92,15 +96,13 @@ func (s *suite) itemOf(e entry, confirmed bool) item {
 }
 
 // following returns the entries that a result adds to the list. Beside those that the test has asked for, the product's
-// short tests also run with the race detector, and the short packet tests on the shipped stack.
+// short tests also run with the race detector, and those that send packets on the shipped stack.
 func (s *suite) following(r result) []entry {
 	next := slices.Clone(r.Next)
-	if r.Outcome == "" || r.Outcome == elsewhere || r.Repetition || r.Test != r.function() || r.inMachine() {
+	if r.Outcome == "" || r.Outcome == elsewhere || r.Repetition || r.Test != r.function() || r.inMachine() || r.isLab() {
 		return next
 	}
-	if !r.isLab() {
-		next = append(next, r.repeatedWith(testenv.RaceDetector, testenv.Short))
-	}
+	next = append(next, r.repeatedWith(testenv.RaceDetector, testenv.Short))
 	if s.tree.packages[r.Package].shipped {
 		next = append(next, r.repeatedWith(testenv.KernelDatapath, testenv.Short))
 	}

@@ -29,7 +29,7 @@ func main() {
 	flag.DurationVar(&o.limit, "for", 0, "stop after this time, and fail only for a failure")
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU()+1, "how many tests run at once")
 	flag.StringVar(&o.stack, "stack", "", "the versions of the kernels and of Open vSwitch, which are an input of all tests")
-	shipped := flag.String("shipped", "", "the packages whose short tests also run on the shipped stack")
+	shipped := flag.String("shipped", "", "the packages for the shipped stack: their labs run only there, and their other short tests there too")
 	flag.Parse()
 	o.packages, o.shipped = flag.Args(), strings.Fields(*shipped)
 	if len(o.packages) == 0 || o.limit < 0 || o.jobs < 1 {

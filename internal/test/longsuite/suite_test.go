@@ -225,7 +225,7 @@ func TestQuickTestsShareAProcessAndOutliveACrashInIt(t *testing.T) {
 }
 
 func TestShortTestsAreRepeatedWithTheRaceDetectorOrOnTheShippedStack(t *testing.T) {
-	s := &suite{tree: &tree{packages: map[string]testPackage{"integration/packets": {shipped: true}}}}
+	s := &suite{tree: &tree{packages: map[string]testPackage{"integration/packets": {shipped: true}, "agent/host": {shipped: true}}}}
 	for _, c := range []struct {
 		ran  entry
 		want string
@@ -233,8 +233,9 @@ func TestShortTestsAreRepeatedWithTheRaceDetectorOrOnTheShippedStack(t *testing.
 		{entry{Package: "model", Test: "TestA"}, "-test.short race"},
 		{entry{Package: "model", Test: "TestA", Conditions: "idle"}, "-test.short idle race"},
 		{entry{Package: "model", Test: "TestA", Conditions: "race", Repetition: true}, ""},
-		{entry{Package: "integration/packets", Test: "TestA"}, "-test.short kernel"},
-		{entry{Package: "integration/packets", Test: "TestA/case"}, ""},
+		{entry{Package: "agent/host", Test: "TestA"}, "-test.short race; -test.short kernel"},
+		{entry{Package: "agent/host", Test: "TestA/case"}, ""},
+		{entry{Package: "integration/packets", Test: "TestA", Conditions: "host-switch"}, ""},
 		{entry{Package: "integration/packets", Test: "TestA", Conditions: "kernel"}, ""},
 		{entry{Package: "integration/faults", Test: "TestA"}, ""},
 	} {
@@ -244,6 +245,24 @@ func TestShortTestsAreRepeatedWithTheRaceDetectorOrOnTheShippedStack(t *testing.
 		}
 		if strings.Join(got, "; ") != c.want {
 			t.Errorf("%s is repeated with %q, want %q", c.ran, got, c.want)
+		}
+	}
+}
+
+func TestAPacketLabRunsOnTheShippedStackUnlessItAsksForThisMachine(t *testing.T) {
+	tests := []string{"TestA"}
+	s := &suite{record: &record{}, tree: &tree{packages: map[string]testPackage{"integration/packets": {tests: tests, shipped: true}}}}
+	first := s.list()[0].entry
+	for asked, want := range map[testenv.Condition]string{
+		"":                  "kernel",
+		"-firewalls":        "-firewalls kernel",
+		"host-switch":       "host-switch",
+		"real-clock":        "real-clock",
+		"race -test.short":  "-test.short race",
+		"kernel real-clock": "kernel real-clock",
+	} {
+		if got := first.with(asked).Conditions; got != want {
+			t.Errorf("a test that asks for %q runs with %q, want %q", asked, got, want)
 		}
 	}
 }

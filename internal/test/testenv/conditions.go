@@ -16,6 +16,8 @@ type Condition string
 const (
 	// KernelDatapath is the shipped stack. Its clock is virtual, unless the test asks for RealClock too.
 	KernelDatapath Condition = "kernel"
+	// HostSwitch is this machine's kernel and Open vSwitch, on the userspace datapath.
+	HostSwitch Condition = "host-switch"
 	// ImageUserspace is the Open vSwitch of the switch's image, on the userspace datapath.
 	ImageUserspace Condition = "image-userspace"
 	// VirtualClock advances only while all processes wait. It comes with the shipped stack.
@@ -51,6 +53,8 @@ func (c Condition) Holds() bool {
 	switch c {
 	case KernelDatapath:
 		return os.Getenv("OVS_DATAPATH") == "system"
+	case HostSwitch:
+		return !KernelDatapath.Holds() && os.Getenv("LAB_CLOCK") == ""
 	case VirtualClock:
 		return os.Getenv("LAB_CLOCK") == "virtual" // integration/kernel/run sets it
 	case RealClock:
