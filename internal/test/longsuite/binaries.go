@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 )
 
@@ -46,7 +47,8 @@ func (b binary) build(ctx context.Context) (string, error) {
 		out = filepath.Join(out, filepath.Base(out)+".test")
 		verb, packages, target = []string{"test", "-c", "-vet=off"}, "./"+b.dir, out
 	}
-	cmd := exec.CommandContext(ctx, "go", append(verb, fmt.Sprint("-race=", b.race), "-ldflags=-s -w", "-o", target, packages)...)
+	args := slices.Concat(lowestPriority, []string{"go"}, verb, []string{fmt.Sprint("-race=", b.race), "-ldflags=-s -w", "-o", target, packages})
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), cgo)
 	// An interrupt lets the go command end its compilers, and delete its temporary files.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }

@@ -28,6 +28,9 @@ const (
 	stopTimeout = 10 * time.Second
 )
 
+// lowestPriority begins a command that must not delay a test on the real clock.
+var lowestPriority = []string{"nice", "-n", "19"}
+
 // job is one process, which runs entries of one package under equal conditions.
 type job struct {
 	entries []entry
@@ -137,6 +140,9 @@ func (j *job) command(ctx context.Context, binaries *binaries, openedFiles strin
 		}
 	} else {
 		args = append(args, "-test.parallel=2", "-test.timeout="+testTimeout.String())
+	}
+	if first.hasOwnClock() {
+		args = slices.Concat(lowestPriority, args)
 	}
 
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)

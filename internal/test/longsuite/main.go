@@ -27,7 +27,7 @@ type options struct {
 func main() {
 	var o options
 	flag.DurationVar(&o.limit, "for", 0, "stop after this time, and fail only for a failure")
-	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU()+1, "how many tests run at once")
+	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many tests run at once on the real clock, and how many on a virtual one")
 	flag.StringVar(&o.stack, "stack", "", "the versions of the kernels and of Open vSwitch, which are an input of all tests")
 	shipped := flag.String("shipped", "", "the packages for the shipped stack: their labs run only there, and their other short tests there too")
 	flag.Parse()

@@ -15,12 +15,16 @@ const (
 	editInterval = 5 * time.Second
 )
 
+// lane limits how many processes of one kind run at once.
+type lane struct{ slots, running int }
+
 // scheduler starts the stalest tests, and records their results.
 type scheduler struct {
 	*suite
-	slots   int
-	running int
-	started map[entry]bool
+	// Tests on a virtual clock only compute, and those on the real one mostly wait. So the former have their own lane,
+	// and use the processors whenever the latter do not, also beside one that runs alone.
+	real, virtual lane
+	started       map[entry]bool
 	// aloneTurn says which kind of tests has had the machine since turnBegan.
 	aloneTurn bool
 	turnBegan time.Time
@@ -30,7 +34,7 @@ type scheduler struct {
 func (s *suite) runAll(ctx context.Context, slots int) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	sched := &scheduler{suite: s, slots: slots, started: map[entry]bool{}}
+	sched := &scheduler{suite: s, real: lane{slots: slots}, virtual: lane{slots: slots}, started: map[entry]bool{}}
 	binaries := &binaries{built: map[binary]func() (string, error){}}
 	results, ended := make(chan result), make(chan *job)
 	edits := time.NewTicker(editInterval)
@@ -49,13 +53,13 @@ func (s *suite) runAll(ctx context.Context, slots int) error {
 			}()
 		}
 	}
-	for startJobs(); sched.running > 0; {
+	for startJobs(); sched.real.running+sched.virtual.running > 0; {
 		var err error
 		select {
 		case r := <-results:
 			err = s.record.add(r)
 		case j := <-ended:
-			sched.running--
+			sched.laneOf(j.entries[0]).running--
 			for _, e := range j.unreached {
 				delete(sched.started, e)
 			}
@@ -76,24 +80,22 @@ func (s *suite) runAll(ctx context.Context, slots int) error {
 	return context.Cause(ctx)
 }
 
+func (s *scheduler) laneOf(e entry) *lane {
+	if e.hasOwnClock() {
+		return &s.virtual
+	}
+	return &s.real
+}
+
 // next takes the entries for one more process, or returns nil if none can start now.
 func (s *scheduler) next(ctx context.Context) (entries []entry) {
-	if s.running == s.slots || s.running > 0 && s.aloneTurn {
-		return nil
-	}
 	queue := s.queue(ctx)
-	if len(queue) == 0 {
-		return nil
-	}
-	first := slices.IndexFunc(queue, func(i item) bool { return i.runsAlone() == s.aloneTurn })
-	if first < 0 || first > 0 && time.Since(s.turnBegan) > turnLength {
-		if s.running > 0 {
+	first := slices.IndexFunc(queue, func(i item) bool { return i.hasOwnClock() })
+	if first < 0 || s.virtual.running == s.virtual.slots {
+		queue = slices.DeleteFunc(queue, func(i item) bool { return i.hasOwnClock() })
+		if first = s.nextOnRealClock(queue); first < 0 {
 			return nil
 		}
-		first, s.aloneTurn, s.turnBegan = 0, !s.aloneTurn, time.Now()
-	}
-	if s.turnBegan.IsZero() {
-		s.turnBegan = time.Now()
 	}
 	for _, i := range queue {
 		if i.sharesProcessWith(queue[first].entry) {
@@ -101,8 +103,26 @@ func (s *scheduler) next(ctx context.Context) (entries []entry) {
 			s.started[i.entry] = true
 		}
 	}
-	s.running++
+	s.laneOf(entries[0]).running++
 	return entries
+}
+
+// nextOnRealClock returns the index of the test that can start now, or -1.
+func (s *scheduler) nextOnRealClock(queue []item) int {
+	if len(queue) == 0 || s.real.running == s.real.slots || s.real.running > 0 && s.aloneTurn {
+		return -1
+	}
+	first := slices.IndexFunc(queue, func(i item) bool { return i.runsAlone() == s.aloneTurn })
+	if first < 0 || first > 0 && time.Since(s.turnBegan) > turnLength {
+		if s.real.running > 0 {
+			return -1
+		}
+		first, s.aloneTurn, s.turnBegan = 0, !s.aloneTurn, time.Now()
+	}
+	if s.turnBegan.IsZero() {
+		s.turnBegan = time.Now()
+	}
+	return first
 }
 
 // queue returns the entries that can run, the stalest first. It leaves out those that last took longer than the time that is left.

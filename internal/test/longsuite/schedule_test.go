@@ -22,13 +22,13 @@ func newScheduler(stale ...result) *scheduler {
 		p.tests = append(p.tests, r.Test)
 	}
 	s.tree.packages["integration"] = p
-	return &scheduler{suite: s, slots: 3, started: map[entry]bool{}}
+	return &scheduler{suite: s, real: lane{slots: 2}, virtual: lane{slots: 1}, started: map[entry]bool{}}
 }
 
 // expectStarts checks the tests that start once all that ran have ended.
 func (s *scheduler) expectStarts(ctx context.Context, t *testing.T, want string) {
 	t.Helper()
-	s.running = 0
+	s.real.running, s.virtual.running = 0, 0
 	var got string
 	for entries := s.next(ctx); entries != nil; entries = s.next(ctx) {
 		got += entries[0].Test
@@ -38,15 +38,15 @@ func (s *scheduler) expectStarts(ctx context.Context, t *testing.T, want string)
 	}
 }
 
-func TestATestThatNeedsAnIdleMachineRunsAloneAndGetsItsTurn(t *testing.T) {
+func TestATestThatNeedsAnIdleMachineGetsItsTurnAloneOnTheRealClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScheduler(
 			result{Test: "a"}, result{Test: "B", Conditions: "idle"}, result{Test: "c", Conditions: "idle kernel"}, result{Test: "d"},
-			result{Test: "e"}, result{Test: "F", Conditions: "idle"}, result{Test: "g"},
+			result{Test: "e"}, result{Test: "F", Conditions: "idle"}, result{Test: "g"}, result{Test: "h", Conditions: "kernel"},
 		)
-		s.expectStarts(t.Context(), t, "acd")
+		s.expectStarts(t.Context(), t, "cad")
 		time.Sleep(turnLength + time.Second)
-		s.expectStarts(t.Context(), t, "B")
+		s.expectStarts(t.Context(), t, "hB")
 		s.expectStarts(t.Context(), t, "F")
 		s.expectStarts(t.Context(), t, "eg")
 	})
