@@ -94,7 +94,7 @@ const confine = `
 mount -n --bind "$1" /run
 mkdir -p /run/frr
 chmod a+rwX /run /run/frr /run/*.conf
-for dir in /var/tmp /var/lib; do mount -n -t tmpfs tmpfs $dir; done
+for dir in /var/tmp/frr /var/lib/frr; do mount -n -t tmpfs -o X-mount.mkdir tmpfs $dir; done
 [ ! -d /etc/frr ] || mount -n --bind /run /etc/frr
 shift
 "$@" &
