@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"net/netip"
+	"slices"
 
 	"kvnet/handlers"
 	"kvnet/handlers/internal/act"
@@ -41,10 +42,13 @@ func (w worker) probing(db state.View, set *rule.Set) {
 	}
 }
 
+// servedTCP leaves out the ports that a range of the same load balancer repeats, so that each port has one probeMark.
 func (w worker) servedTCP(db state.View) (out []service) {
 	served, _ := w.atVIP(db)
+	index := indexOf(served)
 	for _, x := range served {
-		if x.protocol == flow.ProtoTCP {
+		repeats := func(other service) bool { return other != x && other.contains(x) && other.target == x.target }
+		if x.protocol == flow.ProtoTCP && !slices.ContainsFunc(index.overlapping(x, nil), repeats) {
 			out = append(out, x)
 		}
 	}

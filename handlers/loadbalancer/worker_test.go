@@ -9,6 +9,7 @@ import (
 
 	"kvnet/handlers/internal/handlertest"
 	"kvnet/handlers/loadbalancer"
+	"kvnet/handlers/meet"
 	"kvnet/model"
 	"kvnet/southbound/flow"
 )
@@ -155,5 +156,24 @@ func TestALoadBalancerNamesThoseWhoseClientAddressesItTurnsOff(t *testing.T) {
 		if got := loadbalancer.NoLongerPreserved(l.DB.Snapshot().View, next); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", vip, got, want)
 		}
+	}
+}
+
+func TestAPortThatARangeRepeatsHasOneProbeMark(t *testing.T) {
+	l := handlertest.NewCloud(t, loadbalancer.New())
+	peering := func(peer, prefix string) []model.Peering {
+		return []model.Peering{{Router: peer, Key: "4f9c27d1", CIDRs: []netip.Prefix{netip.MustParsePrefix(prefix)}}}
+	}
+	peer := handlertest.Router("peer", "net2")
+	peer.MAC[5]++
+	peer.Peerings = peering("r1", "10.10.0.0/24")
+	l.Put(peer)
+	l.Edit("r1", func(r *model.Router) { r.Internal, r.Peerings = []string{"net1"}, peering("peer", "10.20.0.0/24") })
+	put(l, balancer("lb1", "net1", "10.10.0.200", []string{"10.10.0.11"}, tcp(81, 81), tcp(82, 83), tcp(80, 95)), groupID)
+
+	l.Has("the range's probes", "nw_dst=10.10.0.200,tp_dst=0x50/0xfff0,actions=ct(zone=")
+	ties, _ := meet.Find(l.DB.Snapshot().View, loadbalancer.New())
+	for _, tie := range ties {
+		t.Error(tie)
 	}
 }
