@@ -73,13 +73,14 @@ func (p *progress) observe(e event) (_ result, ended bool) {
 
 func (r *testRun) noteAttribute(e event) {
 	asked := r.with(testenv.Condition(e.Value))
-	if !strings.HasPrefix(r.Test, e.Test+"/") { // else a parent of the selected subtest speaks
+	isParent := strings.HasPrefix(r.Test, e.Test+"/")
+	if !isParent {
 		asked.Test = e.Test
 	}
 	switch {
 	case e.Key == testenv.ReleaseAttribute:
 		r.excused[e.Test] = true
-	case e.Key == testenv.RepeatAttribute:
+	case e.Key == testenv.RepeatAttribute && !isParent: // a parent's repetition has its subtests
 		r.Next = append(r.Next, asked.repeatedWith())
 	case e.Key == testenv.NeedsAttribute && asked != r.entry: // else the suite cannot give it what it needs
 		r.excused[e.Test] = true
