@@ -14,6 +14,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 )
 
 // waitHostEntries waits until the first router has at most some entries in the zone of its host.
@@ -49,9 +50,7 @@ func (s *egressSite) floodUDP(from *netns.NS, to netip.AddrPort, flows int) {
 }
 
 func TestNodeEgressLeavesPortsToOtherRouters(t *testing.T) {
-	if ovs.InKernel() {
-		t.Skip("the emulated machine's conntrack table is smaller than the port range")
-	}
+	testenv.Need(t, testenv.HostSwitch) // the emulated machine's conntrack table is smaller than the port range
 	t.Parallel()
 	s, _ := newEgressSite(t)
 	s.gatherRouters()

@@ -25,6 +25,7 @@ import (
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
 	"kvnet/internal/pause"
+	"kvnet/internal/test/testenv"
 	"kvnet/model"
 )
 
@@ -214,9 +215,7 @@ func (u *underlay) addVM(worker string, c lab.HostConfig) *lab.Host {
 func TestUnderlayStaysUntrackedAfterAVMHasUsedManyMACs(t *testing.T) {
 	t.Parallel()
 	harness.Long(t)
-	if ovs.InKernel() {
-		t.Skip("the emulated machine is too slow for so many flows")
-	}
+	testenv.Need(t, testenv.HostSwitch) // the emulated machine is too slow for so many flows
 	u := newUnderlay(t, lab.BareConfig{Workers: 2}, "--guard=false", "--security-groups=false")
 	vm, host := u.guest(0), u.macOf(w1, "br0")
 	for i := range 70000 {

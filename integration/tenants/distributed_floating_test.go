@@ -2,6 +2,7 @@ package tenants
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -64,6 +65,17 @@ func (s *site) expectDistribution(address netip.Addr, node string, reason model.
 		i := slices.IndexFunc(list.FloatingIPs, func(f api.FloatingIP) bool { return *f.FloatingIP == address.String() })
 		if got := list.FloatingIPs[i].Distribution; got == nil || *got != want {
 			return fmt.Errorf("it has %+v", got)
+		}
+		if reason != "" {
+			return nil
+		}
+		// The node has no rules for the address until then.
+		var router api.Router
+		if err := s.Read(s.Ctx, server.ObjectPath("router", *list.FloatingIPs[i].RouterName), &router); err != nil {
+			return err
+		}
+		if router.Peer.MAC == nil {
+			return errors.New("its router has not learned the upstream router's MAC")
 		}
 		return nil
 	})

@@ -17,6 +17,7 @@ import (
 	"kvnet/integration/netns"
 	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
+	"kvnet/internal/test/testenv"
 )
 
 // maxRecirculations is what the userspace datapath allows a packet on one host before Open vSwitch 3.3.
@@ -210,12 +211,17 @@ func (s *site) takeMegaflows() map[string]ovs.Megaflows {
 	return all
 }
 
-func recirculationBudget(s *site, l layoutPair) { s.checkRecirculations(l, placement{w1, w2}) }
+func recirculationBudget(s *site, l layoutPair) {
+	testenv.Prefer(s.T, testenv.HostSwitch) // only there are all paths counted
+	s.checkRecirculations(l, placement{w1, w2})
+}
 
 // TestRouterRecirculationsOnCombinedNode checks paths on which one host runs the stages of a gateway and of a worker.
 func TestRouterRecirculationsOnCombinedNode(t *testing.T) {
 	t.Parallel()
 	harness.LongUnless(t, ovs.InKernel())
+	testenv.Prefer(t, testenv.HostSwitch)
+	testenv.Repeat(t, testenv.KernelDatapath, testenv.Short)
 	s := newSiteOf(t, lab.BareConfig{Workers: 2, Combined: 1})
 	s.setIPv4Option(s.Upstream.NS, "ip_forward", "0")
 	for i, c := range []struct {

@@ -13,6 +13,7 @@ import (
 	"kvnet/integration/lab"
 	"kvnet/integration/probe"
 	"kvnet/integration/server"
+	"kvnet/internal/test/testenv"
 )
 
 // addRoutedTenant creates a tenant whose router routes two subnets and has no SNAT.
@@ -233,6 +234,7 @@ func (s *site) routedPathEnds(l layoutPair, on placement) ([]pathSource, []pathD
 }
 
 func routedRecirculations(s *site, l layoutPair) {
+	testenv.Prefer(s.T, testenv.HostSwitch) // only there are all paths counted
 	on := placement{w1, w2}
 	if !slices.Contains(s.Nodes(), gw1) { // all on the router's node
 		on.servers = w1
