@@ -114,7 +114,7 @@ func (c *checker) blockedTunnels(results map[probeType]map[path]bool, networks m
 			losses[at] = losses[at].with(paths, fmt.Sprintf("%s (%s)", kind, c.outer(kind)), networks[t]...)
 		}
 	}
-	remedy := "allow it in the firewalls (nft list ruleset), and check the nodes' dataIp and the links and routes between them"
+	remedy := "if these nodes cannot ping each other's dataIp, check it, their links (ip -br link) and their routes; if they can, allow the tunnels in the firewalls (nft list ruleset)"
 	if c.DB.Policy().TunnelEncryption().Step >= model.EncryptionSend {
 		remedy = "if ip rule shows another program's rule before those for table 8186, give it a number above 8; otherwise " + remedy
 	}

@@ -96,6 +96,7 @@ func (f *fabric) whyNotFromCluster(l leg) string {
 func (f *fabric) noteForeignInterfaces(p *model.Port) {
 	if p.IsPod() {
 		f.note("The trace covers only %s of %s. Its default route normally uses eth0, where no security group or firewall policy applies.", p.Origin.Part, vmName(p))
+		f.note(`A pod gets its routes when it starts. It has those to peers and static routes only with the annotation kvnet.io/static-routes: "true".`)
 	}
 	if len(p.ForeignInterfaces) > 0 {
 		f.note("%s also has an interface outside kvnet (%s). Its traffic there passes no security group, and is not traced.",
