@@ -2,6 +2,7 @@ package handlers_test
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -280,6 +281,41 @@ func TestAFirstStatusChangesNoRule(t *testing.T) {
 		put(l, p, func(p *model.Port) { p.InterfaceIDs = []string{"next/net1"} })
 		expectBound("for the next pod", false)
 	}
+}
+
+func TestAnyPortIsPlannedWhileItHasAnInterfaceButNoStatus(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		defer w.follower.Close()
+		w.populate()
+		if rapid.Bool().Draw(t, "the ports share a MAC") { // which chance rarely brings about
+			network := pick(t, "their network", networks)
+			for p := range w.db.Snapshot().Ports() {
+				sharing := *p
+				sharing.NetworkID, sharing.AllowedMACs = network, nestedMACs[:1]
+				w.write(&sharing)
+			}
+		}
+		w.follower.Update()
+		db := w.db.Snapshot()
+		for n := range db.Nodes() {
+			observed := state.Observation{Hostname: n.Hostname, Host: &model.Host{Hostname: n.Hostname, Managed: true}}
+			for p := range db.Ports() {
+				if p.DeviceID != n.IntegrationBridge {
+					continue
+				}
+				observed.Interfaces = append(observed.Interfaces, model.Interface{
+					Hostname: n.Hostname, Name: fmt.Sprint("tap", p.MAC[5]), AttachedMAC: p.MAC, Bridge: model.BridgeIntegration, Plugin: true, Up: true,
+				})
+				w.apply(state.Event{Kind: model.KindPortStatus, Key: p.Key()})
+			}
+			w.db.HostsObserved([]state.Observation{observed})
+		}
+		w.follower.Update()
+		if want := handlertest.FromScratch(w.db.Snapshot().View, all.Handlers()...); !maps.Equal(w.follower.Sets, want) {
+			t.Fatal(difference(w.follower.Sets, want))
+		}
+	})
 }
 
 // A Kubernetes object that takes over a stored one may change nothing but its origin.

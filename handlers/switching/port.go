@@ -135,7 +135,8 @@ func (a *attachment) reportReturn(db state.View, classify rule.Draft, mac model.
 
 // mayTakeOver reports whether a MAC is a virtual one from which a bound port has not sent last.
 func (a *attachment) mayTakeOver(db state.View, mac model.MAC) bool {
-	return slices.Contains(handlers.VirtualMACs(db, a.port), mac) && !slices.Contains(db.PortStatus(a.port).HeldMACs, mac)
+	status := db.PortStatus(a.port) // a new port is bound before it has one
+	return slices.Contains(handlers.VirtualMACs(db, a.port), mac) && (status == nil || !slices.Contains(status.HeldMACs, mac))
 }
 
 // reportTakeovers classifies a bound port's frames from the virtual MACs that it does not hold yet, and copies them to the leader.
