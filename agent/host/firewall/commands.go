@@ -110,6 +110,7 @@ func detect(hook *nftables.ChainHook, family model.Family) (found []firewall) {
 }
 
 // AllowEgress returns the commands that let the node egress pass the host's firewalls, or "" if it finds none.
+// They admit responses first, because one that is dropped between two commands would count as a fault for a minute.
 func AllowEgress() string {
 	const bridge = filter.EgressName
 	var commands []string
@@ -120,9 +121,9 @@ func AllowEgress() string {
 		case ufw:
 			commands = append(commands, "ufw route allow in on "+bridge)
 		case nft:
-			commands = append(commands, fmt.Sprintf("nft insert rule %s iifname %s accept; nft insert rule %[1]s oifname %[2]s accept", f.chain, bridge))
+			commands = append(commands, fmt.Sprintf("nft insert rule %s oifname %s accept; nft insert rule %[1]s iifname %[2]s accept", f.chain, bridge))
 		case iptables, iptablesLegacy:
-			commands = append(commands, fmt.Sprintf("%s -I FORWARD -i %s -j ACCEPT; %[1]s -I FORWARD -o %[2]s -j ACCEPT", f.tool, bridge))
+			commands = append(commands, fmt.Sprintf("%s -I FORWARD -o %s -j ACCEPT; %[1]s -I FORWARD -i %[2]s -j ACCEPT", f.tool, bridge))
 		}
 	}
 	return strings.Join(commands, "; ")
