@@ -7,9 +7,11 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"time"
 
 	"kvnet/integration/internal/testbed"
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/server"
 	"kvnet/model"
 )
@@ -159,6 +161,10 @@ func (s *Site) AddRouter(prefix string, mac net.HardwareAddr, networks ...*Netwo
 		body["gateway"] = s.RouterGateway
 	}
 	r.Warnings = s.Add("router", r.Name, body)
+	if ovs.VirtualClock() {
+		// A new router asks for its upstream router's MAC after 200 ms. On this clock, the test's next steps take no time.
+		time.Sleep(250 * time.Millisecond)
+	}
 	return r
 }
 
