@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // the first list it outlives a server that is away.
 func (s Session) Watch(ctx context.Context, k *Kind, names []string) error {
 	var listening sync.WaitGroup
-	defer listening.Wait()
+	defer unwind.Wait(listening.Wait)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	due := make(chan struct{}, 1)

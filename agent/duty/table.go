@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"kvnet/agent/statedir"
+	"kvnet/internal/unwind"
 	"kvnet/southbound/externalids"
 )
 
@@ -37,7 +38,7 @@ func (t Table) Run(ctx context.Context, env Env, input func() Input) {
 	info := t.Info()
 	env.Status.declare(info.Tasks)
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer unwind.Wait(wg.Wait)
 	for _, l := range t {
 		wg.Go(func() { l.run(ctx, env, input, info.Keys) })
 		for _, d := range l.Duties {

@@ -15,6 +15,7 @@ import (
 	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/jsonl"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 )
 
 const (
@@ -71,7 +72,7 @@ func (*Stream) Apply(context.Context, duty.Input) duty.Result { return duty.Resu
 // Run implements duty.Runner.
 func (s *Stream) Run(ctx context.Context, wake func()) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer unwind.Wait(wg.Wait)
 	wg.Go(func() { s.storeNames(ctx) })
 	s.followNames(ctx, wake)
 }

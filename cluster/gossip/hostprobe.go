@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 )
 
 // A kernel accepts connections however slow the process is. So a member whose host accepts none fails
@@ -39,7 +40,7 @@ type hostState struct {
 // probeHosts probes each other member until ctx ends.
 func (g *Gossip) probeHosts(ctx context.Context) {
 	var probes sync.WaitGroup
-	defer probes.Wait()
+	defer unwind.Wait(probes.Wait)
 	for pause.For(ctx, pause.Aligned(pingInterval)) {
 		for _, m := range g.Members() {
 			if m.Name != g.c.Name && g.view.startProbe(m.Name) {

@@ -13,6 +13,7 @@ import (
 
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 )
 
 // Terms is where terms are taken. *store.Store implements it.
@@ -205,7 +206,7 @@ func (l *Leadership) lead(ctx context.Context, t store.Term, confirmed time.Time
 	interval, patience := l.timing()
 	l.set(t, true, confirmed.Add(patience))
 	var lease sync.WaitGroup
-	defer lease.Wait()
+	defer unwind.Wait(lease.Wait)
 	lease.Go(func() {
 		l.waitForExpiry(ctx, t)
 		cancel(errLease)

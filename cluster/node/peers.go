@@ -10,6 +10,7 @@ import (
 	"kvnet/cluster/gossip"
 	"kvnet/cluster/store"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 )
 
 const (
@@ -119,7 +120,7 @@ func (n *Node) beMember(ctx context.Context) error {
 		return nil
 	}
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer unwind.Wait(wg.Wait)
 	wg.Go(func() { n.seekVote(ctx) })
 	// A read of the store can hang with the disk. The leader then needs the others' statuses to hand over.
 	wg.Go(func() { pollMembers(ctx, g.Changes, func() { n.lookAtMembers(ctx, g) }) })

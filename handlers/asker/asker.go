@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/handlers/loadbalancer"
+	"kvnet/internal/unwind"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/desired"
@@ -110,7 +111,7 @@ func (a *Asker) Run(ctx context.Context) error {
 	w := newWork(ctx, a)
 	defer w.pulse.Stop()
 	var storing sync.WaitGroup
-	defer storing.Wait()
+	defer unwind.Wait(storing.Wait)
 	storing.Go(func() { a.ports.store(ctx) })
 	for {
 		select {

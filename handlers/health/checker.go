@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvnet/handlers/loadbalancer"
+	"kvnet/internal/unwind"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/flow"
@@ -81,7 +82,7 @@ func (c *Checker) Run(ctx context.Context) error {
 	sub, snap := c.config.DB.Subscribe()
 	defer sub.Close()
 	w := newWork(ctx, c)
-	defer w.close()
+	defer unwind.Wait(w.close)
 	begun := snap.Complete()
 	if begun {
 		w.refresh(w.units.Renew(snap.View))

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvnet/internal/unwind"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/southbound/packet"
@@ -116,7 +117,7 @@ func (p *Prober) Run(ctx context.Context) error {
 	defer p.running.Store(false)
 
 	w := newWork(ctx, p.config, &p.dropped)
-	defer w.close()
+	defer unwind.Wait(w.close)
 	if snap.Complete() {
 		w.begin(snap)
 	}

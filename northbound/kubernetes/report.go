@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/model"
 	"kvnet/model/state"
 	"kvnet/northbound/kubernetes/internal/follow"
@@ -107,7 +108,7 @@ func (r *reporter) follow(inputs *source.Inputs) {
 // run keeps the statuses true until ctx is done.
 func (r *reporter) run(ctx context.Context) {
 	var writers sync.WaitGroup
-	defer writers.Wait()
+	defer unwind.Wait(writers.Wait)
 	writers.Go(func() { queue.Serve(ctx, r.statuses, statusWriters, func(key statusKey) { r.update(ctx, key) }) })
 	for pause.For(ctx, reportInterval) {
 		r.round()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/model"
 )
 
@@ -83,7 +84,7 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, authorize Authoriz
 	stop := context.AfterFunc(ctx, func() { ln.Close() })
 	defer stop()
 	var sessions sync.WaitGroup
-	defer sessions.Wait()
+	defer unwind.Wait(sessions.Wait)
 	defer cancel()
 	for {
 		conn, err := ln.Accept()

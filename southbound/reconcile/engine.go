@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/model"
 	"kvnet/model/decide"
 	"kvnet/model/state"
@@ -233,7 +234,7 @@ func (e *Engine) lead(ctx context.Context, sub *state.Subscription) {
 		e.syncers.HeadStartEnds = time.Now().Add(e.cfg.HeadStart())
 	}
 	e.startSyncers(ctx)
-	defer e.stopSyncers()
+	defer unwind.Wait(e.stopSyncers)
 	published, _ := e.planner.Published()
 	e.announceUplinks(published.Update)
 	e.cfg.Logger.Info("leading: rules computed", "objects", e.planner.Len(), "revision", e.planner.Taken().Revision)

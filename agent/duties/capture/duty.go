@@ -15,6 +15,7 @@ import (
 	"kvnet/agent/statedir"
 	"kvnet/agentapi/pki"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/southbound/externalids"
 )
 
@@ -97,7 +98,7 @@ func (d *Duty) serveAt(ctx context.Context, server *Server, address netip.AddrPo
 	d.env.Log.Info("listening for captures", "address", address)
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
-	defer watcher.Wait()
+	defer unwind.Wait(watcher.Wait)
 	defer cancel()
 	watcher.Go(func() {
 		defer cancel()

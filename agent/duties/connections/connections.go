@@ -22,6 +22,7 @@ import (
 	"kvnet/agent/host/bridgeconn"
 	"kvnet/handlers"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/model"
 	"kvnet/model/connlog"
 	"kvnet/southbound/flow"
@@ -162,7 +163,7 @@ func (l *Log) Sources() connlog.Sources {
 // Run logs until ctx ends. Nothing can interrupt a write to the standard output, so one that hangs is left to the end of the process.
 func (l *Log) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer unwind.Wait(wg.Wait)
 	wg.Go(func() { l.bridges.Run(ctx) })
 	wg.Go(func() { l.stampAudits(ctx) })
 	flushed := make(chan struct{})

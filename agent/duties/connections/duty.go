@@ -22,6 +22,7 @@ import (
 	"kvnet/agentapi"
 	"kvnet/handlers/dns/localdns"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/model/connlog"
 	"kvnet/southbound/externalids"
 )
@@ -109,7 +110,7 @@ func (d *Duty) update(s connlog.Sources) {
 // Run implements duty.Runner.
 func (d *Duty) Run(ctx context.Context, _ func()) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer unwind.Wait(wg.Wait)
 	wg.Go(func() { d.log.Run(ctx) })
 	wg.Go(func() { d.snat.run(ctx) })
 	wg.Go(func() { d.snat.log.retry(ctx) })

@@ -17,6 +17,7 @@ import (
 	"kvnet/agent/host/conntrack"
 	"kvnet/agentapi"
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/southbound/externalids"
 )
 
@@ -56,7 +57,7 @@ func (d *Duty) Apply(_ context.Context, in duty.Input) duty.Result {
 // Run does one job at a time, so that a last snapshot precedes all that could change its entries.
 func (d *Duty) Run(ctx context.Context, _ func()) {
 	servers := &relay{client: d.client, log: d.env.Log, downloads: semaphore.NewWeighted(downloadBudget)}
-	defer servers.running.Wait()
+	defer unwind.Wait(servers.running.Wait)
 	w := worker{relay: servers, guard: d.guard, log: d.env.Log, wake: d.changed, transfers: map[string]*transfer{}}
 	for ctx.Err() == nil {
 		w.follow(ctx, d.moves.Load())

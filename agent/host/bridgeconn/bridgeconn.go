@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvnet/internal/pause"
+	"kvnet/internal/unwind"
 	"kvnet/southbound/openflow"
 )
 
@@ -71,7 +72,7 @@ func (s *Set) Want(names []string) {
 // Run serves the bridges until ctx ends.
 func (s *Set) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer unwind.Wait(wg.Wait)
 	running := map[string]context.CancelFunc{}
 	for {
 		select {
