@@ -49,7 +49,7 @@ examples:
   says: 'the label suspect, which is not read in the VirtualMachine''s own metadata: move it to spec.template'
   objects:
   - *app
-  - {<<: *policy, spec: {priority: 1, action: Deny, namespaceSelector: {}, vmSelector: {matchLabels: {suspect: "yes"}}, egress: [{}]}}
+  - {<<: *policy, metadata: {name: quarantine}, spec: {priority: 1, action: Deny, namespaceSelector: {}, vmSelector: {matchLabels: {suspect: "yes"}}, egress: [{}]}}
   - {<<: *vm, metadata: {name: web, labels: {suspect: "yes"}}}
 - check: MisplacedLabel
   says: 'the label tier,'
