@@ -115,7 +115,9 @@ func sendLargeDatagrams(s *site, p vmPair, token []byte, otherTraffic func()) {
 	s.NoError(probe.AskUDP(s.Within(timeout), p.client.NS, sourcePort, p.service()))
 	var conn net.Conn
 	s.NoError(p.client.NS.Do(func() (err error) {
-		conn, err = net.DialUDP("udp", &net.UDPAddr{Port: sourcePort}, net.UDPAddrFromAddrPort(p.service()))
+		// A child process of another test holds the closed socket until it has started its program.
+		dialer := net.Dialer{LocalAddr: &net.UDPAddr{Port: sourcePort}, Control: probe.ReuseAddress}
+		conn, err = dialer.DialContext(s.Ctx, "udp", p.service().String())
 		return err
 	}))
 	defer conn.Close()
