@@ -188,6 +188,7 @@ func (l peeringLab) expectArrival(sockets []peerSocket) {
 func (l peeringLab) expectEnd(how string, withdraw func()) {
 	l.t.Helper()
 	l.expectArrival(l.udp)
+	l.refreshFlowCaches()
 	var tcp []peerSocket
 	for family := range l.blue.addresses {
 		tcp = slices.Concat(tcp, l.blue.openTCP(family), l.red.openTCP(family))
@@ -202,11 +203,17 @@ func (l peeringLab) expectEnd(how string, withdraw func()) {
 		}
 		return nil
 	})
-	for _, worker := range l.Workers {
-		requireNil(l.t, l.Node(worker).WaitRevalidated(l.ctx))
-	}
+	l.refreshFlowCaches()
 	if passed := passing(slices.Concat(tcp, l.udp)); len(passed) > 0 {
 		l.t.Fatalf("after %s these pass: %v", how, passed)
+	}
+}
+
+// refreshFlowCaches also does what an agent would, on a switch whose cached flows may outlast a change of the rules.
+func (l peeringLab) refreshFlowCaches() {
+	for _, worker := range l.Workers {
+		requireNil(l.t, l.Node(worker).WaitRevalidated(l.ctx))
+		requireNil(l.t, l.Node(worker).PurgeIfMegaflowsGoStale(l.ctx))
 	}
 }
 
