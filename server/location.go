@@ -107,7 +107,11 @@ func (s *server) checkLocation(ctx context.Context) error {
 		return nil
 	}
 	if s.original() == store.OriginalGone {
+		if s.isInPlace {
+			return nil
+		}
 		if !s.hasMoved(ctx) {
+			s.isInPlace = ctx.Err() == nil
 			return ctx.Err()
 		}
 		s.log.Info("the data directory has moved; the switches stay as they are until its former server is known to have stopped")

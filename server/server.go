@@ -75,6 +75,8 @@ type server struct {
 	metRestarted atomic.Bool
 	// corrected says that checkCorrected has succeeded.
 	corrected atomic.Bool
+	// isInPlace says that an earlier term has found the data directory where it belongs. It cannot move while the server runs.
+	isInPlace bool
 
 	roles  sync.Mutex
 	master bool // what the switches were asked for last

@@ -25,6 +25,7 @@ import (
 	"kvnet/integration/server"
 	"kvnet/internal/test/testenv"
 	"kvnet/internal/test/testseed"
+	"kvnet/southbound/externalids"
 )
 
 // This file is the oracle for copies of the store. It draws how a copy is made, what it reaches, and short outages.
@@ -271,4 +272,26 @@ func TestACloneOfAMemberLeavesItsPlaceToTheOriginal(t *testing.T) {
 	s.addTenant(1)
 	s.NoError(s.Servers[2].Stop())
 	s.addTenant(2) // which needs the original's vote
+}
+
+// A server records its location only when a switch obeys it. The adoption after a rebuild can begin a term before that.
+func TestANewTermDoesNotSuspectAServerThatNoSwitchHasReached(t *testing.T) {
+	t.Parallel()
+	ctx := harness.Context(t, 5*time.Minute)
+	s := &site{Site: testsite.NewEmpty(t, ctx, lab.BareConfig{Workers: 1}, harness.Options{Members: 1})}
+	s.rejectServer(w1, s.Server.Host, "tcp sport 6653")
+	s.Must(ctx, http.MethodPost, server.NodePath, s.NodeBody())
+	const readGeneration = "ovs-vsctl --if-exists get Open_vSwitch . external_ids:" + externalids.Term
+	s.waitReason(w1, "connect")
+	first := s.Shell(w1, readGeneration)
+	s.Must(ctx, http.MethodPost, "/kvnet/v1/cluster/raise-epoch", nil)
+	harness.Eventually(t, 2*timeout, "the next term manages the host", func() error {
+		if s.Shell(w1, readGeneration) == first {
+			return fmt.Errorf("its generation is still %s", first)
+		}
+		return nil
+	})
+	if log := s.Server.LogTail(); strings.Contains(log, "has moved") {
+		t.Errorf("the server takes itself for a copy:\n%s", log)
+	}
 }
