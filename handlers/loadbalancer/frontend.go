@@ -31,7 +31,7 @@ var (
 
 // askForFrontend finishes a rule for the segments of a member that several frontends lead to.
 func askForFrontend(d rule.Draft) {
-	d.Midstream().After(act.SetEthSrc(AmbiguousResponse)).Goto(flow.TableGwMetered)
+	d.After(act.SetEthSrc(AmbiguousResponse)).Goto(flow.TableGwMetered)
 }
 
 // unknownConnections sends both kinds of segment to the leader, and those of clients also to the recoveryGroup.

@@ -3,6 +3,7 @@ package tenants
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"strings"
 	"sync"
@@ -77,6 +78,11 @@ func TestAMembersConnectionsAfterAGatewayChange(t *testing.T) {
 			s.run(family+", "+l.String(), i == 0, func(s *site) {
 				s.run("direct ones survive", true, func(s *site) { directConnectionsRecover(s, s.newBalancer("red", l)) })
 				s.run("a FIN may come first", true, func(s *site) { clientsCloseAfterMove(s, s.newBalancer("red", l)) })
+				s.run("a member's FIN may come first", true, func(s *site) {
+					s.run("alone", true, func(s *site) { memberClosesAfterMove(s, s.newBalancer("red", l), "", false) })
+					s.run("with data", false, func(s *site) { memberClosesAfterMove(s, s.newBalancer("red", l), "goodbye", false) })
+					s.run("from a public member", false, func(s *site) { memberClosesAfterMove(s, s.newBalancer("red", l), "", true) })
+				})
 				s.run("those of a stopped member are reset", !s.IPv6, func(s *site) { memberStopsAfterMove(s, s.newBalancer("red", l)) })
 			})
 		}
@@ -144,6 +150,33 @@ func clientsCloseAfterMove(s *site, b *balancer) {
 	for name, c := range held {
 		if err := c.Shutdown(s.Within(timeout)); err != nil {
 			s.T.Errorf("the connection %s: %v", name, err)
+		}
+	}
+}
+
+// memberClosesAfterMove sends a text, if any, and a FIN at once, as a server does that ends a long poll or an idle connection.
+// The clients stay silent. With isPublic, hosts outside also reach the member itself.
+func memberClosesAfterMove(s *site, b *balancer, text string, isPublic bool) {
+	client, member := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w2, 21)
+	s.setMembers(b, member)
+	var public netip.Addr
+	if isPublic {
+		public = s.publicAddress(b.Tenant, member)
+	}
+	held := s.holdOnEachPath(b, client)
+	held["from another network to the member"] = s.openFrom(client, 0, member.Addr)
+	if isPublic {
+		held["from outside to the member"] = s.openFrom(s.Upstream, 0, public)
+	}
+	s.waitUntilAcknowledged(member)
+	s.moveRouter(b.Router)
+	member.Service.Say(text)
+	s.NoError(member.Service.Close())
+	for name, c := range held {
+		if err := c.Hear(text, timeout); err != nil {
+			s.T.Errorf("the connection %s: %v", name, err)
+		} else if err := c.Hear("nothing more", timeout); !errors.Is(err, io.EOF) {
+			s.T.Errorf("the connection %s does not end with a FIN: %v", name, err)
 		}
 	}
 }
