@@ -75,6 +75,8 @@ func (w worker) choosing(db state.View, d rule.Draft, c choice) {
 	c.slots(d)
 	w.clientChecks(d, served)
 	w.connectionChecks(d, served)
+	// A SYN that fails that check has found the entry of an earlier connection from the same port.
+	c.choose(d.In(flow.TableFlowMember, priorityReusedPort).If(w.id()).ToMAC(w.mac).Opening(), flow.ProtoTCP)
 	w.refused(d)
 	d.In(flow.TableArrival, priorityReply).FromMAC(w.mac).FromIP(w.vip).Goto(flow.TableBalanceReply)
 }

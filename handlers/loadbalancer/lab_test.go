@@ -120,6 +120,10 @@ func staleFlows(n int) string {
 		force = "load:0x1->NXM_NX_REG2[],ct(commit,force,zone=16385,exec(move:NXM_NX_REG2[]->NXM_NX_CT_MARK[])),"
 	)
 	rules := fmt.Sprintf("\na%d table=25,priority=0,ip,actions=goto_table:31\na%[1]d table=26,priority=0,ip,actions=goto_table:32", n)
+	rules += fmt.Sprintf("\na%d table=28,priority=102,ct_state=-rpl+trk+dnat,tcp,dl_src=%s,tcp_flags=+syn-ack,actions=", n, routerMAC) +
+		"move:NXM_OF_IP_SRC[]->NXM_NX_REG2[],move:NXM_OF_IP_DST[]->NXM_OF_IP_SRC[],move:NXM_NX_REG2[]->NXM_OF_IP_DST[]," +
+		"move:NXM_OF_TCP_SRC[]->NXM_NX_REG2[0..15],move:NXM_OF_TCP_DST[]->NXM_OF_TCP_SRC[],move:NXM_NX_REG2[0..15]->NXM_OF_TCP_DST[]," +
+		"ct_clear,ct(commit,force,zone=16385)"
 	for _, protocol := range []string{"icmp", "udp"} {
 		rules += fmt.Sprintf("\na%d table=25,priority=100,%s,%s,%s,actions=%s", n, response, protocol, toRouter, force+punt)
 		rules += fmt.Sprintf("\na%d table=26,priority=300,ct_state=-rel-inv+trk,ct_mark=0x1,%s,dl_src=%s,actions=%s", n, protocol, routerMAC, force+punt)

@@ -19,6 +19,7 @@ import (
 // Connection is a TCP connection to a service of ServeTCP that stays open.
 type Connection struct {
 	conn net.Conn
+	from *netns.NS
 	// Seen is the address with which the service has seen the client.
 	Seen netip.AddrPort
 }
@@ -34,7 +35,7 @@ func OpenTCPFrom(ctx context.Context, ns *netns.NS, localPort uint16, service ne
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err)
 	}
-	c := &Connection{conn: conn}
+	c := &Connection{conn: conn, from: ns}
 	if c.Seen, err = c.greeting(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to %s from %s: %w", service, ns.Name, err), conn.Close())
 	}
@@ -51,6 +52,22 @@ func (c *Connection) greeting(ctx context.Context) (netip.AddrPort, error) {
 		return netip.AddrPort{}, fmt.Errorf("read the greeting: %w", err)
 	}
 	return netip.ParseAddrPort(strings.TrimSpace(string(line[:n])))
+}
+
+// LocalPort returns the client's port.
+func (c *Connection) LocalPort() uint16 {
+	return netip.MustParseAddrPort(c.conn.LocalAddr().String()).Port()
+}
+
+// Reopen replaces a connection that has ended by a new one with the same addresses and ports.
+func (c *Connection) Reopen(ctx context.Context) error {
+	port, service := c.LocalPort(), netip.MustParseAddrPort(c.conn.RemoteAddr().String())
+	_ = c.conn.Close()
+	next, err := OpenTCPFrom(ctx, c.from, port, service)
+	if err == nil {
+		*c = *next
+	}
+	return err
 }
 
 // Echo sends a text and reads it back, within limit.

@@ -8,12 +8,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
 	"kvnet/integration/internal/testsite"
 	"kvnet/integration/lab"
+	"kvnet/integration/ovs"
 	"kvnet/integration/probe"
 	"kvnet/internal/test/testenv"
 )
@@ -83,6 +85,7 @@ func TestAMembersConnectionsAfterAGatewayChange(t *testing.T) {
 					s.run("with data", false, func(s *site) { memberClosesAfterMove(s, s.newBalancer("red", l), "goodbye", false) })
 					s.run("from a public member", false, func(s *site) { memberClosesAfterMove(s, s.newBalancer("red", l), "", true) })
 				})
+				s.run("their ports can be used again", !s.IPv6, func(s *site) { portsReusedAfterMove(s, s.newBalancer("red", l)) })
 				s.run("those of a stopped member are reset", !s.IPv6, func(s *site) { memberStopsAfterMove(s, s.newBalancer("red", l)) })
 			})
 		}
@@ -197,4 +200,30 @@ func memberStopsAfterMove(s *site, b *balancer) {
 		clients.Go(func() { s.expectReset("the connection "+name, c) })
 	}
 	clients.Wait()
+}
+
+// portsReusedAfterMove has connections that the new gateway has recovered from the member's side. When that member stops,
+// its clients get a reset, and connect again from the same ports, long before the entries expire.
+func portsReusedAfterMove(s *site, b *balancer) {
+	testenv.Need(s.T, testenv.KernelDatapath) // the userspace conntrack of Open vSwitch 3.1 loses half of such a NAT entry
+	client, member := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w2, 21)
+	s.setMembers(b, member)
+	held := s.holdOnEachPath(b, client)
+	s.setMembers(b, member, s.addMember(b, w1, 22))
+	s.waitUntilAcknowledged(member)
+	s.moveRouter(b.Router)
+	const text = "still there"
+	member.Service.Say(text)
+	for _, c := range held {
+		s.NoError(c.Hear(text, timeout))
+	}
+	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)})
+	s.Unplug(member)
+	s.Settle()
+	for name, c := range held {
+		s.expectReset("the connection "+name, c)
+		if err := c.Reopen(s.Within(ovs.Patience(5 * time.Second))); err != nil {
+			s.T.Errorf("the connection %s: %v", name, err)
+		}
+	}
 }

@@ -68,6 +68,8 @@ type balancedPath struct {
 	client  *host
 	address netip.Addr
 	held    map[*host]*probe.Connection
+	// freed are the client's ports of connections that were reset. New connections take them first.
+	freed []uint16
 }
 
 func (p *balancedPath) String() string { return fmt.Sprintf("from %s to %s", p.client.Name, p.address) }
@@ -91,7 +93,7 @@ func (s *site) newBalancerOracle(l layoutPair) *balancerOracle {
 	model := func(b *balancer, checkPort uint16) *modelledBalancer {
 		m := &modelledBalancer{balancer: b, checkPort: checkPort, healthy: map[*host]*probe.Service{}}
 		add := func(client *host, address netip.Addr) {
-			m.paths = append(m.paths, &balancedPath{client, address, map[*host]*probe.Connection{}})
+			m.paths = append(m.paths, &balancedPath{client: client, address: address, held: map[*host]*probe.Connection{}})
 		}
 		for _, c := range clients {
 			add(c, b.vip)
@@ -278,6 +280,7 @@ func (o *balancerOracle) checkHeld(b *modelledBalancer, p *balancedPath) error {
 		if isFormer := !slices.Contains(b.listed, vm) && slices.Contains(o.running, vm); !isFormer && !slices.Contains(o.inUse(b), vm) {
 			want = syscall.ECONNRESET
 			delete(p.held, vm)
+			p.freed = append(p.freed, c.LocalPort())
 		}
 		check := func() error {
 			if err := c.Echo("ping", timeout); !errors.Is(err, want) {
@@ -299,7 +302,11 @@ func (o *balancerOracle) checkNewTCP(b *modelledBalancer, p *balancedPath) error
 	const attempts = 200
 	inUse := o.inUse(b)
 	for range attempts {
-		c, err := probe.OpenTCP(o.Within(timeout), p.client.NS, netip.AddrPortFrom(p.address, otherTCPPort))
+		var port uint16
+		if len(p.freed) > 0 {
+			port, p.freed = p.freed[0], p.freed[1:]
+		}
+		c, err := probe.OpenTCPFrom(o.Within(timeout), p.client.NS, port, netip.AddrPortFrom(p.address, otherTCPPort))
 		if len(inUse) == 0 && errors.Is(err, syscall.ECONNREFUSED) {
 			return nil
 		} else if err != nil {
