@@ -170,12 +170,12 @@ func (r *resolver) take(selects func(waiting) bool) (taken []waiting) {
 	return taken
 }
 
-// tick forgets what has expired. It returns the requests for suppressed next hops, and those that came too early before.
+// tick forgets what has expired. It repeats the requests for suppressed next hops, and for those whose packets may still wait.
 func (r *resolver) tick(now time.Time) (out []output) {
 	r.take(func(w waiting) bool { return now.Sub(w.since) > unresolvedTimeout })
 	for key, h := range r.hops {
 		switch {
-		case now.Sub(h.suppressed) < suppressFor, h.unanswered > 0 && h.used.After(h.requested):
+		case now.Sub(h.suppressed) < suppressFor, h.unanswered > 0 && now.Sub(h.used) < unresolvedTimeout:
 			out = append(out, h.request(key.ip, now)...)
 		case now.Sub(h.used) > unresolvedTimeout:
 			delete(r.hops, key)

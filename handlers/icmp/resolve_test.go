@@ -85,6 +85,18 @@ func TestADeadNextHopCostsOneRequestASecondAndFewPunts(t *testing.T) {
 	}
 }
 
+func TestARequestIsRepeatedWhileItsOnlyPacketWaits(t *testing.T) {
+	t.Parallel()
+	var r resolver
+	requests := len(r.resolve(unresolvedFor("172.16.0.7"), start).Outputs)
+	for at := tickInterval; at < time.Minute; at += tickInterval {
+		requests += len(r.tick(start.Add(at)))
+	}
+	if requests != 3 || len(r.hops) > 0 {
+		t.Errorf("got %d requests, want 3; %d next hops are left", requests, len(r.hops))
+	}
+}
+
 func TestPacketsThatFollowAReplyAreSentAtOnce(t *testing.T) {
 	t.Parallel()
 	var r resolver
