@@ -44,7 +44,7 @@ func NewDuplicates(before, after state.View, had []Holding, h Holding) iter.Seq[
 func formerPorts(before state.View, had []Holding, h Holding, other model.Ref) (ranges [][2]int32) {
 	for _, theirs := range By(before, before.Get(other.Kind, other.Key)) {
 		for _, ours := range had {
-			if sameValue(ours, h) && (h.Kind != Attachment || ours.Network == h.Network) && excludes(before, ours, theirs) {
+			if sameValue(ours, h) && ours.vm == h.vm && (h.Kind != Attachment || ours.Network == h.Network) && excludes(before, ours, theirs) {
 				ranges = append(ranges, [2]int32{max(ours.first, theirs.first), min(ours.last, theirs.last)})
 			}
 		}

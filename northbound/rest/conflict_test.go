@@ -196,6 +196,15 @@ func TestNoWriteTakesWhatFollowsFromOtherObjects(t *testing.T) {
 	l.expectRefused(409, edit{"PUT", "/network/far", `"physicalNetwork":"lan"`, "ipAddress 192.0.2.50 of port 02:00:00:00:00:0a is in use by port 02:00:00:00:00:03"})
 }
 
+func TestAFloatingIPThatWaitsForAnAddressCannotTakeItsPresentVM(t *testing.T) {
+	t.Parallel()
+	l := newTwoTenants(t)
+	l.expectStored(edit{"PUT", "/floating-ip/b", `"fixedIp":"10.0.0.13"`, ""})
+	l.expectStored(edit{"PUT", "/floating-ip/a", `"vmName":"c","fixedIp":"10.0.0.13"`, ""})
+	l.expectStored(edit{"POST", portA, newPort + `"vmName":"c","ipAddress":"10.0.0.13"`, ""})
+	l.expectRefused(409, edit{"PUT", "/floating-ip/b", `"vmName":"c","fixedIp":"10.0.0.13"`, "fixedIp 10.0.0.13 is in use by floating IP a"})
+}
+
 func TestAStoredConflictCanBeWrittenBack(t *testing.T) {
 	t.Parallel()
 	l := newTwoTenants(t)
