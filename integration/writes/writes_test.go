@@ -47,7 +47,7 @@ type oracle struct {
 	seen map[string]int
 }
 
-const maxFailures = 12
+const maxFailures = 4
 
 func newOracle(c *cluster, seed rand.Source) *oracle {
 	o := &oracle{cluster: c, drawer: &drawer{Rand: rand.New(seed), site: site{}}, judge: judge{c.t, map[[sha256.Size]byte]duplicates{}}, manifests: manifests(), seen: map[string]int{}}
@@ -60,9 +60,7 @@ func newOracle(c *cluster, seed rand.Source) *oracle {
 func (o *oracle) fail(format string, args ...any) {
 	o.t.Helper()
 	o.t.Errorf("%s\n  %s", fmt.Sprintf(format, args...), o.step)
-	if o.failures == 0 {
-		o.t.Logf("before that step, the objects were:\n%s", o.site)
-	}
+	o.t.Logf("before that step, the objects were:\n%s", o.site)
 	if o.failures++; o.failures == maxFailures {
 		o.t.FailNow()
 	}
@@ -282,7 +280,7 @@ func (o *oracle) checkCommands(commands []command, responses []response, before,
 		o.seen[name+" "+verdict(responses[i].accepted)]++
 		switch {
 		case !responses[i].accepted:
-			if !o.mayRefuse(c, before) && !o.mayRefuse(c, after) && !o.mayRefuseBetween(c, commands, responses) {
+			if !o.mayRefuseMeanwhile(c, commands, responses, after) {
 				o.fail("a command was refused although its result has no new duplicate")
 			}
 		case c.namesForeign(before): // it may have left that object alone
@@ -317,14 +315,20 @@ func (o *oracle) mayRefuse(c command, s site) bool {
 	return len(gained) > 0
 }
 
-// mayRefuseBetween is mayRefuse for the sites in which just one of the simultaneous commands has been accepted.
-func (o *oracle) mayRefuseBetween(c command, all []command, responses []response) bool {
+// mayRefuseMeanwhile is mayRefuse for each site that a step may have passed through: with or without the writes of Kubernetes,
+// and with any of the accepted commands.
+func (o *oracle) mayRefuseMeanwhile(c command, all []command, responses []response, after site) bool {
+	byKubernetes := slices.DeleteFunc(after.sorted(), func(object model.Object) bool { return ownerOf(object) != fromKubernetes.Kind })
+	sites := []site{o.site, after, o.site.with(byKubernetes...)}
 	for i, other := range all {
-		if responses[i].accepted && o.mayRefuse(c, other.result(o.site)) {
-			return true
+		if !responses[i].accepted {
+			continue
+		}
+		for _, s := range slices.Clone(sites) {
+			sites = append(sites, other.result(s))
 		}
 	}
-	return false
+	return slices.ContainsFunc(sites, func(s site) bool { return o.mayRefuse(c, s) })
 }
 
 // withAllocated returns a written object with the address that was allocated for it. Both may be nil.
