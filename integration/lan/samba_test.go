@@ -49,6 +49,7 @@ read only = no
 
 func TestAGuestJoinsASambaDomain(t *testing.T) {
 	harness.Long(t)
+	testenv.Need(t, testenv.HostSwitch) // Samba needs POSIX ACLs, which the lab's kernel lacks
 	testenv.NeedPrograms(t, "busybox", "dig", "dnsmasq", "mount")
 	usr, err := filepath.Abs("../../bin/samba")
 	must(t, err)
