@@ -284,6 +284,6 @@ bench-policies: root deps build ## Compare the switch's CPU time with 64 firewal
 KERNEL_MEASURES := paths,peers,distributed,stateless
 
 .PHONY: bench-ovn
-bench-ovn: root deps $(if $(IN_MACHINE),shipped) build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths', DATAPATH=kernel)
+bench-ovn: root lab-deps $(if $(IN_MACHINE),shipped) build ## Compare with OVN on the same topology (BENCHFLAGS='-only paths', DATAPATH=kernel)
 	@.ci/deps ovn-northd ovn-controller
 	@CLOCK=real $(GO) run $(IN_MACHINE) ./integration/cmd/benchovn $(if $(IN_MACHINE),-only $(KERNEL_MEASURES)) -binary bin/kvnet $(BENCHFLAGS)
