@@ -149,7 +149,7 @@ SHIPPED_PACKAGES := $(addprefix ./integration/,tenants agent packets isolation c
 FRAGMENT_TESTS := FragmentsStayWithTheirTenant ClientsThatStopReading
 
 .PHONY: test-shipped
-test-shipped: shipped ## Run the short packet tests on the image's Open vSwitch and the kernel datapath
+test-shipped: deps shipped ## Run the short packet tests on the image's Open vSwitch and the kernel datapath
 	@$(TEST) shipped '$(or $(PACKAGES),$(SHIPPED_PACKAGES))' -short -timeout 10h $(TESTFLAGS)
 	@$(if $(PACKAGES)$(TESTFLAGS),,OVS_DATAPATH=netdev $(TEST) shipped './integration/tenants ./integration/agent' -short $(call select,$(FRAGMENT_TESTS)))
 
@@ -243,11 +243,11 @@ bench-bandwidth: root deps build ## Measure how close one TCP stream comes to it
 	$(call LAB_BENCH,./integration/tenants,RateOfOneTCPStream)
 
 .PHONY: bench-vpn
-bench-vpn: shipped build ## Measure a download through a guest's WireGuard, with and without a leader
+bench-vpn: deps shipped build ## Measure a download through a guest's WireGuard, with and without a leader
 	$(call LAB_BENCH,./integration/agent,RateThroughAGuestsVPN)
 
 .PHONY: bench-encryption
-bench-encryption: shipped build ## Measure a packet's time, a failover and a flood with encrypted tunnels
+bench-encryption: deps shipped build ## Measure a packet's time, a failover and a flood with encrypted tunnels
 	@set -e; for clock in virtual real; do CLOCK=$$clock \
 		$(call LAB_BENCH,./integration/agent,Encrypted); done
 

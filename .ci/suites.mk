@@ -11,7 +11,7 @@ $(if $(filter userspace kernel,$(DATAPATH)),,$(error DATAPATH must be userspace 
 
 # The first run builds the kernel.
 .PHONY: shipped
-shipped: root deps
+shipped: root
 	@set -e; for part in linux openvswitch; do dir=$$(integration/kernel/prepare $$part); cat "$$dir/version"; done
 
 .PHONY: qemu
@@ -91,7 +91,7 @@ QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeE
 	NeighboursOnOneWorker AMembersConnectionsAfterAGatewayChange
 
 .PHONY: test-shipped-quick
-test-shipped-quick: shipped
+test-shipped-quick: deps shipped
 	@$(TEST) shipped ./agent/duties/encryption -short $(TESTFLAGS)
 	@$(TEST) shipped '$(addprefix ./integration/,agent tenants isolation)' -short $(call select,$(QUICK_SHIPPED)) $(TESTFLAGS)
 	@$(if $(TESTFLAGS),,$(VERDICT) bin/test-results $(addprefix Test,$(QUICK_SHIPPED)))
