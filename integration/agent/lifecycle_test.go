@@ -64,6 +64,9 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 		t.Errorf("connecting to the plaintext OpenFlow port: %v, want a refusal", err)
 	}
 
+	data := s.Server.DataDir()
+	s.waitLog(filepath.Join(data, "location.json"), s.Server.Host) // the last file that a server creates
+
 	cleanup := func() (string, error) {
 		out, err := a.Command("agent", "cleanup", "--cni-bin-dir", bin).CombinedOutput()
 		return string(out), err
@@ -93,6 +96,12 @@ func TestAgentPreparesAHostAndCleanupRestoresIt(t *testing.T) {
 	}
 	if out, err := cleanup(); err != nil || out != "" {
 		t.Errorf("a second cleanup: %v: %s", err, out)
+	}
+
+	s.NoError(s.Server.Stop())
+	out, err := a.Command("agent", "cleanup", "--cni-bin-dir", bin, "--server-data-dir", data).CombinedOutput()
+	if left, gone := os.ReadDir(data); err != nil || !errors.Is(gone, fs.ErrNotExist) {
+		t.Errorf("cleanup has left the server's %v: %v: %s", left, err, out)
 	}
 }
 

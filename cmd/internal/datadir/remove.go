@@ -16,7 +16,7 @@ import (
 
 // serverFiles are what a server creates in its data directory, besides etcd.replaced-*. The
 // identity is last, so that an interrupted removal can be repeated.
-var serverFiles = []string{"etcd", "restoring", "peer-tls", "founding.json", "gossip-seeds.json", "lock", "cluster.json"}
+var serverFiles = []string{"etcd", "restoring", "peer-tls", "founding.json", "gossip-seeds.json", "location.json", "lock", "cluster.json"}
 
 // Remove deletes a stopped server's store. It deletes nothing in a directory without
 // a server's identity, where "etcd" may be somebody else's.
