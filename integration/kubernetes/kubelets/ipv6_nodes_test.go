@@ -86,7 +86,9 @@ func TestTheChartOnNodesWithOnlyIPv6(t *testing.T) {
 		t.Errorf("IPv4 to the outside is not refused: %v", err)
 	}
 
-	harness.ServeTCP(t, vm2.NS, netip.AddrPortFrom(ip2, 8080))
+	for _, ip := range []netip.Addr{vm2.IP, ip2} { // inside its network, the Service has a VIP of each family
+		harness.ServeTCP(t, vm2.NS, netip.AddrPortFrom(ip, 8080))
+	}
 	c.Apply(t, ipv6Service)
 	vip := netip.MustParseAddr(c.Until(t, "kubectl get service web -o 'jsonpath={.status.loadBalancer.ingress[*].ip}'", "2001:db8:100:"))
 	testcluster.Eventually(t, "the Service", func() error {
