@@ -75,7 +75,8 @@ func TestValuesReachTheManifests(t *testing.T) {
 	tools := testcluster.Tools(t)
 	for _, c := range []struct{ flags, want, absent string }{
 		{"", `KVNET_BOOTSTRAP_EXPECT value: "3"`, "PodDisruptionBudget"},
-		{"--set 'servers.nodes={a}'", `KVNET_BOOTSTRAP_EXPECT value: "1"`, "KVNET_JOIN"},
+		{"--set 'servers.nodes={a}'", `KVNET_BOOTSTRAP_EXPECT value: "1"`, ""},
+		{"--set 'servers.nodes={a}'", "KVNET_JOIN", ""}, // the successor of a single server joins it
 		{"--set metrics.traffic=true", `KVNET_METRICS_TRAFFIC value: "true"`, ""},
 		{"--set 'legacyNamespaces={a,kvnet}'", `KVNET_LEGACY_NAMESPACES value: "kvnet,a"`, ""},
 		{"--set 'legacyNamespaces={a,*}'", `KVNET_LEGACY_NAMESPACES value: "*"`, ""},
