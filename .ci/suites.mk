@@ -12,7 +12,7 @@ $(if $(filter userspace kernel,$(DATAPATH)),,$(error DATAPATH must be userspace 
 # The first run builds the kernel.
 .PHONY: shipped
 shipped: root
-	@.ci/deps mount
+	@.ci/deps mount pivot_root
 	@set -e; for part in linux openvswitch; do dir=$$(integration/kernel/prepare $$part); cat "$$dir/version"; done
 
 .PHONY: qemu
