@@ -184,14 +184,21 @@ func memberClosesAfterMove(s *site, b *balancer, text string, isPublic bool) {
 	}
 }
 
-// memberStopsAfterMove has idle connections, of which the new gateway has seen no packet. Another member keeps running.
-func memberStopsAfterMove(s *site, b *balancer) {
+// moveWithIdleConnections connects to one member on each path, adds a second member, and moves the router.
+func (s *site) moveWithIdleConnections(b *balancer) (*host, map[string]*probe.Connection) {
+	s.T.Helper()
 	client, member := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w2, 21)
 	s.setMembers(b, member)
 	held := s.holdOnEachPath(b, client)
 	s.setMembers(b, member, s.addMember(b, w1, 22))
 	s.waitUntilAcknowledged(member)
 	s.moveRouter(b.Router)
+	return member, held
+}
+
+// memberStopsAfterMove has idle connections, of which the new gateway has seen no packet. Another member keeps running.
+func memberStopsAfterMove(s *site, b *balancer) {
+	member, held := s.moveWithIdleConnections(b)
 	s.UpdatePort(member, object{"deviceId": s.integrationBridgeOf(w2)}) // or it could still run elsewhere in a VLAN
 	s.Unplug(member)
 	s.Settle()
@@ -206,12 +213,7 @@ func memberStopsAfterMove(s *site, b *balancer) {
 // its clients get a reset, and connect again from the same ports, long before the entries expire.
 func portsReusedAfterMove(s *site, b *balancer) {
 	testenv.Need(s.T, testenv.KernelDatapath) // the userspace conntrack of Open vSwitch 3.1 loses half of such a NAT entry
-	client, member := s.AddVM("client", b.clients, w1, 11), s.addMember(b, w2, 21)
-	s.setMembers(b, member)
-	held := s.holdOnEachPath(b, client)
-	s.setMembers(b, member, s.addMember(b, w1, 22))
-	s.waitUntilAcknowledged(member)
-	s.moveRouter(b.Router)
+	member, held := s.moveWithIdleConnections(b)
 	const text = "still there"
 	member.Service.Say(text)
 	for _, c := range held {
