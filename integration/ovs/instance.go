@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	hostovs "kvnet/agent/host/ovs"
 	"kvnet/integration/netns"
 	"kvnet/internal/test/testenv"
 )
@@ -128,7 +129,8 @@ func (i *Instance) RevalidateOften(ctx context.Context) error {
 
 // WaitRevalidated waits until the switch has checked its cached flows against the OpenFlow tables.
 func (i *Instance) WaitRevalidated(ctx context.Context) error {
-	_, err := i.Appctl(ctx, "revalidator/wait")
+	// Tests call this so often that starting ovs-appctl would be a fifth of their time on the shipped stack.
+	_, err := hostovs.Control{RunDir: i.Dir}.Call(ctx, "revalidator/wait")
 	return err
 }
 
