@@ -3,12 +3,14 @@ package kubernetes
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
-	"time"
+	"syscall"
 
 	"kvnet/integration/kubernetes/internal/kubevirt"
 	"kvnet/integration/netns"
@@ -19,6 +21,9 @@ type API struct {
 	folder string // of the scripts
 	ns     *netns.NS
 	env    []string
+	// down removes the server when its input is closed. So it also does for a test that is killed, and runs no cleanup.
+	down      *exec.Cmd
+	downInput io.Closer
 }
 
 // StartAPI runs a kube-apiserver that knows all kinds that kvnet reads. folder has the scripts of
@@ -26,8 +31,12 @@ type API struct {
 // at an address there.
 func StartAPI(ctx context.Context, folder, run string, ns *netns.NS, address string) (*API, error) {
 	a := &API{folder: folder, ns: ns, env: append(os.Environ(), "RUN="+run, "ADDRESS="+address)}
+	if err := a.removeAtExit(); err != nil {
+		return nil, err
+	}
 	up, err := a.Sh(ctx, "./apiserver up")
 	if err != nil {
+		_ = a.Close() // a failed start has removed the server already
 		return nil, err
 	}
 	env, err := a.Sh(ctx, up+"\nenv")
@@ -39,12 +48,21 @@ func StartAPI(ctx context.Context, folder, run string, ns *netns.NS, address str
 	return a, err
 }
 
+func (a *API) removeAtExit() (err error) {
+	a.down = exec.CommandContext(context.Background(), "bash", "-c", "read -r; exec timeout 1m ./apiserver down")
+	a.down.Dir, a.down.Env, a.down.SysProcAttr = a.folder, a.env, &syscall.SysProcAttr{Setsid: true}
+	if a.downInput, err = a.down.StdinPipe(); err != nil {
+		return err
+	}
+	return a.down.Start()
+}
+
 // Close ends the server and deletes its data.
 func (a *API) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	_, err := a.Sh(ctx, "./apiserver down")
-	return err
+	if err := errors.Join(a.downInput.Close(), a.down.Wait()); err != nil {
+		return fmt.Errorf("./apiserver down: %w", err)
+	}
+	return nil
 }
 
 // Sh runs shell commands as the administrator and returns what they print.
