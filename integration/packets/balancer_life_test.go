@@ -90,14 +90,14 @@ func (w *balancerWorld) networksUnderTraffic() {
 	prefixes := func(n int) {
 		w.t.Helper()
 		w.waitRules(fmt.Sprintf("clients in %d networks", n), func(rules []ovs.Flow) error {
-			got := 0
+			got := map[string]bool{}
 			for _, f := range rules {
 				if dst, _ := f.Field("nw_dst"); f.Table == 33 && strings.HasSuffix(dst, "/24") {
-					got++
+					got[dst] = true
 				}
 			}
-			if got != n {
-				return fmt.Errorf("in %d", got)
+			if len(got) != n {
+				return fmt.Errorf("in %v", got)
 			}
 			return nil
 		})
