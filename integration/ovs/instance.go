@@ -129,8 +129,7 @@ func (i *Instance) RevalidateOften(ctx context.Context) error {
 
 // WaitRevalidated waits until the switch has checked its cached flows against the OpenFlow tables.
 func (i *Instance) WaitRevalidated(ctx context.Context) error {
-	// Tests call this so often that starting ovs-appctl would be a fifth of their time on the shipped stack.
-	_, err := hostovs.Control{RunDir: i.Dir}.Call(ctx, "revalidator/wait")
+	_, err := i.control().Call(ctx, "revalidator/wait")
 	return err
 }
 
@@ -154,6 +153,9 @@ func (i *Instance) Get(ctx context.Context, table, record, column string) (strin
 func (i *Instance) Appctl(ctx context.Context, args ...string) (string, error) {
 	return i.output(ctx, "ovs-appctl", append([]string{"-t", i.path("vswitchd.ctl")}, args...)...)
 }
+
+// control is for the short commands that tests repeat so often that starting ovs-appctl would be much of their time.
+func (i *Instance) control() hostovs.Control { return hostovs.Control{RunDir: i.Dir} }
 
 // Ofctl runs ovs-ofctl with OpenFlow 1.3; command comes first, bridge second,
 // as in "dump-flows br-int".

@@ -13,7 +13,7 @@ type Megaflows []string
 
 // Megaflows returns the IPv4 flows that the datapath has cached, except those of its own BFD sessions.
 func (i *Instance) Megaflows(ctx context.Context) (flows Megaflows, err error) {
-	out, err := i.Appctl(ctx, "dpctl/dump-flows", "--names")
+	out, err := i.control().Call(ctx, "dpctl/dump-flows", "--names")
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, "eth_type(0x0800)") && !strings.Contains(line, "slow_path(bfd)") {
 			flows = append(flows, strings.TrimSpace(line))
@@ -30,13 +30,13 @@ func (i *Instance) PurgeMegaflows(ctx context.Context) error {
 		// already, but this command empties the cache too, and stops those threads meanwhile.
 		command = "upcall/enable-megaflows"
 	}
-	_, err := i.Appctl(ctx, command)
+	_, err := i.control().Call(ctx, command)
 	return err
 }
 
 // PurgeIfMegaflowsGoStale purges the cache of a userspace datapath before Open vSwitch 3.1.3.
 func (i *Instance) PurgeIfMegaflowsGoStale(ctx context.Context) error {
-	out, err := i.Appctl(ctx, "version")
+	out, err := i.control().Call(ctx, "version")
 	if err != nil {
 		return err
 	}
