@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -174,7 +175,7 @@ func newPeers(s *site, l layoutPair) {
 	)
 	if !s.IPv6 {
 		s.expectNoUpcalls(peerPath{name: "inbound to the SNAT address", from: s.Upstream, protocol: "tcp", to: red.SNAT, port: testsite.TCPPort, denied: true})
-		s.remapPorts(client, members[0])
+		s.remapPorts(red.Router, client, members[0])
 		s.expectNoUpcalls(
 			peerPath{name: "outbound beside a remapped port", from: members[0], protocol: "tcp", port: testsite.TCPPort},
 			peerPath{name: "outbound UDP beside a remapped port", from: members[0], protocol: "udp", port: testsite.UDPPort, oneWay: true},
@@ -187,7 +188,7 @@ func newPeers(s *site, l layoutPair) {
 }
 
 // remapPorts lets two VMs use one source port towards one peer, and waits for the rule of the second one's UDP flow.
-func (s *site) remapPorts(first, second *host) {
+func (s *site) remapPorts(r *testsite.Router, first, second *host) {
 	const port = 30000
 	peer := peers.Address(s.peerPrefix(), 1)
 	server := netip.AddrPortFrom(peer, testsite.UDPPort+1000)
@@ -196,8 +197,13 @@ func (s *site) remapPorts(first, second *host) {
 		s.openFrom(vm, port, peer)
 		s.NoError(probe.AskUDP(s.Within(timeout), vm.NS, port, server))
 	}
+	gateway := s.gatewayOf(r)
+	bridge := lab.BrInt
+	if slices.Contains(s.Workers, gateway) {
+		bridge = lab.BrGw
+	}
 	s.Eventually("the gateway has a rule for the remapped port", func() error {
-		rules, err := s.Node(gw1).Ofctl(s.Ctx, nil, "dump-flows", lab.BrInt, fmt.Sprint("udp,tp_src=", port))
+		rules, err := s.Node(gateway).Ofctl(s.Ctx, nil, "dump-flows", bridge, fmt.Sprint("udp,tp_src=", port))
 		if err == nil && !strings.Contains(rules, second.Addr.String()) {
 			return errors.New(rules)
 		}
