@@ -14,20 +14,15 @@ import (
 
 func TestGuestsOutlastAnOutageOfAllServers(t *testing.T) {
 	testenv.Need(t, testenv.VirtualClock)
-	t.Run("gateway", func(t *testing.T) { outlastOutage(t, lab.BareConfig{Gateways: 1, Workers: 2}) })
-	t.Run("combined", func(t *testing.T) {
-		harness.Long(t)
-		outlastOutage(t, lab.BareConfig{Workers: 2, Combined: 1})
-	})
-}
-
-func outlastOutage(t *testing.T, hosts lab.BareConfig) {
+	testenv.Repeat(t, testenv.Short)
+	hosts := lab.BareConfig{Workers: 2, Combined: 1}
 	// In ten minutes a gateway forgets its neighbours, and WireGuard its keys.
 	plan := struct {
 		servers, rounds int
 		lease           time.Duration
 	}{3, 6, 10 * time.Minute}
 	if testing.Short() {
+		hosts = lab.BareConfig{Gateways: 1, Workers: 2}
 		plan.servers = 1
 		plan.rounds = 1
 		plan.lease = time.Minute
