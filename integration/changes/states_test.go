@@ -141,15 +141,16 @@ func (s *site) compareDescription(o api.ObjectSummary) error {
 	return nil
 }
 
-// objectsOn returns the floating IP or load balancer that a path leads to.
+// objectsOn returns the floating IP or load balancer that a path leads to. A path to a port that a load balancer does not
+// serve says nothing about either.
 func (s *site) objectsOn(p *path, e expectation) (refs []model.Ref) {
 	for _, f := range s.floating {
-		if f.address == e.to.Addr() && (f.vm != nil || f.balancer != nil) {
+		if f.address == e.to.Addr() && (f.vm != nil || f.balancer != nil && f.balancer.port == e.to.Port()) {
 			refs = append(refs, model.Ref{Kind: model.KindFloatingIP, Key: "floating-" + f.address.String()})
 		}
 	}
 	for _, t := range s.tenants {
-		if p.to.name == t.web.name {
+		if p.to.name == t.web.name && t.web.port == e.to.Port() {
 			refs = append(refs, model.Ref{Kind: model.KindLoadBalancer, Key: t.web.name})
 		}
 	}
