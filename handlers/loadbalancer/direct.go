@@ -52,6 +52,8 @@ func (w worker) directOnBridge(d rule.Draft, ip netip.Addr) {
 	d = d.If(w.segment)
 	w.trackRequests(d.ToIP(ip), flow.PrioritySpecific+2, func(request rule.Draft) {
 		request.Do(w.remapOnClash(), w.recordOnBridge(), act.Resubmit(flow.TableForward))
+		// Security groups leave a local client's commit to the member's ingress stage, which may see the remapped port.
+		request.In(flow.TableGroupCommit, flow.PriorityException).Do(handlers.CommitAtEgress...)
 	})
 	w.directReplies(d, ip)
 }

@@ -50,7 +50,7 @@ func connections(bridge rule.Draft) {
 	egress.Priority(priorityNew).State(began).Goto(flow.TableGroupCommit)
 	// A connection that a helper expects has the mark of its control connection before it is committed.
 	egress.Priority(priorityExpected).Tracked(flow.CTNew | flow.CTRel).Goto(flow.TableGroupCommit)
-	bridge.In(flow.TableGroupCommit, 0).Do(commit, reg.NoPendingMark.Load(), forward)
+	bridge.In(flow.TableGroupCommit, 0).Do(handlers.CommitAtEgress...)
 
 	ingress := allowed.If(reg.Ingress)
 	ingress.After(commit).Goto(flow.TableOutput)
