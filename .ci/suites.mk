@@ -89,7 +89,7 @@ QUICK_SHIPPED := NewPeers WorkloadSurvives Migrated Encryption ARouterOnTheNodeE
 	Bandwidth$$/combined/a_port_is_limited Router$$/^FTP_opens Tenants/a_virtual_MAC_follows Tenants/only_rules_with_cluster \
 	PlainNetworks/keepalived Peering$$/^a_member NextHolders OnlyTheOwnerSees Router$$/^no_host_outside EgressReuseAfter \
 	BalancerClientsNeverWait PeersAreNeighbours APeeringRemovesNoPath TunnelsMoveToIPv6 DistributedFloatingIPs$$ NarrowedSourceRanges OneSourcePort \
-	NeighboursOnOneWorker AMembersConnectionsAfterAGatewayChange
+	NeighboursOnOneWorker AMembersConnectionsAfterAGatewayChange OneWayFlows ConntrackFollowsConnections/IPv4/one_source_port
 
 .PHONY: test-shipped-quick
 test-shipped-quick: deps shipped

@@ -161,3 +161,51 @@ func affinityOfPrefixes(s *site, l layoutPair) {
 		}
 	}
 }
+
+// Linux translates a flow that has had no reply only when it is committed again.
+func TestOneWayFlowsFollowTheirLoadBalancer(t *testing.T) {
+	t.Parallel()
+	s := newRouterSite(t)
+	run := func(family string) {
+		s.run(family+" on workers", true, func(s *site) { oneWayFlowsFollow(s, layoutPair{vxlan, geneveBrInt}) })
+		s.run(family+" on the gateway", true, func(s *site) { oneWayFlowsFollow(s, layoutPair{vlan, vlan}) })
+	}
+	run("IPv4")
+	s.overIPv6()
+	run("IPv6")
+}
+
+func oneWayFlowsFollow(s *site, l layoutPair) {
+	b := s.newBalancer("red", l)
+	first, second := s.AddVM("first", b.members, w2, 21), s.AddVM("second", b.members, w2, 22)
+	var flows []testsite.Datagram
+	for _, client := range (hosts{s.AddVM("far", b.clients, w1, 11), s.AddVM("near", b.members, w1, 12)}) {
+		d := s.NewDatagram(client, endpoint{MAC: b.MAC, IP: b.vip})
+		d.DstPort = closedPort
+		flows = append(flows, d)
+	}
+	expectAt := func(member *host, port uint16) {
+		b.body["rules"] = []object{{"protocol": "UDP", "portRangeMin": closedPort, "portRangeMax": closedPort, "targetPort": port}}
+		s.setMembers(b, member)
+		for _, d := range flows {
+			// The datagrams that find a stale entry are dropped.
+			s.Eventually(fmt.Sprintf("the flow of %s reaches port %d of %s", d.From.Name, port, member.Name), func() error {
+				payload := []byte(s.NewName("payload") + ".")
+				s.NoError(d.Send(payload))
+				s.SendMarkers()
+				for _, frame := range member.Received(payload) {
+					packet := frame.Packet()
+					udp, _ := packet.TransportLayer().(*layers.UDP)
+					if udp != nil && uint16(udp.DstPort) == port && packet.NetworkLayer().NetworkFlow().Dst().String() == member.Addr.String() {
+						return nil
+					}
+				}
+				return errors.New("it has not arrived there")
+			})
+		}
+	}
+	expectAt(first, closedPort+1)
+	expectAt(first, closedPort+2)
+	s.DeleteVM(first) // a former member keeps its flows while it runs
+	expectAt(second, closedPort+2)
+}
